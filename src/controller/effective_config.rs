@@ -74,12 +74,18 @@ impl ElectionDefaults {
     /// Returns the topic's `min.insync.replicas` and `unclean.leader.election.enable`. The minimum ISR size is capped
     /// at the replica count of the topic's first partition.
     pub(crate) fn for_topic(&self, image: &Image, topic: &Topic) -> (usize, bool) {
+        let (min_isr, unclean) = self.configured(image, topic);
+        let replicas = topic.partitions.values().next().map_or(1, |partition| partition.replicas.len());
+        (min_isr.min(replicas), unclean)
+    }
+
+    /// As [`ElectionDefaults::for_topic`], without the cap.
+    pub(crate) fn configured(&self, image: &Image, topic: &Topic) -> (usize, bool) {
         let overrides = image.config(&ConfigResource::topic(&topic.name));
         let get = |key: &str| overrides.and_then(|keys| keys.get(key)).map(|value| value.trim());
         let min_isr = get("min.insync.replicas").and_then(|it| it.parse().ok()).unwrap_or(self.min_isr);
         let unclean = get("unclean.leader.election.enable").map_or(self.unclean, |it| it.eq_ignore_ascii_case("true"));
-        let replicas = topic.partitions.values().next().map_or(1, |partition| partition.replicas.len());
-        (usize::try_from(min_isr).unwrap_or(1).min(replicas), unclean)
+        (usize::try_from(min_isr).unwrap_or(1), unclean)
     }
 }
 

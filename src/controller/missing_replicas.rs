@@ -10,7 +10,7 @@ use model::{BrokerEpoch, InternalTopic, NodeId};
 
 use crate::placement::has_uncordoned_dir;
 use crate::sessions::Elapsed;
-use crate::{Controller, ReassignedPartition};
+use crate::{Controller, ReassignedPartition, WantedReplicas};
 
 const CHECK_MS: i64 = 2_000;
 /// No reassignment begins while a broker copies this many replicas, so that its free space is known for the next ones.
@@ -48,7 +48,11 @@ impl Controller {
             .filter(|it| InternalTopic::named_or_schemas(&it.name).is_none());
         for topic in internal.chain(others) {
             let wanted = self.wanted_replicas(image, topic);
+            let (min_isr, _) = self.effective_config.election_defaults(image).configured(image, topic);
             for (index, partition) in topic.partitions.iter().filter(|(_, it)| it.leader != NodeId::NONE) {
+                // An earlier release, as the leader, would refuse writes until the new replicas are in sync.
+                let would_stop_writes = !wanted.commits_meanwhile && partition.replicas.len() < min_isr;
+                let wanted = if would_stop_writes { 0 } else { wanted.count };
                 // A reassignment is left alone, unless it waits for a dead broker.
                 let waits_for_dead = partition.adding_replicas.iter().any(|id| dead.contains(id));
                 let is_lacking =
@@ -76,15 +80,22 @@ impl Controller {
         changes
     }
 
-    /// Returns the replication factor that all running brokers are configured with at least; 0 if one has not said.
-    fn wanted_replicas(&self, image: &Image, topic: &Topic) -> usize {
-        let Some(topic) =
-            InternalTopic::named_or_schemas(&topic.name).filter(|_| self.config.node.healing.add_internal_replicas)
-        else {
-            return 0;
-        };
-        let active = image.brokers.keys().filter(|id| image.is_active(**id));
-        active.map(|id| self.reports.of(image, *id)?.wanted_replicas.get(&topic).copied()).min().flatten().unwrap_or(0)
+    /// Returns what all running brokers ask for at least; no replicas if one has not said, as Apache Kafka never does.
+    fn wanted_replicas(&self, image: &Image, topic: &Topic) -> WantedReplicas {
+        const NONE: WantedReplicas = WantedReplicas { count: 0, commits_meanwhile: false };
+        let Some(topic) = InternalTopic::named_or_schemas(&topic.name) else { return NONE };
+        if !self.config.node.healing.add_internal_replicas {
+            return NONE;
+        }
+        let mut all = Vec::new();
+        for id in image.brokers.keys().filter(|id| image.is_active(**id)) {
+            let wanted = self.reports.of(image, *id).and_then(|report| report.wanted_replicas.get(&topic));
+            all.push(*wanted.unwrap_or(&NONE));
+        }
+        WantedReplicas {
+            count: all.iter().map(|wanted| wanted.count).min().unwrap_or(0),
+            commits_meanwhile: all.iter().all(|wanted| wanted.commits_meanwhile),
+        }
     }
 
     /// Returns the brokers to replace; none while so many are down that the cause is likely not in them.

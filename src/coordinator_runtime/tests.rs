@@ -172,7 +172,13 @@ fn partition(dir: &std::path::Path, isr: &[i32]) -> Arc<Partition> {
     let id = TopicPartition { topic: Sum::TOPIC.into(), partition: PartitionIndex(0) };
     let partition = Partition::new(id, host::random::uuid(), Arc::new(log), Rules::default(), Arc::default());
     let (replicas, isr) = (vec![NodeId(1), NodeId(2)], isr.iter().copied().map(NodeId).collect());
-    let leadership = PartitionLeadership { leader_epoch: EPOCH, partition_epoch: PartitionEpoch(0), replicas, isr };
+    let leadership = PartitionLeadership {
+        leader_epoch: EPOCH,
+        partition_epoch: PartitionEpoch(0),
+        replicas,
+        isr,
+        newcomers: Vec::new(),
+    };
     partition.become_leader(NodeId(1), leadership, 30_000).unwrap();
     Arc::new(partition)
 }

@@ -137,7 +137,7 @@ impl Replicas<'_> {
     /// Returns how many in-sync replicas must have room. Whatever `min.insync.replicas` allows, disks that fill up
     /// together do not turn three copies into one.
     fn needed(&self) -> usize {
-        let replicas = self.registered.replicas.len();
+        let replicas = self.registered.established_replicas();
         let least = if replicas >= 3 { 2 } else { 1 };
         self.partition.min_insync_replicas().min(replicas).max(least)
     }

@@ -43,6 +43,8 @@ pub struct PartitionLeadership {
     pub replicas: Vec<NodeId>,
     /// The in-sync replicas.
     pub isr: Vec<NodeId>,
+    /// The replicas that a reassignment adds, and that are neither in sync nor eligible to lead.
+    pub newcomers: Vec<NodeId>,
 }
 
 /// The broker registrations in the metadata. The leader uses them to decide which replicas may join the ISR.
@@ -80,6 +82,8 @@ pub struct Leader {
     epoch_start: Offset,
     replicas: Vec<NodeId>,
     isr: Vec<NodeId>,
+    /// Without those that have joined the ISR since the last metadata.
+    newcomers: Vec<NodeId>,
     pending: Option<PendingIsrChange>,
     followers: BTreeMap<NodeId, Progress>,
     /// The log start offset that a follower must have stored before it may join the ISR.
@@ -120,6 +124,7 @@ impl Leader {
             epoch_start: end,
             replicas: Vec::new(),
             isr: Vec::new(),
+            newcomers: Vec::new(),
             pending: None,
             followers: BTreeMap::new(),
             required_start: Offset::NONE,
@@ -278,6 +283,7 @@ impl Leader {
         }
         self.replicas = leadership.replicas;
         self.isr = leadership.isr;
+        self.newcomers = leadership.newcomers;
         self.pending = None;
     }
 }

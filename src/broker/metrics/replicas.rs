@@ -145,7 +145,7 @@ fn led(image: &Image, node: NodeId, partition: &Arc<Partition>) -> Option<LedPar
         leader: node,
         replicas: replicas.saturating_sub(adding) as i64,
         in_sync: registration.isr.len() as i64,
-        min_in_sync: partition.min_insync_replicas().min(replicas) as i64,
+        min_in_sync: partition.min_insync_replicas().min(registration.established_replicas()) as i64,
         is_led_by_preferred: registration.replicas.first() == Some(&node),
         is_reassigned: !registration.adding_replicas.is_empty() || !registration.removing_replicas.is_empty(),
         partition: partition.clone(),

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{DeleteRecordsRequest, ElectLeadersRequest};
 use model::batch::BatchSettings;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 
-use crate::lab::{DIRS, Lab, SECOND, batch, produce};
+use crate::lab::{DIRS, Lab, SECOND, batch, offset_commit, produce};
 
 fn replicas(lab: &Lab, topic: &str) -> Vec<i32> {
     lab.topic(3, topic).partitions[0].replica_nodes.iter().map(|id| id.0).collect()
@@ -140,6 +140,32 @@ fn an_internal_topic_gets_the_configured_replicas_and_never_fewer() {
         assert_eq!(lab.topic(3, "__consumer_offsets").partitions[0].isr_nodes.len(), expected, "{settings}");
         assert_eq!(replicas(&lab, "t"), [1, 2]);
     }
+}
+
+#[test]
+fn commits_go_on_while_a_single_replica_gets_more_but_not_past_an_eligible_one() {
+    const OFFSETS: &str = "__consumer_offsets";
+    let lab = Lab::start();
+    let commits = || lab.call(1, 8, &offset_commit()).topics[0].partitions[0].error_code == 0;
+    let in_sync = || lab.topic(1, OFFSETS).partitions[0].isr_nodes.len();
+    lab.create("t", 1, &[1], &[]);
+    lab.node(2).kill();
+    lab.world.run_for(12 * SECOND);
+    lab.create(OFFSETS, 1, &[1], &[]);
+    // Broker 3 still counts as running when the replicas are added, and never copies.
+    lab.node(3).pause();
+    lab.restart(2);
+    let deadline = lab.world.elapsed() + 15 * SECOND;
+    while lab.topic(1, OFFSETS).partitions[0].replica_nodes.len() == 1 {
+        assert!(commits() && lab.world.elapsed() < deadline);
+    }
+    lab.within(15 * SECOND, "broker 2 is in sync", || {
+        assert!(commits());
+        in_sync() == 2
+    });
+    lab.node(2).kill();
+    lab.within(15 * SECOND, "broker 2 is only eligible", || in_sync() == 1);
+    assert!(!commits());
 }
 
 #[test]

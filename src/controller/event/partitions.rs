@@ -94,7 +94,16 @@ pub struct BrokerReport {
     /// The usable space of its emptiest log directory; 0 if all are short of space.
     pub usable_bytes: Option<u64>,
     /// The replication factors in its configuration.
-    pub wanted_replicas: BTreeMap<InternalTopic, usize>,
+    pub wanted_replicas: BTreeMap<InternalTopic, WantedReplicas>,
+}
+
+/// What a broker asks for an internal topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WantedReplicas {
+    /// The replication factor.
+    pub count: usize,
+    /// True if the broker, as a leader, does not count new replicas towards `min.insync.replicas`.
+    pub commits_meanwhile: bool,
 }
 
 /// Replicas that lack committed records, although the metadata says that they have all.

@@ -82,3 +82,25 @@ fn a_new_topic_avoids_a_full_disk_unless_that_costs_a_replica_or_a_rack() {
     assert_eq!(placed_beside_full_disk("aaa"), [1, 2, 3]);
     assert_eq!(placed_beside_full_disk("abbc"), [1, 2, 3, 4]);
 }
+
+#[test]
+fn no_replica_is_added_if_an_earlier_release_would_refuse_writes_meanwhile() {
+    let topic = model::InternalTopic::named("__consumer_offsets").unwrap();
+    for (replicas, is_upgraded, expected) in [(&[1][..], true, 3), (&[1], false, 1), (&[1, 2], false, 3)] {
+        let script = &mut cluster_with(3, "min.insync.replicas=2");
+        send(script, "", create(vec![assigned(topic.name(), 1, &[(0, replicas)])]));
+        for id in 1..=3 {
+            let wanted = crate::WantedReplicas { count: 3, commits_meanwhile: is_upgraded || id != 1 };
+            let report = BrokerReport {
+                broker: NodeId(id),
+                epoch: heartbeat(script, id).epoch,
+                leaderless: Default::default(),
+                usable_bytes: None,
+                wanted_replicas: [(topic, wanted)].into(),
+            };
+            send(script, "", Event::BrokerReport(report));
+        }
+        pass_seconds(script, 4, &[1, 2, 3]);
+        assert_eq!(partition(script.shard.latest(), topic.name(), 0).replicas.len(), expected, "{replicas:?}");
+    }
+}

@@ -168,6 +168,18 @@ impl Partition {
         self.directories.get(at).copied()
     }
 
+    /// Returns the replicas that a reassignment adds, and that are neither in sync nor eligible to lead.
+    pub fn newcomers(&self) -> Vec<NodeId> {
+        let is_new =
+            |id: &NodeId| self.adding_replicas.contains(id) && !self.isr.contains(id) && !self.elr.contains(id);
+        self.replicas.iter().copied().filter(is_new).collect()
+    }
+
+    /// Returns the number of the other replicas, to which a leader limits `min.insync.replicas`.
+    pub fn established_replicas(&self) -> usize {
+        self.replicas.len() - self.newcomers().len()
+    }
+
     /// Returns true during a reassignment.
     pub fn is_reassigning(&self) -> bool {
         !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()

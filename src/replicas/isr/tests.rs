@@ -31,6 +31,7 @@ impl Case {
             partition_epoch: PartitionEpoch(partition_epoch),
             replicas: vec![NodeId(1), NodeId(2), NodeId(3)],
             isr: isr.iter().copied().map(NodeId).collect(),
+            newcomers: Vec::new(),
         };
         self.partition.become_leader(NodeId(1), leadership, 60_000).unwrap();
     }

@@ -226,7 +226,7 @@ impl ReplicaManager {
             false => self.partitions.leaderless.lock().remove(&partition.key()),
         };
         let is_automatic = |healing: &HealingConfig| match registered.removing_replicas[..] {
-            [] => healing.add_internal_replicas && InternalTopic::named(&partition.id.topic).is_some(),
+            [] => healing.add_internal_replicas && InternalTopic::named_or_schemas(&partition.id.topic).is_some(),
             ref removed => healing.broker_replace_after_ms > 0 && removed.iter().all(|id| !self.brokers.is_alive(*id)),
         };
         // A log that has just been opened has no leader epoch, and has joined nothing.
@@ -256,6 +256,7 @@ impl ReplicaManager {
             partition_epoch: registered.partition_epoch,
             replicas: registered.replicas.clone(),
             isr: registered.isr.clone(),
+            newcomers: registered.newcomers(),
         };
         self.fetchers.remove_partition(partition.topic_id, partition.id.partition);
         let from = partition.log().end_offset();

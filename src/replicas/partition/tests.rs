@@ -30,6 +30,7 @@ fn leadership(partition_epoch: i32, replicas: &[i32]) -> PartitionLeadership {
         partition_epoch: PartitionEpoch(partition_epoch),
         replicas,
         isr: vec![NodeId(1)],
+        newcomers: Vec::new(),
     }
 }
 

@@ -56,8 +56,11 @@ impl Leader {
     }
 
     /// Returns `min.insync.replicas`, limited to the number of replicas.
+    ///
+    /// Unlike in Kafka, a new replica counts only once it has been in sync, so that adding it stops no writes. That is
+    /// safe under any controller: eligible leader replicas count, so nothing is committed while there is one.
     pub fn effective_min_isr(&self) -> usize {
-        self.min_insync.min(self.followers.len() + 1)
+        self.min_insync.min(self.followers.len().saturating_sub(self.newcomers.len()) + 1)
     }
 
     /// Returns true if a follower outside the ISR has caught up and is eligible to join. The high watermark waits for

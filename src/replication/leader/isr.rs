@@ -78,6 +78,7 @@ impl Leader {
                 }
                 self.assert_next_epochs(leader_epoch, partition_epoch);
                 self.partition_epoch = partition_epoch;
+                self.newcomers.retain(|id| !isr.contains(id));
                 self.isr = isr;
                 self.pending = None;
                 self.on_tick(now, brokers)

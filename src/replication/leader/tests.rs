@@ -46,6 +46,7 @@ fn leadership(leader_epoch: i32, partition_epoch: i32, isr: &[i32]) -> Partition
         partition_epoch: PartitionEpoch(partition_epoch),
         replicas: nodes(&[1, 2, 3]),
         isr: nodes(isr),
+        newcomers: Vec::new(),
     }
 }
 
@@ -349,4 +350,20 @@ fn the_low_watermark_is_the_lowest_log_start_offset_of_live_replicas() {
     case.leader.isr = nodes(&[1, 3]);
     assert_eq!(low(&case, 8), 7, "fenced broker 2 should be ignored");
     assert_eq!(low(&case, 6), 6, "the leader's own log start offset should count too");
+}
+
+#[test]
+fn a_new_replica_counts_towards_min_insync_replicas_once_it_has_been_in_sync() {
+    let mut case = case(&[1], 10, 10);
+    let growing = PartitionLeadership { newcomers: nodes(&[2, 3]), ..leadership(5, 8, &[1]) };
+    let _ = case.leader.on_metadata(growing, Timestamp(0), &case.brokers);
+    assert_eq!(case.append(11), advanced(11));
+    assert_eq!(case.leader.acknowledged(Offset(11)), Some(Ok(())));
+    let joining = case.fetch(2, 11).isr_change.unwrap();
+    let _ = case.accept(&joining);
+    let _ = case.append(12);
+    case.now = 2 * CONFIG.lag_max_ms;
+    let leaving = case.leader.on_tick(Timestamp(case.now), &case.brokers).isr_change.unwrap();
+    assert_eq!(case.accept(&leaving).high_watermark, None, "replica 2 is eligible, before any metadata says so");
+    assert_eq!(case.leader.check_min_isr(), Err(ErrorCode::NotEnoughReplicas));
 }

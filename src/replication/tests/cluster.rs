@@ -225,6 +225,7 @@ impl Cluster {
             partition_epoch: PartitionEpoch(image.partition_epoch),
             replicas: BROKERS.map(NodeId).to_vec(),
             isr: image.isr.iter().copied().map(NodeId).collect(),
+            newcomers: Vec::new(),
         };
         let mut effects = LeaderEffects::default();
         if image.leader == id {

@@ -191,6 +191,8 @@ schema! {
         name: String, 0+;
         /// The number of replicas.
         replicas: i16, 0+;
+        /// True if the broker, as a leader, does not count new replicas towards `min.insync.replicas`.
+        commits_meanwhile: bool, 0+, tag 0;
     }
 }
 

@@ -116,7 +116,11 @@ fn report(request: &BrokerHeartbeatRequest) -> Option<BrokerReport> {
         leaderless: state.leaderless.iter().map(|log| (log.id.key(), (log.leader_epoch, log.summary()))).collect(),
         usable_bytes: state.usable_bytes.try_into().ok(),
         wanted_replicas: wanted
-            .filter_map(|it| InternalTopic::named_or_schemas(&it.name).zip(it.replicas.try_into().ok()))
+            .filter_map(|it| {
+                let topic = InternalTopic::named_or_schemas(&it.name)?;
+                let count = it.replicas.try_into().ok()?;
+                Some((topic, controller::WantedReplicas { count, commits_meanwhile: it.commits_meanwhile }))
+            })
             .collect(),
     })
 }
