@@ -89,6 +89,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot repair {{ $value }} replicas"
           description: Consumers may be stuck. `ottla cluster health` names the partitions and the remedy.
+      - alert: CommittedRecordsDropped
+        expr: max by (topic, partition, offsets) (ottla_records_dropped_timestamp_seconds) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} has dropped the offsets {{ $labels.offsets }}"
+          description: Write the records again if you can. `ottla cluster health` lists all. This ends after 24 hours.
       - alert: LastingFailure
         expr: ottla_lasting_failures > 0
         for: 5m

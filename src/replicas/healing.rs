@@ -14,11 +14,12 @@
 //! | `repairs` | the steps of one attempt |
 //! | `holes`, `answers`, `sources` | fill a hole, choose among the other copies, and ask one of them |
 //! | `aside` | removes the bad files in the end |
-//! | `reports` | tells peers, the controller and operators |
+//! | `reports`, `dropped` | tell peers, the controller and operators |
 
 mod answers;
 mod aside;
 mod attempts;
+mod dropped;
 mod holes;
 mod recurrence;
 mod repairs;

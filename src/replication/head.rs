@@ -14,6 +14,9 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use crate::epochs::{CheckpointError, EpochCache};
 use crate::producers::{Producers, SnapshotError};
 
+/// The most entries of [`Head::dropped`]. Beyond that, the two oldest become one that spans both.
+const MAX_DROPPED: usize = 32;
+
 /// What a log knows of itself that its segments do not tell.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Head {
@@ -23,8 +26,8 @@ pub struct Head {
     pub origin: Origin,
     /// An offset that the log had committed or synced before it became shorter. See [`Head::lost_end`].
     pub had: Option<Offset>,
-    /// The committed records that the replica has given up most recently.
-    pub dropped: Option<Dropped>,
+    /// The committed records that the replica has given up, in that order.
+    pub dropped: Vec<Dropped>,
 }
 
 /// Committed records that a partition goes on without.
@@ -34,6 +37,18 @@ pub struct Dropped {
     pub offsets: Range<Offset>,
     /// When they were given up.
     pub at: Timestamp,
+}
+
+impl Dropped {
+    /// The end of the offsets if only a replica that is away can tell how many there were, if any.
+    pub const UNKNOWN_END: Offset = Offset(i64::MAX);
+    /// How long operators are told.
+    const REPORTED_MS: u64 = 24 * 3_600_000;
+
+    /// Returns true while operators are told. A time far in the future comes from a wrong clock, and does not count.
+    pub fn is_recent(&self, now: Timestamp) -> bool {
+        now.0.abs_diff(self.at.0) < Self::REPORTED_MS
+    }
 }
 
 impl Head {
@@ -69,8 +84,20 @@ impl Head {
     /// Notes that the partition goes on without these committed records. The log then counts as whole.
     pub fn give_up(&mut self, offsets: Range<Offset>, at: Timestamp) {
         self.had = None;
-        if !offsets.is_empty() {
-            self.dropped = Some(Dropped { offsets, at });
+        self.note_dropped(offsets, at);
+    }
+
+    /// As [`Head::give_up`], but a short log stays short.
+    pub fn note_dropped(&mut self, offsets: Range<Offset>, at: Timestamp) {
+        if offsets.is_empty() {
+            return;
+        }
+        self.dropped.retain(|earlier| earlier.is_recent(at) && earlier.offsets != offsets);
+        self.dropped.push(Dropped { offsets, at });
+        if self.dropped.len() > MAX_DROPPED {
+            let oldest = self.dropped.remove(0).offsets;
+            let next = &mut self.dropped[0].offsets;
+            *next = next.start.min(oldest.start)..next.end.max(oldest.end);
         }
     }
 }
@@ -169,5 +196,23 @@ impl Beginning {
     /// The leader epoch of the last record.
     pub fn last_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest_epoch()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dropped_offsets_are_all_covered_by_a_bounded_list_for_a_day() {
+        let mut head = Head::default();
+        for first in (0..100).step_by(2) {
+            head.note_dropped(Offset(first)..Offset(first + 1), Timestamp(0));
+        }
+        assert_eq!(head.dropped.len(), MAX_DROPPED);
+        assert!((0..100).step_by(2).all(|at| head.dropped.iter().any(|it| it.offsets.contains(&Offset(at)))));
+        assert!(head.dropped[0].is_recent(Timestamp(86_399_999)));
+        head.note_dropped(Offset(7)..Offset(8), Timestamp(86_400_000));
+        assert_eq!(head.dropped.len(), 1);
     }
 }

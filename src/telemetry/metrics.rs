@@ -372,6 +372,8 @@ metrics! {
         "Batches that were refused because a record lacked the schema that its topic demands.";
     Gauge DAMAGED_REPLICAS "ottla_damaged_replicas" "Replicas with damage that is not repaired yet.";
     Gauge LOST_OFFSETS "ottla_lost_offsets" "Offsets of this broker's replicas of which no good copy is left.";
+    Gauge RECORDS_DROPPED "ottla_records_dropped_timestamp_seconds"
+        "When a replica dropped committed records, by topic, partition and offsets. The latest 100 of the last 24 hours.";
     Counter REPAIRS "ottla_repairs_total" "Damaged segments and missing stretches of records that were repaired.";
     Counter REPAIRED_BYTES "ottla_repaired_bytes_total" "Bytes that repairs have copied from other replicas or from the tier.";
     Counter SCRUBBED_BYTES "ottla_scrubbed_bytes_total" "Bytes that the scrubber and ottla partition verify have checked.";

@@ -55,6 +55,7 @@ pub fn write(page: &mut Page, replicas: &ReplicaManager) {
     let (damaged, lost) = replicas.healing.damaged_replicas_and_lost_offsets();
     page.value(&metrics::DAMAGED_REPLICAS, damaged as f64);
     page.value(&metrics::LOST_OFFSETS, lost as f64);
+    write_dropped(page, replicas.healing.dropped_records());
 
     let hosted = replicas.partitions.all();
     let published = replicas.metadata.published();
@@ -131,6 +132,20 @@ fn write_logs(page: &mut Page, hosted: &[Arc<Partition>]) {
 
 fn labels<'a>(partition: &'a Partition, index: &'a str) -> [(&'static str, &'a str); 2] {
     [("topic", &partition.id.topic), ("partition", index)]
+}
+
+fn write_dropped(page: &mut Page, mut dropped: wire::own_fields::DroppedRecords) {
+    /// A power cut may shorten every log at once.
+    const MAX_SERIES: usize = 100;
+    dropped.stretches.sort_by_key(|stretch| std::cmp::Reverse(stretch.timestamp));
+    let mut family = page.family(&metrics::RECORDS_DROPPED);
+    for stretch in dropped.stretches.iter().take(MAX_SERIES) {
+        let partition = stretch.partition.to_string();
+        let last = if stretch.last < stretch.first { "unknown".to_owned() } else { stretch.last.to_string() };
+        let offsets = format!("{}-{last}", stretch.first);
+        let labels = [("topic", stretch.topic.as_str()), ("partition", &partition), ("offsets", &offsets)];
+        family.add(&labels, (stretch.timestamp.0 / 1000) as f64);
+    }
 }
 
 /// Returns the state of a partition; `None` if this broker does not lead it.

@@ -10,6 +10,7 @@ use host::troubles::Trouble;
 use metadata::{Delta, Image, MetadataVersion, Partition as PartitionRegistration, Topic};
 use model::InternalTopic;
 use model::{BrokerEpoch, DirectoryId, NodeId, PartitionIndex, TopicId, TopicPartition};
+use replication::head::Dropped;
 use replication::leader::{BrokerView, PartitionLeadership};
 use storage::log::{Log, LogConfig, OpenError};
 use storage::manager::{CreateError, LogSpec};
@@ -275,6 +276,7 @@ impl ReplicaManager {
                     partition = %partition.id, %from, %epoch,
                     "unclean leader election: any records from this offset on are lost"
                 );
+                partition.log().note_dropped(from..Dropped::UNKNOWN_END, host::clock::now());
             }
         }
     }

@@ -92,6 +92,12 @@ impl Log {
         self.disk.has_new_starts.set();
     }
 
+    /// As [`Log::give_up`], but a short log stays short, and the caller logs the loss.
+    pub fn note_dropped(&self, offsets: Range<Offset>, now: Timestamp) {
+        self.view.publish(|shape| shape.head.note_dropped(offsets, now));
+        self.disk.has_new_starts.set();
+    }
+
     /// Takes over what the log that this one replaces knows of its past.
     pub(super) fn inherit_head(&self, replaced: Head) -> Result<(), StorageError> {
         self.view.publish(|shape| shape.head = Head { start: shape.head.start, ..replaced });

@@ -3,7 +3,7 @@
 //! ```text
 //! start 300 trimmed
 //! had 512                          the log is short while it ends below this offset
-//! dropped 400 420 1700000000000    first offset, end, time
+//! dropped 400 420 1700000000000    first offset, end, time; a line for each stretch
 //! reset 300 4 56                   base offset, and the sizes of the leader epochs and the producer snapshot
 //!                                  after an empty line: those two, and the first batch
 //! ```
@@ -84,7 +84,7 @@ fn encode(head: &Head, reset: Option<&Beginning>) -> Vec<u8> {
     if let Some(had) = head.had {
         text += &format!("had {had}\n");
     }
-    if let Some(Dropped { offsets, at }) = &head.dropped {
+    for Dropped { offsets, at } in &head.dropped {
         text += &format!("dropped {} {} {}\n", offsets.start, offsets.end, at.0);
     }
     let Some(reset) = reset else { return (text + "\n").into_bytes() };
@@ -107,7 +107,7 @@ fn decode(content: &[u8]) -> Option<(Head, Option<Beginning>)> {
             ["start", start, _] => head.restart(offset(start)?, Origin::Trimmed),
             ["had", had] => head.had = Some(offset(had)?),
             ["dropped", from, upto, at] => {
-                head.dropped = Some(Dropped { offsets: offset(from)?..offset(upto)?, at: Timestamp(at.parse().ok()?) });
+                head.dropped.push(Dropped { offsets: offset(from)?..offset(upto)?, at: Timestamp(at.parse().ok()?) });
             }
             ["reset", base, epochs_len, snapshot_len] => {
                 let (epochs, rest) = attached.split_at_checked(epochs_len.parse().ok()?)?;

@@ -3,6 +3,7 @@
 mod brokers;
 pub mod controllers;
 mod damage;
+mod dropped;
 mod probes;
 mod problem;
 mod remote_storage;
@@ -51,9 +52,12 @@ pub struct Health {
     pub partitions: usize,
     /// The problems, the worst first. Among equally bad ones, causes come before their effects.
     pub problems: Vec<Problem>,
-    /// What will become a problem unless someone acts. The cluster still counts as healthy.
+    /// What will become a problem unless someone acts, and dropped records. The cluster still counts as healthy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Problem>,
+    /// The committed records that were dropped in the last 24 hours. Each entry also has a warning.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dropped: Vec<dropped::DroppedRecords>,
     /// The brokers that have repaired damage since they started.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub repairs: Vec<damage::Repairs>,
@@ -109,6 +113,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
 
     let (mut listed_brokers, mut reachable, mut repairs) = (Vec::new(), Vec::new(), Vec::new());
     let mut warnings = Vec::new();
+    let mut dropped = Vec::new();
     for broker in &registered {
         let id = broker.broker_id.0;
         let dirs = dirs.get(&id).filter(|_| !broker.is_fenced);
@@ -126,6 +131,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
                 let (damaged, repaired) = damage::of(id, dirs, &|arguments| command_line(cluster, arguments));
                 problems.extend(damaged);
                 repairs.extend(repaired);
+                dropped.extend(dropped::of(dirs));
                 reachable.push(id);
             }
             Some(Err(error)) => {
@@ -138,6 +144,8 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     if let Some((id, reported)) = active.filter(|(id, _)| !reachable.contains(id)) {
         troubles::add(&format!("controller {id}"), reported, &mut problems, &mut warnings);
     }
+    dropped::merge(&mut dropped);
+    warnings.extend(dropped.iter().map(dropped::DroppedRecords::warning));
     problems.extend(topic_problems);
     problems.extend(probes::offsets_topic(cluster, &reachable, running.len()).await?);
     // The partitions without a reachable leader have been reported.
@@ -151,7 +159,16 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     problems.sort_by_key(|it| (it.severity, it.subject.starts_with("topic ") && !it.message.ends_with("no leader")));
 
     let (is_healthy, brokers) = (problems.is_empty(), registered.len());
-    Ok(Health { is_healthy, brokers, partitions: partitions.len(), problems, warnings, repairs, listed_brokers })
+    Ok(Health {
+        is_healthy,
+        brokers,
+        partitions: partitions.len(),
+        problems,
+        warnings,
+        dropped,
+        repairs,
+        listed_brokers,
+    })
 }
 
 async fn topic_problems(

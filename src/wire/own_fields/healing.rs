@@ -38,6 +38,27 @@ schema! {
         producers: Bytes, 0+;
     }
 
+    /// The committed records that the replicas of a broker have dropped lately. A DescribeLogDirs response has this
+    /// field together with `NodeTroubles`.
+    message DroppedRecords versions 0-0, flexible 0+ {
+        /// The stretches of offsets.
+        stretches: Vec<DroppedOffsets>, 0+;
+    }
+
+    /// Offsets whose records a partition goes on without.
+    struct DroppedOffsets {
+        /// The name of the topic.
+        topic: String, 0+;
+        /// The index of the partition.
+        partition: PartitionIndex, 0+;
+        /// The first offset.
+        first: Offset, 0+;
+        /// The last one; -1 if the broker cannot tell how many there were, if any.
+        last: Offset, 0+;
+        /// When they were dropped.
+        timestamp: Timestamp, 0+;
+    }
+
     /// The state of one replica.
     struct ReplicaReport {
         /// The name of the topic.
@@ -252,6 +273,10 @@ impl OwnField for ReplicaQuery {
 
 impl OwnField for ReplicaReports {
     const TAG: i32 = 0x4f83;
+}
+
+impl OwnField for DroppedRecords {
+    const TAG: i32 = 0x4f8d;
 }
 
 impl OwnField for ReplicaOrders {

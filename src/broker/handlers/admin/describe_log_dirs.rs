@@ -34,6 +34,9 @@ impl Handle<DescribeLogDirs> for Node {
             return Response::from(body).into();
         }
         requests::troubles::answer(&request.0.unknown_tagged_fields, &mut body.unknown_tagged_fields);
+        if own_fields::is_requested::<own_fields::NodeTroubles>(&request.0.unknown_tagged_fields) {
+            own_fields::insert(&mut body.unknown_tagged_fields, &self.replicas.healing.dropped_records());
+        }
         let mut requested: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
         for topic in request.0.topics.iter().flatten() {
             requested.entry(topic.topic.as_str()).or_default().extend(&topic.partitions);

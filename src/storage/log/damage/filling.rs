@@ -88,12 +88,15 @@ impl Log {
     /// Gives up the records of a hole, so that readers pass over it. An empty batch takes them to its end.
     pub fn skip_hole(self: &Arc<Self>, offsets: Range<Offset>, now: Timestamp) -> Result<(), CleanError> {
         let base_offset = offsets.end.plus(-1);
-        let mut filling = self.begin_filling(offsets, self.truncations(), now)?;
+        let mut filling = self.begin_filling(offsets.clone(), self.truncations(), now)?;
         let leader_epoch = self.epoch_at(base_offset).unwrap_or(LeaderEpoch::NONE);
         let mut batch = BatchBuilder::new(BatchSettings { base_offset, leader_epoch, ..BatchSettings::default() });
         // An old timestamp, so that the batch holds up no retention.
         batch.append(None, None, &[], Timestamp(0));
         filling.append(&empty_batch_header(&Batch::first(&batch.build()?)?))?;
+        // This comes first, so that no crash hides the loss.
+        self.note_dropped(offsets, now);
+        self.store_head()?;
         filling.finish(true)
     }
 }

@@ -1,0 +1,58 @@
+//! Committed records that partitions go on without.
+//!
+//! They are warnings, not problems: nothing in the cluster is left to fix, and scripts wait for it to be healthy.
+
+use kafka_protocol::messages::DescribeLogDirsResponse;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wire::own_fields;
+
+use super::problem::{Problem, Severity, problem};
+use crate::time::format_datetime;
+
+/// Committed records that were dropped in the last 24 hours.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+pub struct DroppedRecords {
+    topic: String,
+    partition: i32,
+    /// The first offset.
+    first: i64,
+    /// The last offset that is known to have been committed; missing if no running broker knows of one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last: Option<i64>,
+    /// When they were dropped, in milliseconds since 1970.
+    timestamp: i64,
+}
+
+/// Returns what a broker has reported. Apache Kafka reports nothing.
+pub fn of(response: &DescribeLogDirsResponse) -> impl Iterator<Item = DroppedRecords> {
+    let reported = own_fields::get::<own_fields::DroppedRecords>(&response.unknown_tagged_fields).unwrap_or_default();
+    reported.stretches.into_iter().map(|stretch| DroppedRecords {
+        topic: stretch.topic,
+        partition: stretch.partition.0,
+        first: stretch.first.0,
+        last: (stretch.last >= stretch.first).then_some(stretch.last.0),
+        timestamp: stretch.timestamp.0,
+    })
+}
+
+/// Sorts the reports. Of those that replicas give of the same loss, keeps the one that knows the most.
+pub fn merge(all: &mut Vec<DroppedRecords>) {
+    all.sort();
+    all.reverse();
+    all.dedup_by(|a, b| a.topic == b.topic && a.partition == b.partition && a.first == b.first);
+    all.reverse();
+}
+
+impl DroppedRecords {
+    pub fn warning(&self) -> Problem {
+        let Self { topic, partition, first, .. } = self;
+        let what = match self.last {
+            Some(last) => format!("the committed offsets {first}-{last} were dropped"),
+            None => format!("an unclean election dropped any records from offset {first} on"),
+        };
+        let message = format!("partition {partition}: {what} at {}", format_datetime(self.timestamp));
+        let advice = "see \"Dropped records\" in docs/healing.md; this warning ends after 24 hours";
+        problem(Severity::Risk, format!("topic {topic}"), message, advice)
+    }
+}
