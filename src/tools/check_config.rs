@@ -90,7 +90,7 @@ fn report(finding: Finding) -> FindingReport {
 }
 
 /// Reads the file exactly as a node does.
-fn properties(file: &Path) -> Result<Vec<(String, String)>, ToolError> {
+pub(crate) fn properties(file: &Path) -> Result<Vec<(String, String)>, ToolError> {
     let bytes = host::fs::read(file).map_err(|error| ToolError::file(file, error))?;
     config::parse_properties(&crate::input::server_properties(file, &bytes)?)
         .map_err(|error| ToolError::file(file, error))

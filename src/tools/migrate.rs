@@ -1,10 +1,11 @@
 //! `ottla migrate`: prepares the move of a cluster's nodes from Apache Kafka to Ottla.
 
 mod finding;
+mod formats;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use client::cluster::Cluster;
 use config::{ConfigSource, FindingKind, Settings};
@@ -33,7 +34,7 @@ pub enum Command {
 /// The options of `ottla migrate check`.
 #[derive(Debug, clap::Args)]
 pub struct CheckArgs {
-    /// Also checks a node's `server.properties`, with its key stores and logins. Use it on that node's machine.
+    /// Also checks a node's `server.properties`, with its key stores, logins and segments. Use it on that node's machine.
     #[arg(long, short, value_name = "FILE")]
     config: Option<PathBuf>,
 }
@@ -65,6 +66,7 @@ impl ClusterCommand for Migrate {
         let (brokers, of_brokers) = of_brokers(cluster, &partitions, startup_check).await?;
         let (topics, of_topics) = of_topics(cluster, &partitions).await?;
         findings.extend(of_brokers.into_iter().chain(of_topics));
+        findings.extend(formats::of_partitions(cluster, &partitions).await?);
         findings.extend(of_mirrors(cluster).await);
         findings.sort_by_key(|finding| finding.severity);
 
@@ -82,6 +84,8 @@ async fn of_file(file: Option<PathBuf>, startup_check: StartupCheck) -> Result<V
         return Ok(vec![Finding::note("nodes", message)]);
     };
     let subject = file.display().to_string();
+    let settings: Settings = check_config::properties(&file)?.into_iter().collect();
+    let of_segments = apart(move || of_segments(settings)).await?;
     let found = apart(move || check_config::findings(&file, startup_check)).await??;
     let finding = |found: config::Finding| {
         let message = found.key.map_or_else(|| found.message.clone(), |key| format!("{key}: {}", found.message));
@@ -90,7 +94,13 @@ async fn of_file(file: Option<PathBuf>, startup_check: StartupCheck) -> Result<V
             _ => Finding::note(&subject, message),
         }
     };
-    Ok(found.into_iter().map(finding).collect())
+    Ok(found.into_iter().map(finding).chain(of_segments).collect())
+}
+
+fn of_segments(settings: Settings) -> Vec<Finding> {
+    // Invalid settings are an obstacle already.
+    let Ok(config) = config::NodeConfig::from_settings(settings) else { return Vec::new() };
+    config.log_dirs.iter().flat_map(|dir| formats::of_log_dir(Path::new(dir))).collect()
 }
 
 /// Returns the number of brokers, and the findings in their settings. Brokers with equal findings share them.

@@ -10,7 +10,7 @@ use serde::Serialize;
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "MigrationSeverity")]
 pub enum Severity {
-    /// An Ottla node would not start, or the check could not find out.
+    /// An Ottla node would not start or not serve some records, or the check could not find out.
     Obstacle,
     /// An Ottla node would start, and behave differently in this respect.
     Note,

@@ -28,3 +28,26 @@ async fn only_obstacles_fail_the_check() {
     assert!(output.starts_with("obstacle: server.properties: ") && output.contains("absent.jks"), "{output}");
     assert_eq!(code, 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_segment_of_an_old_format_is_an_obstacle() {
+    let shell = Shell::start(&[]).await;
+    shell.ok("ottla topic create orders --partitions 3");
+    // These batches are too large for the first request.
+    shell.ok("for p in 0 1; do head -c 40000 /dev/urandom | base64 | tr -d '\\n' | ottla produce orders --partition $p; done");
+    let mut settings = config::preset::single_node();
+    settings.insert("log.dirs".into(), "kafka".into());
+    let lines: Vec<String> = settings.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
+    shell.write("server.properties", &lines.concat());
+    let check = "ottla migrate check --config server.properties";
+    let segment = "kafka/old-0/00000000000000000000.log";
+    for current in ["", &"\0".repeat(100), "offset..sizecrc.\x02"] {
+        shell.write(segment, current);
+        let output = shell.ok(check);
+        assert!(!output.contains("message format"), "{output}");
+    }
+    for magic in 0..=1 {
+        shell.write(segment, &format!("offset..sizecrc.{}", char::from(magic)));
+        shell.fails(check, &format!("{segment}: messages of format {magic}"));
+    }
+}
