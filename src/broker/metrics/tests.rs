@@ -79,7 +79,12 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
     commit(&mut client, "billing", 0, 2).await;
 
     let pages = NodePages::new(running.metrics_sources().unwrap(), Console::default());
+    let log = pages.sources.logs.get(&model::TopicPartition::new("orders", 1)).unwrap();
+    log.note_dropped(model::Offset(0)..model::Offset(7), host::clock::now());
     let page = pages.collect().await;
+    assert!(
+        value(&page, r#"ottla_records_dropped_timestamp_seconds{topic="orders",partition="1",offsets="0-6"}"#) > 0.0
+    );
     // The sizes of the logs are surveyed only now and then.
     while !pages.collect().await.contains(metrics::DIRECTORY_GROWTH.source) {
         host::task::sleep(std::time::Duration::from_millis(200)).await;

@@ -207,6 +207,7 @@ fn offsets_are_skipped_only_when_no_replica_can_have_them() {
     lab.within(20 * SECOND, "the record is known to be lost", is_lost);
     assert!(serves(&lab, 1, 1) && serves(&lab, 1, 3));
     assert_eq!(skip(), 0);
+    assert_eq!(crate::dropped::dropped(&lab, 1), [(2, 2)]);
     lab.within(40 * SECOND, "both replicas lead readers on", || serves(&lab, 1, 2) && serves(&lab, 2, 2));
 }
 

@@ -154,12 +154,12 @@ fn commits_go_on_while_a_single_replica_gets_more_but_not_past_an_eligible_one()
     lab.create(OFFSETS, 1, &[1], &[]);
     // Broker 3 still counts as running when the replicas are added, and never copies.
     lab.node(3).pause();
+    lab.node(2).cut_to(lab.node(1));
     lab.restart(2);
-    let deadline = lab.world.elapsed() + 15 * SECOND;
-    while lab.topic(1, OFFSETS).partitions[0].replica_nodes.len() == 1 {
-        assert!(commits() && lab.world.elapsed() < deadline);
-    }
-    lab.within(15 * SECOND, "broker 2 is in sync", || {
+    lab.within(15 * SECOND, "replicas are added", || lab.topic(1, OFFSETS).partitions[0].replica_nodes.len() == 3);
+    assert!(commits() && in_sync() == 1);
+    lab.world.heal();
+    lab.within(45 * SECOND, "broker 2 is in sync", || {
         assert!(commits());
         in_sync() == 2
     });

@@ -6,6 +6,7 @@ mod client_quotas;
 mod cluster;
 mod damage;
 mod deposed;
+mod dropped;
 mod every_version;
 mod full_disks;
 mod healing;

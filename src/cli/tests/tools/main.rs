@@ -4,6 +4,7 @@ mod apply;
 mod changes;
 mod commands;
 mod connecting;
+mod dropped;
 mod files;
 mod groups;
 mod json;

@@ -88,7 +88,7 @@ fn a_log_stays_short_until_it_has_caught_up_or_leads() {
         log.close().unwrap();
         let log = open(closed_at(root.path(), 11));
         assert_eq!(log.lost_end(), None);
-        assert_eq!(log.head().dropped, leads.then_some(Dropped { offsets: Offset(9)..Offset(11), at: NOW }));
+        assert_eq!(log.head().dropped.pop(), leads.then_some(Dropped { offsets: Offset(9)..Offset(11), at: NOW }));
     }
 }
 
