@@ -14,6 +14,7 @@ use model::{Offset, Timestamp};
 use super::segment::Segment;
 use super::segment_list::SegmentList;
 use super::{CleanError, Log, StorageError, Writer, files};
+use crate::checkpoints;
 
 /// Unsynced changes outside of the segments.
 #[derive(Debug)]
@@ -133,6 +134,17 @@ impl Log {
             writer.listed_with_aborted = list.with_aborted;
         }
         Ok(())
+    }
+
+    /// Returns the offset to write in the checkpoint file `name`, or `None` if the log gets no entry there. The log start
+    /// offset is written even if the first segment implies it, because a power cut can bring earlier ones back.
+    pub(crate) fn checkpoint_entry(&self, name: &str) -> Option<Offset> {
+        match name {
+            checkpoints::RECOVERY_POINT => Some(self.recovery_checkpoint()),
+            checkpoints::HIGH_WATERMARK => Some(self.high_watermark_checkpoint()),
+            checkpoints::CLEANED => self.cleaner_checkpoint(),
+            _ => Some(self.start_offset()).filter(|start| self.is_tiered() || start.0 > 0),
+        }
     }
 
     /// Returns the value for `recovery-point-offset-checkpoint`. This is normally the recovery point. If the segment

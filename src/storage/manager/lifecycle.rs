@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use model::{BrokerEpoch, Offset, TopicPartition};
+use model::{BrokerEpoch, TopicPartition};
 
 use super::{CreateError, Directory, Hosted, LogManager, Unopened, names};
 use crate::checkpoints::{self, CheckpointError, Offsets};
 use crate::dirs::{self, LogDir};
-use crate::log::{Log, OpenError, StorageError};
+use crate::log::{OpenError, StorageError};
 
 impl LogManager {
     /// Deletes the log of a partition, and its future log. Both become unavailable immediately; their files are removed
@@ -114,7 +114,7 @@ impl LogManager {
                 self.unopened.lock().keys().filter_map(|at| Some((at.clone(), *on_disk.get(at)?))).collect();
             let (logs, future_logs) = (self.logs.read(), self.future_logs.read());
             let here = logs.iter().chain(&*future_logs).filter(|(_, hosted)| Arc::ptr_eq(&hosted.dir, dir));
-            offsets.extend(here.filter_map(|(at, hosted)| Some((at.clone(), point(&hosted.log, name)?))));
+            offsets.extend(here.filter_map(|(at, hosted)| Some((at.clone(), hosted.log.checkpoint_entry(name)?))));
             offsets
         };
         let written = directory.checkpoints.write(name, offsets);
@@ -135,16 +135,5 @@ impl LogManager {
 
     pub(super) fn all_hosted(&self) -> Vec<(TopicPartition, Hosted)> {
         self.logs.read().iter().map(|(at, hosted)| (at.clone(), hosted.clone())).collect()
-    }
-}
-
-/// Returns the offset to write for `log` in the checkpoint file `name`, or `None` if the log gets no entry there. The
-/// log start offset is written even if the first segment implies it, because a power cut can bring earlier ones back.
-fn point(log: &Log, name: &str) -> Option<Offset> {
-    match name {
-        checkpoints::RECOVERY_POINT => Some(log.recovery_checkpoint()),
-        checkpoints::HIGH_WATERMARK => Some(log.high_watermark_checkpoint()),
-        checkpoints::CLEANED => log.cleaner_checkpoint(),
-        _ => Some(log.start_offset()).filter(|start| log.is_tiered() || start.0 > 0),
     }
 }
