@@ -213,7 +213,10 @@ impl<'a> LogLoader<'a> {
             Ok(epochs) => {
                 self.has_stored_epochs = text.is_ok_and(|text| text.ends_with('\n') && text.lines().count() > 1);
                 self.trust_flushed = self.options.clean || self.has_stored_epochs;
-                self.epochs = epochs;
+                // A file that is torn within its last number parses, and would tell a wrong log start offset.
+                if self.trust_flushed {
+                    self.epochs = epochs;
+                }
             }
             Err(error) => {
                 tracing::warn!(dir = %self.options.dir.display(), error, "rebuilding the leader epochs from the log");
