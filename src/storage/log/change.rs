@@ -23,7 +23,7 @@ use replication::producers::Producers;
 
 use super::segment::Segment;
 use super::view::{self, Shape};
-use super::{Log, ReadError, StorageError, Writer, head_file};
+use super::{Log, ReadError, StorageError, Writer, head_file, snapshots};
 
 pub(super) enum Change {
     /// Raises the log start offset, at most to the high watermark. No segment goes yet.
@@ -143,7 +143,9 @@ impl Log {
             return Ok(());
         }
         // The next segment's name may be all that tells where the log ends. Without it, offsets would begin again at 0.
+        // Its snapshot is all that will tell the earlier producers.
         if below >= self.recovery_point() && self.has_unflushed_segments() {
+            snapshots::sync(&self.partition_dir, self.view.segments()[count].base)?;
             self.partition_dir.open("", host::fs::sync_dir)?;
         }
         let dropped = self.view.splice(0..count, &[]);

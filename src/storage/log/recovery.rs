@@ -344,17 +344,35 @@ impl<'a> LogLoader<'a> {
                 dir = %self.options.dir.display(), %end, %log_start,
                 "the log end offset is below the log start offset; deleting all segments"
             );
+            self.carry_producers_to(log_start)?;
             for segment in std::mem::take(segments) {
                 self.delete_segment(&segment)?;
             }
-            self.epochs.clear();
-            self.snapshots.remove(self.partition_dir, |_| true)?;
-            self.producers = None;
             self.start.before_segments = BeforeSegments::Nothing;
+        }
+        // Beside the new segment, an epoch of the old records would pass for that of the log start offset.
+        if self.epochs.earliest().is_some() {
+            self.epochs.clear();
+            host::fs::write_whole(self.partition_dir.path(files::EPOCHS), self.epochs.to_checkpoint().as_bytes())?;
         }
         let preallocate = self.options.config.preallocate.then_some(self.options.config.segment_bytes);
         segments.push(Arc::new(Segment::create(self.partition_dir, log_start, self.now, preallocate)?));
         Ok(log_start)
+    }
+
+    /// Keeps the producers of the committed batches of a log that ends below `start`, in a snapshot at that offset.
+    fn carry_producers_to(&mut self, start: Offset) -> io::Result<()> {
+        if self.options.config.is_replicated {
+            // Another replica may know the batches in between.
+            self.doubt_producers(Some(start.plus(-1)))?;
+        }
+        let Some(recovered) = self.producers.take() else { return Ok(()) };
+        let committed = recovered.below(self.options.high_watermark);
+        if !committed.is_empty() {
+            self.snapshots.restore(self.partition_dir, start, &committed.to_snapshot())?;
+            host::fs::sync_dir(&self.options.dir)?;
+        }
+        Ok(())
     }
 
     /// Returns the producer state at the log end offset (`UnifiedLog.rebuildProducerState`).
