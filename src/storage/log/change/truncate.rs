@@ -27,11 +27,7 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, offset: Offset, now: Timesta
     if offset < first_base {
         // A tiered log keeps its start offset, so that it never disowns remote segments. Its leader has the rest.
         let start = if log.is_tiered() { offset.min(log.start_offset()) } else { offset };
-        let mut beginning = Beginning::after(log.producers_below(start));
-        if log.head().origin == Origin::Skipped {
-            beginning = beginning.skipped();
-        }
-        return reset::apply(log, writer, &beginning, now);
+        return start_over(log, writer, log.producers_below(start), now);
     }
 
     let mut kept = log.view.segments().to_vec();
@@ -41,6 +37,10 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, offset: Offset, now: Timesta
     let tail = active.end_below(offset).map_err(|error| log.blame(&active, error))?;
     let end = tail.next_offset;
     let producers = producers_at(log, writer, &kept, end, now)?;
+    if end < log.start_offset() {
+        // The start goes down. A crash must not leave it there with the deleted records.
+        return start_over(log, writer, producers, now);
+    }
     let mut epochs = log.leader_epochs();
     let has_new_epochs = epochs.truncate_from_end(end);
 
@@ -51,14 +51,20 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, offset: Offset, now: Timesta
         log.write_head_if_changed().map_err(|error| log.fail(error))?;
     }
     log.publish_cut(end, epochs, producers, |shape| {
-        if end < shape.head.start {
-            shape.head.restart(end, shape.head.origin);
-        }
         shape.segments = kept.into();
         shape.end = LogEnd { end, base: active.base, size: tail.end };
     });
     active.set_missing_from(None);
     cut_files(log, writer, removed, tail, has_new_epochs, now).map_err(|error| log.fail(error))
+}
+
+/// Empties the log, which then starts at the end offset of `producers`.
+fn start_over(log: &Log, writer: &mut Writer, producers: Producers, now: Timestamp) -> Result<(), StorageError> {
+    let mut beginning = Beginning::after(producers);
+    if log.head().origin == Origin::Skipped {
+        beginning = beginning.skipped();
+    }
+    reset::apply(log, writer, &beginning, now)
 }
 
 /// Makes sure that a truncation at `offset` removes no more than it should, and sets committed records aside.
