@@ -148,6 +148,11 @@ impl Log {
             snapshots::sync(&self.partition_dir, self.view.segments()[count].base)?;
             self.partition_dir.open("", host::fs::sync_dir)?;
         }
+        // Should the checkpoints be lost, only the head tells that the log starts in the tier.
+        if below > self.start_offset() && !host::fs::exists(self.partition_dir.path(head_file::HEAD_FILE)) {
+            let stored = self.head_file.lock();
+            self.write_head(&stored, None)?;
+        }
         let dropped = self.view.splice(0..count, &[]);
         if !dropped.iter().all(|segment| segment.is_sound()) {
             self.note_repair();

@@ -115,6 +115,10 @@ impl Log {
         writer.unsynced.epochs = true;
         *self.epochs.file.lock() = EpochFile::Current;
         let text = self.epochs.read().to_checkpoint();
+        // A log that has just left the tier may be tiered again after a crash, and could not rebuild a torn file.
+        if self.durability.has_checkpoints() && self.stored_start_offset() < self.first_segment_base() {
+            return host::fs::write_whole(self.partition_dir.path(files::EPOCHS), text.as_bytes());
+        }
         files::write_epochs(&self.partition_dir, &text, &self.config.load())
     }
 }

@@ -1,4 +1,5 @@
-//! Stores the [`Head`] of a log, and a reset that has begun. A log has no such file until its head first changes.
+//! Stores the [`Head`] of a log, and a reset that has begun. A log has no such file until its head first changes, or
+//! until it leaves records to the tier.
 //!
 //! ```text
 //! start 300 trimmed
