@@ -44,9 +44,11 @@ impl Damage {
             Some(read) => read?,
         };
         let damage = Self { replay_from: gaps.replay_from.map_or(i64::MAX, |from| from.0).into(), ..Self::default() };
+        // The gap file of an earlier repair may have said that the snapshots lack the batches of a hole.
+        let may_have_lost_doubt = !gaps.is_stored && !set_aside.is_empty();
         *damage.gaps.lock() = gaps;
         *damage.set_aside.lock() = set_aside;
-        damage.may_have_replayed_holes.store(awaits_salvage, SeqCst);
+        damage.may_have_replayed_holes.store(awaits_salvage || may_have_lost_doubt, SeqCst);
         Ok(damage)
     }
 
