@@ -212,7 +212,9 @@ impl ReplicaManager {
     pub(super) fn note_if_in_sync(&self, partition: &Partition, registered: &PartitionRegistration) {
         let is_in_sync = registered.leader != NodeId::NONE && registered.isr.contains(&self.metadata.id());
         if is_in_sync && partition.log().lost_end().is_none() {
-            self.logs.note_in_sync(&partition.id, partition.min_insync_replicas().min(registered.replicas.len()));
+            // The leader may commit without the replicas that a move is adding.
+            let settled = registered.replicas.len().saturating_sub(registered.adding_replicas.len());
+            self.logs.note_in_sync(&partition.id, partition.min_insync_replicas().min(settled));
         }
     }
 
