@@ -100,6 +100,9 @@ impl Reports {
         let last_leader = partition.last_known_elr.first().copied();
         let (leader, covers_all) = LogSummary::most_complete(&logs, last_leader)?;
         let deposition = self.depositions.get(&key).filter(|it| it.leaderless_epoch == partition.leader_epoch);
+        // A partition with few replicas has committed records without those that a move is adding.
+        let settled = partition.replicas.len().saturating_sub(partition.adding_replicas.len());
+        let min_isr = min_isr.min(settled.max(1));
         let evidence = Evidence { partition, min_isr, logs, last_leader, deposed: deposition.map(|it| it.leader) };
 
         let best = evidence.log_of(leader)?;

@@ -25,6 +25,6 @@ pub trait ControllerLink: Send + Sync {
     /// Waits before a retry.
     fn pause(&self) -> BoxFuture<'_, ()>;
 
-    /// Sends the next heartbeat at once, because a log directory may have failed.
+    /// Sends the next heartbeat at once, because a log directory may have failed or a replica is in doubt.
     fn send_heartbeat(&self);
 }

@@ -9,6 +9,7 @@ use client::ChannelBuilder;
 use client::protocol::{joined, string, topic_name};
 use config::NodeConfig;
 use host::simulation::{DiskFaults, Machine, World};
+use host::system::PerProcess;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
@@ -24,12 +25,15 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
 use model::batch::{BatchBuilder, BatchSettings};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 pub const SECOND: Duration = Duration::from_secs(1);
 /// The first one also has the metadata log.
 pub const DIRS: [&str; 2] = ["/a", "/b"];
 
 pub const CLUSTER_ID: &str = "b3R0bGEtdGVzdC1vZi0zIA";
+
+static STOP: PerProcess<Notify> = PerProcess::new(Notify::new);
 
 pub struct Lab {
     pub world: World,
@@ -52,9 +56,14 @@ impl Lab {
 
     /// Adds `settings` to those of each node. All nodes share the folder `/store`.
     pub fn with(controllers: &[i32], settings: &str) -> Self {
+        Self::with_features(controllers, settings, &[])
+    }
+
+    /// As [`Lab::with`], with feature levels that differ from the defaults.
+    pub fn with_features(controllers: &[i32], settings: &str, features: &[(String, i16)]) -> Self {
         let world = World::new(seed::get());
         let nodes = Vec::from_iter(
-            [1, 2, 3].iter().chain(controllers).map(|id| start_node(&world, *id, controllers, settings)),
+            [1, 2, 3].iter().chain(controllers).map(|id| start_node(&world, *id, controllers, settings, features)),
         );
         let client = world.add_machine("client");
         client.inspect(|| host::fs::create_dir_all("/store")).unwrap();
@@ -66,6 +75,12 @@ impl Lab {
 
     pub fn node(&self, id: i32) -> &Machine {
         &self.nodes[id as usize - 1].0
+    }
+
+    /// Shuts a node down cleanly.
+    pub fn stop(&self, id: i32) {
+        self.node(id).spawn(async { STOP.get().notify_one() });
+        self.within(30 * SECOND, "the node stops", || !self.node(id).is_running());
     }
 
     /// Starts a node that was killed.
@@ -200,7 +215,13 @@ impl Lab {
     }
 }
 
-fn start_node(world: &World, id: i32, controllers: &[i32], settings: &str) -> (Machine, NodeConfig) {
+fn start_node(
+    world: &World,
+    id: i32,
+    controllers: &[i32],
+    settings: &str,
+    features: &[(String, i16)],
+) -> (Machine, NodeConfig) {
     let (role, listener) =
         if controllers.contains(&id) { ("controller", "CONTROLLER://:9093") } else { ("broker", "PLAINTEXT://:9092") };
     let text = format!(
@@ -212,7 +233,8 @@ fn start_node(world: &World, id: i32, controllers: &[i32], settings: &str) -> (M
     );
     let (node, config) = (world.add_machine(&format!("node{id}")), NodeConfig::from_text(&text, &[]).unwrap());
     node.add_disk(DIRS[1]);
-    node.inspect(|| broker::format(&config, CLUSTER_ID, Default::default())).unwrap();
+    let options = broker::FormatOptions { features: features.to_vec(), ..Default::default() };
+    node.inspect(|| broker::format(&config, CLUSTER_ID, options)).unwrap();
     run(&node, config.clone());
     (node, config)
 }
@@ -220,7 +242,13 @@ fn start_node(world: &World, id: i32, controllers: &[i32], settings: &str) -> (M
 fn run(node: &Machine, config: NodeConfig) {
     node.start(async move {
         let running = Running::start(config).await.unwrap();
-        panic!("the node has failed: {}", running.failed().await);
+        let stop = STOP.get();
+        tokio::select! {
+            biased;
+            reason = running.failed() => panic!("the node has failed: {reason}"),
+            () = stop.notified() => {}
+        }
+        running.stop().await.unwrap();
     });
 }
 

@@ -7,6 +7,7 @@ mod cluster;
 mod damage;
 mod deposed;
 mod dropped;
+mod elections;
 mod every_version;
 mod full_disks;
 mod healing;

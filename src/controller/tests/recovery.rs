@@ -93,3 +93,61 @@ fn replicas_that_damage_has_emptied_wait_for_the_one_with_the_records() {
     report(script, 2, 5, 5);
     assert_eq!(partition(script.shard.latest(), "t", 0).leader, NodeId(2));
 }
+
+/// Returns three brokers that report their logs, and a partition that broker 1 leads.
+fn reporting_cluster() -> Script {
+    let mut script = cluster(3);
+    pass_seconds(&mut script, 20, &[]);
+    for broker in 1..=3 {
+        restart(&mut script, broker, 100 + broker as u8, true);
+        send_heartbeat(&mut script, broker);
+    }
+    send(&mut script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
+    script
+}
+
+fn five_records() -> LogSummary {
+    let epochs = vec![(LeaderEpoch(0), Offset(0))];
+    LogSummary { high_watermark: Offset(5), end: Offset(5), epochs, ..LogSummary::default() }
+}
+
+fn leader(script: &Script) -> i32 {
+    partition(script.shard.latest(), "t", 0).leader.0
+}
+
+#[test]
+fn a_follower_gets_one_comparison_in_a_row() {
+    let script = &mut reporting_cluster();
+    let object = |script: &mut Script, broker, leader_epoch| {
+        let objections = [((id(1), PartitionIndex(0)), (LeaderEpoch(leader_epoch), five_records()))].into();
+        let epoch = heartbeat(script, broker).epoch;
+        send(script, "", Event::Doubts(Doubts { broker: NodeId(broker), epoch, short: vec![], objections }));
+        leader(script)
+    };
+    assert_eq!(object(script, 2, 0), -1);
+    (1..=3).for_each(|broker| report(script, broker, 5, 5));
+    assert_eq!(object(script, 3, 0), 1, "that leadership is over");
+    assert_eq!(object(script, 2, 2), 1);
+    assert_eq!(object(script, 3, 2), -1);
+}
+
+#[test]
+fn intact_replicas_prove_nothing_if_they_left_under_a_lower_minimum() {
+    for (intact_min_isr, expected) in [(Some(2), 2), (Some(1), -1), (None, -1)] {
+        let script = &mut reporting_cluster();
+        alter_isr(script, 1, new_isr(script, &[1]));
+        fence(script, 2);
+        fence(script, 3);
+        fence(script, 1);
+        pass_seconds(script, 20, &[]);
+        for broker in [2, 3] {
+            let features = script.shard.latest().brokers[&NodeId(broker)].features.clone();
+            send(script, "", Event::RegisterBroker(RegisterBroker { features, ..registration(broker) }));
+        }
+        for broker in [2, 3, 2] {
+            pass_seconds(script, 11, &[2, 3]);
+            report_log(script, broker, LogSummary { intact_min_isr, ..five_records() });
+        }
+        assert_eq!(leader(script), expected);
+    }
+}

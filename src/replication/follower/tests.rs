@@ -328,3 +328,25 @@ fn a_few_new_partitions_do_not_restart_a_large_session() {
     let additions = [0..1_000, 1_000..1_001, 1_001..10_000, 10_000..10_300, 10_300..15_000];
     assert_eq!(additions.map(&mut is_worth_with), [true, true, true, false, true]);
 }
+
+#[test]
+fn a_follower_objects_only_to_a_loss_of_committed_records_that_can_be_avoided() {
+    let cost = |last_epoch, to, leader_end, committed, kind| {
+        let log = View { high_watermark: 8, ..log_with(&[(0, 0), (last_epoch, 5)], 10) };
+        let order = Truncation {
+            to: Offset(to),
+            leader_epoch: LeaderEpoch(9),
+            leader_end: Offset(leader_end),
+            leader_high_watermark: Offset(committed),
+        };
+        order.cost(&log, kind)
+    };
+    let lost = Offset(5)..Offset(8);
+    assert_eq!(cost(1, 8, 8, 0, LogKind::Plain), Cost::Nothing);
+    assert_eq!(cost(1, 5, 5, 5, LogKind::Plain), Cost::Avoidable(lost.clone()));
+    assert_eq!(cost(1, 5, 5, 6, LogKind::Plain), Cost::Unavoidable(lost.clone()));
+    assert_eq!(cost(1, 5, 5, 5, LogKind::Compacted), Cost::Avoidable(lost));
+    assert_eq!(cost(1, 5, 10, 5, LogKind::Compacted), Cost::Nothing, "compaction has removed the epoch");
+    assert_eq!(cost(77, 5, 10, 5, LogKind::Plain), Cost::Nothing, "the epoch is damaged");
+    assert_eq!(cost(1, 5, 5, 5, LogKind::Mirrored), Cost::Nothing);
+}
