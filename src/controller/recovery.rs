@@ -53,6 +53,8 @@ pub(crate) struct Choice {
     is_safe: bool,
     /// True if it has every committed record, synced or not.
     is_proven: bool,
+    /// True if a deposed leader and the follower that has objected to it were both compared.
+    settles_objection: bool,
     are_all_blank: bool,
     has_heard_all: bool,
     /// The offset below which it still has records that another replica has deleted.
@@ -113,6 +115,7 @@ impl Reports {
             leader,
             is_safe: is_proven || (is_complete && evidence.has_enough_witnesses()),
             is_proven,
+            settles_objection: deposition.is_some_and(|it| it.has_heard_both(&evidence)),
             are_all_blank: evidence.are_all_blank(),
             has_heard_all: evidence.has_heard_all(),
             required_start: evidence.required_start(best),
@@ -178,7 +181,8 @@ impl Controller {
         // An eligible replica that is down may have records that the others had not synced.
         let has_eligible = !partition.isr.is_empty() || !partition.elr.is_empty();
         let loses_nothing = if has_eligible { choice.is_proven } else { choice.is_safe };
-        if !loses_nothing && !allows_unclean {
+        // An objection must not cost a partition its service. The choice is no worse than the leader that it had.
+        if !loses_nothing && !allows_unclean && !choice.settles_objection {
             return None;
         }
 

@@ -60,7 +60,7 @@ impl DoubtedReplicas {
         if let Some((_, from)) = first_later
             && from < lost_end
         {
-            log.give_up(from..lost_end, host::clock::now());
+            log.give_up(from..self.logs.committed_below(&partition.id, lost_end), host::clock::now());
         }
     }
 

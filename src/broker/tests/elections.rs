@@ -49,7 +49,7 @@ fn restore(lab: &Lab, backup: Option<&Backup>) {
 
 fn restart(lab: &Lab, ids: &[i32]) {
     ids.iter().for_each(|id| lab.restart(*id));
-    lab.world.run_for(30 * SECOND);
+    lab.world.run_for(18 * SECOND);
 }
 
 fn kill(lab: &Lab, id: i32) {
@@ -116,6 +116,21 @@ fn followers_obey_a_short_leader_after_an_unclean_election() {
     restart(&lab, &[2]);
     restart(&lab, &[3]);
     assert_all_in_sync(&lab, 2);
+}
+
+#[test]
+fn an_objection_ends_in_an_election_although_a_replica_is_gone_for_good() {
+    let lab = start(true);
+    restore(&lab, Some(&stopped_with_backup(&lab)));
+    restart(&lab, &[1]);
+    lab.call(1, 2, &ElectLeadersRequest::default().with_election_type(1).with_topic_partitions(None));
+    // A new replica ends the leader's recovery, and then the controller forgets the unclean election.
+    lab.wipe(3);
+    restart(&lab, &[3]);
+    kill(&lab, 3);
+    restart(&lab, &[4]);
+    restart(&lab, &[2]);
+    assert_eq!(lab.write(2, "t", 0, -1), (0, 5));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Topic};
 use model::{LeaderEpoch, LogSummary, NodeId};
 
-use super::{Key, compares_logs, find};
+use super::{Evidence, Key, compares_logs, find};
 use crate::brokers::check_epoch;
 use crate::draft::Draft;
 use crate::partition_change::PartitionChange;
@@ -21,6 +21,13 @@ pub(super) struct Deposition {
     pub(super) leaderless_epoch: LeaderEpoch,
     /// The followers that have caused this comparison, or those directly before it.
     objectors: Vec<NodeId>,
+}
+
+impl Deposition {
+    pub(super) fn has_heard_both(&self, evidence: &Evidence<'_>) -> bool {
+        let has_reported = |id: &NodeId| evidence.log_of(*id).is_some();
+        has_reported(&self.leader) && self.objectors.last().is_some_and(has_reported)
+    }
 }
 
 impl Controller {
@@ -98,7 +105,9 @@ impl Controller {
         let Some((topic, partition)) = find(image, key) else { return false };
         let (_, allows_unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
         let has_missed_one = self.reports.unclean_elections.get(&key).copied() > log.last_epoch();
-        allows_unclean || partition.recovering || has_missed_one
+        // Nobody has ordered the election that ends a comparison, so a replica that was down then gets its own.
+        let was_ordered = self.earlier_objectors(key, partition).is_empty();
+        allows_unclean || (was_ordered && (partition.recovering || has_missed_one))
     }
 
     /// Returns the followers whose objections have led to the election of the current leader.

@@ -239,7 +239,7 @@ impl ReplicaManager {
             && let Some(lost_end) = log.lost_end()
         {
             // It has all that its leader has committed, so the rest will not come back.
-            log.give_up(log.end_offset()..lost_end, host::clock::now());
+            log.give_up(log.end_offset()..self.logs.committed_below(&partition.id, lost_end), host::clock::now());
         }
         let is_added = registered.adding_replicas.contains(&self.metadata.id());
         partition.set_membership(if registered.isr.contains(&self.metadata.id()) {

@@ -122,6 +122,7 @@ impl LogManager {
             let is_in_sync_elsewhere = in_sync_elsewhere.contains(&job.at);
             match id.and_then(|_| Log::open(OpenOptions { is_in_sync_elsewhere, ..options.clone() }, now)) {
                 Ok(log) => {
+                    self.note_opened(&job.at, &log, &options);
                     let hosted = Hosted { log: log.into(), dir: job.directory.dir.clone() };
                     Ok(Some((job.at, job.is_future, hosted)))
                 }

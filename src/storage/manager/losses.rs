@@ -1,18 +1,21 @@
 //! Keeps a replica whose directory has vanished, or whose topic id is damaged, from passing for a new one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 
 use model::{Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use super::LogManager;
-use crate::log::{self, OpenError};
+use crate::log::{self, Log, OpenError, OpenOptions};
 
 #[derive(Debug, Default)]
 pub(super) struct Losses {
     topic_ids: BTreeMap<TopicName, TopicId>,
     /// The offsets that vanished logs had reached, until they are created again.
     pub(super) vanished: BTreeMap<(TopicId, PartitionIndex), Offset>,
+    /// The records that short logs had synced, but not known as committed.
+    uncommitted: BTreeMap<TopicPartition, Range<Offset>>,
 }
 
 impl LogManager {
@@ -24,6 +27,21 @@ impl LogManager {
     /// Returns the replicas that had records, and have no directory yet. Their new logs will be short.
     pub fn vanished(&self) -> Vec<(TopicId, PartitionIndex)> {
         self.losses.lock().vanished.keys().copied().collect()
+    }
+
+    /// Returns the end of the committed records among those that a log has lost below `lost_end`.
+    pub fn committed_below(&self, at: &TopicPartition, lost_end: Offset) -> Offset {
+        match self.losses.lock().uncommitted.get(at) {
+            Some(uncommitted) if uncommitted.end == lost_end => uncommitted.start,
+            _ => lost_end,
+        }
+    }
+
+    /// Notes the high watermark of a log that ends below its recovery point.
+    pub(super) fn note_opened(&self, at: &TopicPartition, log: &Log, options: &OpenOptions) {
+        if log.lost_end() == Some(options.recovery_point) {
+            self.losses.lock().uncommitted.insert(at.clone(), options.high_watermark..options.recovery_point);
+        }
     }
 
     /// Reads the topic id of a log, and mends slight damage. The log would otherwise be taken for a stray.
