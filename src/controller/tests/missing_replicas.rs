@@ -99,8 +99,9 @@ fn no_replica_is_added_if_an_earlier_release_would_refuse_writes_meanwhile() {
                 wanted_replicas: [(topic, wanted)].into(),
             };
             send(script, "", Event::BrokerReport(report));
+            // The controller checks when a report arrives, at most every two seconds.
+            pass_seconds(script, 4, &[1, 2, 3]);
         }
-        pass_seconds(script, 4, &[1, 2, 3]);
         assert_eq!(partition(script.shard.latest(), topic.name(), 0).replicas.len(), expected, "{replicas:?}");
     }
 }
