@@ -23,6 +23,7 @@ mod world;
 pub use dice::Delay;
 pub use disk::DiskFaults;
 pub use dns::DnsFaults;
+pub use file_system::Image;
 pub use machine::{Crash, Machine, Timing};
 pub use world::World;
 

@@ -13,6 +13,9 @@ use crate::fs::power::{Entry, Tree};
 /// A directory's inode and a name in it.
 type Place = (usize, String);
 
+/// The content of each file of a disk, by its absolute path.
+pub type Image = BTreeMap<String, Vec<u8>>;
+
 const ROOT: usize = 0;
 
 #[derive(Debug)]
@@ -60,6 +63,10 @@ impl Inode {
     pub(super) fn is_dir(&self) -> bool {
         self.stored.is_dir
     }
+}
+
+fn content_after_cut(stored: &Node, surviving: usize, dice: &mut Dice) -> Vec<u8> {
+    if stored.since.is_empty() { stored.synced.clone() } else { stored.leave(surviving, dice) }
 }
 
 /// Returns the names on the way to a path. The working directory is the root.
@@ -257,25 +264,73 @@ impl FileSystem {
     pub(super) fn lose_power(&mut self, seed: u64, loses_unsynced_names: bool) {
         let mut dice = Dice::new(seed);
         let surviving = dice.surviving(self.durable, self.journal.len());
-        self.names = std::mem::take(&mut self.first);
-        self.journal[..surviving].iter().for_each(|entry| entry.apply(&mut self.names));
+        self.names = self.names_after_cut(surviving, loses_unsynced_names, &mut dice);
+        self.restart(|stored| content_after_cut(stored, surviving, &mut dice));
+    }
+
+    /// Returns the names that are left if `surviving` entries of the journal are.
+    fn names_after_cut(&self, surviving: usize, loses_unsynced_names: bool, dice: &mut Dice) -> Tree {
+        let mut names = self.first.clone();
+        self.journal[..surviving].iter().for_each(|entry| entry.apply(&mut names));
         if loses_unsynced_names {
             // Inodes are numbered in the order of their creation.
             let mut first_lost = BTreeMap::new();
-            for (name, inode) in self.names.iter().filter(|(name, _)| self.unsynced_names.contains_key(name)) {
+            for (name, inode) in names.iter().filter(|(name, _)| self.unsynced_names.contains_key(name)) {
                 if dice.below(3) == 0 {
                     let first = first_lost.entry(name.0).or_insert(*inode);
                     *first = (*inode).min(*first);
                 }
             }
             let is_lost = |name: &Place, inode: usize| first_lost.get(&name.0).is_some_and(|first| inode >= *first);
-            self.names.retain(|name, inode| !self.unsynced_names.contains_key(name) || !is_lost(name, *inode));
+            names.retain(|name, inode| !self.unsynced_names.contains_key(name) || !is_lost(name, *inode));
         }
-        self.restart(
-            |stored| {
-                if stored.since.is_empty() { stored.synced.clone() } else { stored.leave(surviving, &mut dice) }
-            },
-        );
+        names
+    }
+
+    pub(super) fn image(&self) -> Image {
+        self.image_of(&self.names, |inode| inode.content.clone())
+    }
+
+    pub(super) fn image_after_cut(&self, seed: u64, loses_unsynced_names: bool) -> Image {
+        let mut dice = Dice::new(seed);
+        let surviving = dice.surviving(self.durable, self.journal.len());
+        let names = self.names_after_cut(surviving, loses_unsynced_names, &mut dice);
+        self.image_of(&names, |inode| content_after_cut(&inode.stored, surviving, &mut dice))
+    }
+
+    fn image_of(&self, names: &Tree, mut content_of: impl FnMut(&Inode) -> Vec<u8>) -> Image {
+        let mut files = Vec::new();
+        let mut dirs = vec![(ROOT, String::new())];
+        while let Some((dir, dir_path)) = dirs.pop() {
+            for ((_, name), &inode) in names.range((dir, String::new())..(dir + 1, String::new())) {
+                let path = format!("{dir_path}/{name}");
+                if self.inodes[inode].is_dir() {
+                    dirs.push((inode, path));
+                } else {
+                    files.push((path, content_of(&self.inodes[inode])));
+                }
+            }
+        }
+        Image::from_iter(files)
+    }
+
+    /// Returns a file system in which all of `image` is synced.
+    pub(super) fn from_image(image: &Image, now: Timestamp) -> Self {
+        let mut new = Self::new();
+        for (path, content) in image {
+            let mut inode = ROOT;
+            for name in path.split('/').skip(1) {
+                new.inodes[inode].stored.is_dir = true;
+                inode = *new.names.entry((inode, name.to_owned())).or_insert(new.inodes.len());
+                if inode == new.inodes.len() {
+                    new.inodes.push(Inode::new(false, now));
+                }
+            }
+            new.inodes[inode].content = content.clone();
+            new.inodes[inode].stored.synced = content.clone();
+        }
+        new.first = new.names.clone();
+        new
     }
 
     pub(super) fn wipe(&mut self) {

@@ -13,6 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::dice::{Delay, Dice};
 use super::disk::{Disk, DiskFaults};
 use super::dns::DnsFaults;
+use super::file_system::{FileSystem, Image};
 use super::network::ip_of;
 use super::world::Core;
 use super::{OPEN_FILES, Process};
@@ -216,6 +217,22 @@ impl Machine {
     /// Takes back [`Machine::crash_in`].
     pub fn cancel_crash(&self) {
         self.disk().crash_in = None;
+    }
+
+    /// Returns the files that a crash at this moment could leave on the first disk. The machine runs on.
+    pub fn image_after(&self, crash: Crash) -> Image {
+        let seed = self.0.state.lock().inspections.seed();
+        let disk = self.disk();
+        match crash {
+            Crash::Kill => disk.files.image(),
+            Crash::PowerOff => disk.files.image_after_cut(seed, disk.faults.loses_unsynced_names),
+        }
+    }
+
+    /// Kills the process, and gives the first disk these files. A file that an inspection has open must not be used again.
+    pub fn restore(&self, image: &Image) {
+        self.kill();
+        self.disk().files = FileSystem::from_image(image, self.wall_clock());
     }
 
     /// Kills the process, and replaces all disks with empty ones.
