@@ -1,6 +1,7 @@
 //! `cargo x planted`: checks that the simulation and the enumerating tests find bugs. They are planted in a copy of the
 //! sources, each behind an environment variable, so one build serves for all.
 
+mod crashes;
 mod simulated;
 
 use std::path::{Path, PathBuf};
@@ -13,7 +14,7 @@ use super::{BUILD, command};
 
 const VARIABLE: &str = "OTTLA_PLANTED";
 const SEEDS: u64 = 1_000;
-const LISTS: &[&[Bug]] = &[simulated::BUGS];
+const LISTS: &[&[Bug]] = &[crashes::BUGS, simulated::BUGS];
 
 struct Bug {
     name: &'static str,

@@ -6,6 +6,7 @@ mod compaction_crash;
 mod compaction_model;
 #[cfg(target_os = "linux")]
 mod costs;
+mod crashes;
 mod damage;
 mod diverging;
 mod head;

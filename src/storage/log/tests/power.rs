@@ -27,8 +27,14 @@ fn directory() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
-fn config_of(topic: &str) -> LogConfig {
-    LogConfig { compact: topic == "compacted", min_cleanable_ratio: 0.0, file_delete_delay_ms: 1000, ..small() }
+fn config_of(topic: &str, is_replicated: bool) -> LogConfig {
+    LogConfig {
+        compact: topic == "compacted",
+        is_replicated,
+        min_cleanable_ratio: 0.0,
+        file_delete_delay_ms: 1000,
+        ..small()
+    }
 }
 
 struct World {
@@ -47,6 +53,7 @@ struct World {
     topics: BTreeMap<TopicPartition, (TopicId, ExpectedLog)>,
     /// The number of log directories.
     dirs: u64,
+    is_replicated: bool,
     /// The assigned directory of each moved log.
     assigned: BTreeMap<TopicPartition, DirectoryId>,
     /// All steps so far, printed when a check fails.
@@ -76,6 +83,7 @@ impl World {
             name: "plain",
             topics,
             dirs,
+            is_replicated: seed % 4 >= 2,
             assigned,
             history,
         };
@@ -98,7 +106,7 @@ impl World {
             self.topics.get(partition).is_none_or(|(known, _)| id.is_some_and(|id| id != *known))
         };
         let assigned = |partition: &TopicPartition| self.assigned.get(partition).copied();
-        logs.load(|topic| config_of(topic.as_str()), is_stray, assigned, self.now).unwrap();
+        logs.load(|topic| config_of(topic.as_str(), self.is_replicated), is_stray, assigned, self.now).unwrap();
         logs.dirs().for_each(|dir| dir.disk().write_back.set_part_bytes(512));
         self.logs = Some(logs);
     }
@@ -137,12 +145,13 @@ impl World {
         };
         self.last = Some((step, self.dice.below(2)));
         let log = match self.topics.get(&partition) {
-            Some((id, _)) => logs.get_or_create(&partition, *id, None, &config_of(name)).unwrap(),
+            Some((id, _)) => logs.get_or_create(&partition, *id, None, &config_of(name, self.is_replicated)).unwrap(),
             None => {
                 let id = host::random::uuid();
                 self.history.push(format!("create {name}"));
-                self.topics.insert(partition.clone(), (id, ExpectedLog::new(config_of(name).compact)));
-                logs.get_or_create(&partition, id, None, &config_of(name)).unwrap()
+                self.topics
+                    .insert(partition.clone(), (id, ExpectedLog::new(config_of(name, self.is_replicated).compact)));
+                logs.get_or_create(&partition, id, None, &config_of(name, self.is_replicated)).unwrap()
             }
         };
         let (id, expected) = self.topics.get_mut(&partition).unwrap();
@@ -191,10 +200,11 @@ impl World {
             }
             17 => {
                 let bytes = dice.below(6000) as i64;
-                log.set_config(LogConfig { retention_bytes: bytes, ..config_of(name) });
+                log.set_config(LogConfig { retention_bytes: bytes, ..config_of(name, self.is_replicated) });
                 expected.starts_at(log.end_offset());
+                log.set_leading(true, self.now);
                 log.enforce_retention(self.now).unwrap();
-                log.set_config(config_of(name));
+                log.set_config(config_of(name, self.is_replicated));
                 format!("retain {bytes} bytes")
             }
             18 | 19 => {
@@ -206,7 +216,7 @@ impl World {
                 None => {
                     let here = logs.dir_of(&partition).unwrap();
                     let there = logs.dirs().find(|dir| !Arc::ptr_eq(dir, &here)).unwrap().clone();
-                    logs.create_future_log(&partition, *id, &there, &config_of(name)).unwrap();
+                    logs.create_future_log(&partition, *id, &there, &config_of(name, self.is_replicated)).unwrap();
                     "create a future log".to_owned()
                 }
                 Some((future, dir)) => {
@@ -272,7 +282,11 @@ impl World {
                 Some(log) => expected.check(&log, is_clean, survival_rule),
                 None => expected.check_missing(),
             }
-            let log = logs.get_or_create(partition, *id, None, &config_of(partition.topic.as_str())).unwrap();
+            let log = logs
+                .get_or_create(partition, *id, None, &config_of(partition.topic.as_str(), self.is_replicated))
+                .unwrap();
+            // No other replica knows more.
+            log.restore_producers(&Default::default(), None, self.now).unwrap();
             expected.found(&log);
         }
     }
