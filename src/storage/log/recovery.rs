@@ -409,7 +409,9 @@ impl<'a> LogLoader<'a> {
         if !self.snapshots.has_any(self.start.tier_end().unwrap_or(Offset(0)), max_offset) {
             // Only the tier or another replica knows the producers of the batches before the first segment.
             let deleted = (had_first && self.options.config.is_replicated).then(|| start.plus(-1));
-            self.doubt_producers(self.start.tier_end().or(deleted))?;
+            // From below the first segment: this start may take a snapshot at its base offset, which is wrong too.
+            let in_tier = self.start.tier_end().map(|end| end.plus(-1));
+            self.doubt_producers(in_tier.or(deleted))?;
         }
         Ok(producers)
     }

@@ -109,7 +109,8 @@ fn producers_at(
     if let Some(saved) = writer.savepoints.newest_in(usable, now, expiration_ms) {
         producers = saved;
     }
-    log.doubt_producers(log.first_base_if_lacks_tier(&producers))?;
+    // From below the first segment, at whose base offset the truncation may take a snapshot.
+    log.doubt_producers(log.first_base_if_lacks_tier(&producers).map(|base| base.plus(-1)))?;
     log.doubt_producers(advance(&mut producers, segments, end, |_| Ok(()))?)?;
     Ok(producers)
 }
