@@ -85,7 +85,10 @@ pub(in crate::log) fn finish(
         checkpoints.limit(partition, Limit { recovery_point: base, end: base });
         checkpoints.apply_limits().map_err(io::Error::other)?;
     }
-    for entry in temporary::tidy(&options.dir)?.iter().rev() {
+    let mut found = temporary::tidy(&options.dir)?;
+    // The records go first, from the newest on: without their `.txnindex`, Kafka would show aborted ones.
+    found.sort_by_key(|entry| entry.name.ends_with(files::LOG));
+    for entry in found.iter().rev() {
         if let Some((_, suffix)) = files::parse(&entry.name)
             && (suffix == SNAPSHOT || files::OF_SEGMENT.contains(&suffix))
         {
