@@ -150,6 +150,10 @@ impl Task {
 
     /// Begins a new session too: only its first response lists a partition of which the source has no news.
     fn add(&mut self, route: Route, position: Position) {
+        debug_assert!(
+            position.from == position.log_end || position.last_epoch.is_none(),
+            "a copy that skips should claim no leader epoch at its new start"
+        );
         let key = route.partition.key();
         self.topics.add(&route);
         self.session.remove(key);

@@ -38,7 +38,9 @@ async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>, skipped_t
     let copied_end = copied_end(&partition.log()).max(skipped_to);
     match partition.seal_copy(*epoch, skipped_to, host::clock::now()) {
         Ok((append, aborted)) => mirror.notes.with(key, |note| {
-            note.sealed = Some((*epoch, append.appended.last_offset.plus(1)));
+            let sealed_end = append.appended.last_offset.plus(1);
+            debug_assert!(copied_end <= sealed_end, "the seal should follow on all that was copied");
+            note.sealed = Some((*epoch, sealed_end));
             note.progress.copied_end.get_or_insert(copied_end.0);
             if append.acknowledged.is_some_and(|outcome| outcome.is_err()) {
                 tracing::warn!(partition = %partition.id, "the mirror's stop waits for min.insync.replicas");

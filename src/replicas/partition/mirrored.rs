@@ -32,6 +32,7 @@ impl Partition {
         copied: &Copied<'_>,
         now: Timestamp,
     ) -> Result<LeaderAppend, LeaderAppendError> {
+        debug_assert!(copied.from >= copied.end, "a mirror should not fetch what it has copied");
         self.as_mirror(epoch, Writers::Mirror, copied.end, |log| {
             // The source's log may start within a batch.
             let first = Batch::first(copied.bytes).ok().filter(|batch| batch.last_offset() >= copied.from);
@@ -74,7 +75,9 @@ impl Partition {
                 let (length, rest) = (&batch[8..LEADER_EPOCH_AT], &batch[LEADER_EPOCH_AT + 4..]);
                 bytes.extend([&offset.to_be_bytes()[..], length, &epoch.0.to_be_bytes(), rest].concat());
             }
-            log.append_as_follower(&bytes, epoch, now)
+            let appended = log.append_as_follower(&bytes, epoch, now)?;
+            assert_sealed(log, epoch, skipped_to);
+            Ok(appended)
         })?;
         Ok((append, aborted))
     }
@@ -131,7 +134,10 @@ impl Partition {
         {
             return stale;
         }
+        let start = log.start_offset();
         let appended = write(&log).map_err(LeaderAppendError::Log)?;
+        debug_assert!(log.start_offset() >= start, "a copy's start should not go back on its leader");
+        debug_assert!(log.end_offset() >= end, "a copy's end should not go back on its leader");
         let (end, mut leader) = (log.end_offset(), leader.lock());
         let mut effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
         // A log that has started over has a lower one.
@@ -143,6 +149,19 @@ impl Partition {
         self.log_dir_move.wake();
         Ok(LeaderAppend { appended, acknowledged, leader_term: *leader_term })
     }
+}
+
+/// Checks what clients rely on when a copy becomes an ordinary partition.
+fn assert_sealed(log: &Log, epoch: LeaderEpoch, skipped_to: Offset) {
+    debug_assert!(log.end_offset() >= skipped_to, "a sealed copy should not end below a replica's start");
+    debug_assert!(
+        log.end_offset() == Offset(0) || log.latest_epoch() == Some(epoch),
+        "a sealed copy should end in its leader's epoch"
+    );
+    debug_assert!(
+        log.active_producers().iter().all(|producer| producer.transaction_start == Offset::NONE),
+        "a sealed copy should have no open transaction"
+    );
 }
 
 fn last_batches(log: &Log, timestamp: Timestamp) -> Result<Vec<bytes::Bytes>, BatchError> {
