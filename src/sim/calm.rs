@@ -38,12 +38,16 @@ pub fn run_at_destination(source: &mut Cluster) -> Result<(), Violated> {
     let wait = |source: &mut Cluster, kind, obstacle: &dyn Fn(&Destination) -> Option<String>| {
         source.wait(kind, LIMIT_MS, |it| obstacle(it.destination.as_deref()?))
     };
+    // Before the promotion: a mirror may run for years.
+    wait(source, "damage to a copy does not heal", &|it| damage(&it.cluster))?;
     clients.enter(Phase::Calm);
     wait(source, "a mirror does not stop", &|it| clients.unfinished().filter(|_| it.needs_source()))?;
     source.switch_off();
     wait(source, "a mirror does not stop", &|it| clients.unfinished().filter(|_| !it.has_stopped()))?;
     clients.enter(Phase::Ending);
     wait(source, "a client is stuck", &|_| clients.unfinished())?;
+    wait(source, "damage to a copy does not heal", &|it| damage(&it.cluster))?;
+    wait(source, "damage to a copy does not heal", &|it| it.cluster.nodes.iter().find_map(unhealed_metadata))?;
     wait(source, "the destination does not settle", &|it| unsettled(&it.cluster))?;
     source.at(Site::Destination, |it| clients.start_consumer(&it.add_client_machine("reader"), it.journal.now_ms(), 0));
     wait(source, "a record cannot be read", &|_| clients.unread())?;
@@ -67,7 +71,7 @@ fn damage(cluster: &Cluster) -> Option<String> {
     })
 }
 
-fn short_isr(cluster: &Cluster) -> Option<String> {
+pub fn short_isr(cluster: &Cluster) -> Option<String> {
     let image = cluster.invariants.metadata.newest();
     image.topics().find_map(|topic| {
         let mut partitions = topic.partitions.iter();

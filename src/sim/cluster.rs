@@ -9,6 +9,7 @@ use host::simulation::{Delay, DiskFaults, Machine, World};
 use model::{NodeId, PartitionIndex};
 use seed::Dice;
 
+use crate::backup;
 use crate::destination::Destination;
 use crate::dice::Draw;
 use crate::faults::Victim;
@@ -17,6 +18,7 @@ use crate::invariants::commits::Key;
 use crate::journal::Journal;
 use crate::node::Node;
 use crate::plan::{Crashes, STORE, Shape};
+use crate::rare::Rare;
 use crate::rot::Wound;
 use crate::site::Site;
 
@@ -34,6 +36,8 @@ pub struct Cluster {
     pub journal: Arc<Journal>,
     /// The node that has crashed last, until it is in sync again.
     recovering: Option<i32>,
+    /// The node that has lost its disks in a blackout, or is restored from a backup, until it is in sync again.
+    refilling: Option<i32>,
     /// The voter that has lost its disk, until it may start.
     empty_voter: Option<i32>,
     /// The wounds whose files are deleted, by node. A power cut can bring them back.
@@ -61,6 +65,7 @@ impl Cluster {
             invariants,
             journal,
             recovering,
+            refilling: None,
             empty_voter,
             deleted_wounds,
             destination: None,
@@ -114,6 +119,10 @@ impl Cluster {
     }
 
     fn supervise(&mut self) {
+        backup::restore(self);
+        if self.refilling.is_some_and(|id| self.has_recovered(id)) {
+            self.refilling = None;
+        }
         self.empty_voter.take_if(|id| Self::leader_without(&self.shape, &self.nodes, *id).is_some_and(|it| it != *id));
         self.nodes.iter_mut().filter(|node| Some(node.id) != self.empty_voter).for_each(Node::supervise);
     }
@@ -141,6 +150,9 @@ impl Cluster {
                 journal.violate("a task panics", panic);
             }
             self.forget_healed_wounds();
+            if self.destination.is_some() {
+                self.at(Site::Destination, Self::forget_healed_wounds);
+            }
             self.verdict()?;
         }
         Ok(())
@@ -224,18 +236,34 @@ impl Cluster {
         }
     }
 
-    /// Returns true if all replicas are in sync and undamaged.
-    pub fn is_whole(&self) -> bool {
-        self.nodes.iter().all(|node| node.wounds.is_empty() && self.has_recovered(node.id))
+    /// Returns true if the node would be the only one to have lost records, or to look as if it had.
+    pub fn survives_loss_of(&self, id: i32) -> bool {
+        let has_wounds = self.nodes.iter().any(|node| !node.wounds.is_empty());
+        !has_wounds && self.refilling.is_none_or(|other| other == id) && !self.has_unfilled_replica_besides(id)
     }
 
-    /// Returns true if some partition's first records are on their way. An empty replica looks like a second lost disk.
-    pub fn has_first_records_in_flight(&self) -> bool {
+    /// Keeps other nodes from losing records until this one is in sync again.
+    pub fn note_loss(&mut self, id: i32) {
+        self.refilling = Some(id);
+    }
+
+    /// Returns true if another replica of one of the node's partitions waits for its first records. An empty replica
+    /// looks like a second lost disk.
+    fn has_unfilled_replica_besides(&self, id: i32) -> bool {
         let image = self.invariants.metadata.newest();
-        image.topics().flat_map(|topic| topic.partitions.keys().map(|index| (topic.id, index.0))).any(|key| {
-            let states = || self.nodes.iter().filter_map(|node| crate::invariants::Replicas::state(node, key));
-            states().any(|it| it.end > 0) && states().all(|it| it.high_watermark == 0)
-        })
+        for topic in image.topics() {
+            for (index, partition) in topic.partitions.iter().filter(|(_, it)| it.replicas.contains(&NodeId(id))) {
+                let state = |node: &NodeId| self.invariants.replicas.last_state(node.0, (topic.id, index.0));
+                let is_written = partition.replicas.iter().any(|node| state(node).end > 0);
+                let has_commit = partition.replicas.iter().any(|node| state(node).high_watermark > 0);
+                let is_filled =
+                    |node: &NodeId| state(node).high_watermark > 0 || (has_commit && partition.isr.contains(node));
+                if is_written && !partition.replicas.iter().all(|node| node.0 == id || is_filled(node)) {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     /// Returns true if the node will keep what it has written, until the next fault is admitted.
@@ -249,6 +277,9 @@ impl Cluster {
             let healed = node.wounds.iter().filter(|(key, it)| self.invariants.replicas.has_healed(node, **key, it));
             for key in Vec::from_iter(healed.map(|(key, _)| *key)) {
                 self.journal.tell("fault", format_args!("{} on node {} has healed", node.wounds[&key], node.id));
+                if self.shape.site == Site::Destination {
+                    self.journal.count(Rare::CopyHealed);
+                }
                 let wound = node.wounds.remove(&key);
                 let deleted = wound.filter(|wound| !node.machine.inspect(|| host::fs::exists(&wound.path)));
                 self.deleted_wounds.extend(deleted.map(|wound| ((node.id, key), wound)));

@@ -4,8 +4,11 @@ use std::fmt;
 use std::time::Duration;
 
 use host::simulation::{Crash, Delay, DiskFaults, Machine, Timing};
+use model::TopicPartition;
 use seed::Dice;
 
+use crate::backup;
+use crate::calm;
 use crate::cluster::Cluster;
 use crate::dice::Draw;
 use crate::dns::Dns;
@@ -43,6 +46,16 @@ pub enum Victim {
     Follower(&'static str, i32),
 }
 
+impl Victim {
+    /// Returns the partition that the fault is aimed at, or else one of the checked topic.
+    fn partition(self) -> TopicPartition {
+        match self {
+            Self::Leader(topic, index) | Self::Follower(topic, index) => TopicPartition::new(topic, index),
+            Self::Node(_) | Self::ActiveController => TopicPartition::new(TOPIC, 0),
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     /// A controlled shutdown.
@@ -63,6 +76,8 @@ enum Kind {
     Wipe,
     /// The loss of the disk that does not have the metadata log.
     WipeSecondDisk,
+    /// A copy of a partition's directory, which replaces it at the end, after a clean stop.
+    Restore,
     Pause,
     /// A cut between the node and all others. Clients still reach it.
     Isolate,
@@ -110,6 +125,22 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
     };
     if shape.crashes != Crashes::Never && dice.one_in(2) {
         faults.extend(draw_dns(dice, shape, &faults));
+    }
+    // A copy that is older than `delete.retention.ms` brings deleted keys back.
+    let may_restore = shape.crashes != Crashes::Never && shape.outcast.is_none() && !shape.cleanup.forgets_deletions;
+    if may_restore && dice.one_in(3) {
+        faults.extend(draw_restores(dice, &faults));
+    }
+    faults
+}
+
+/// Draws a few backups, for the victims of other faults.
+fn draw_restores(dice: &mut Dice, others: &[Fault]) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for other in dice.some(3, others) {
+        let lasts_ms = dice.within(1_000..=20_000);
+        let at_ms = dice.below(STORM_MS - lasts_ms);
+        faults.push(Fault { at_ms, lasts_ms, warning_ms: 0, kind: Kind::Restore, seed: dice.next_u64(), ..other });
     }
     faults
 }
@@ -259,9 +290,7 @@ impl Fault {
         let (kind, lasts) = (self.kind, Seconds(self.lasts_ms));
         let is_admitted = match kind {
             Kind::Wipe => cluster.admit_wipe(id),
-            Kind::BlackoutAndWipe(_) => {
-                cluster.is_whole() && !cluster.has_first_records_in_flight() && cluster.admit_wipe(id)
-            }
+            Kind::BlackoutAndWipe(_) => cluster.survives_loss_of(id) && cluster.admit_wipe(id),
             Kind::Crash(_) | Kind::CrashAtWrite(_) | Kind::FailingDisk | Kind::WipeSecondDisk => {
                 cluster.admit_crash(id)
             }
@@ -290,11 +319,8 @@ impl Fault {
                 return Some(Box::new(move |_| machine.cancel_crash()));
             }
             Kind::Blackout(crash) => black_out(cluster, crash, self.lasts_ms, &mut dice),
-            Kind::BlackoutAndWipe(crash) => {
-                cluster.journal.count(Rare::WipedInBlackout);
-                black_out(cluster, crash, self.lasts_ms, &mut dice);
-                cluster.node(id).wipe();
-            }
+            Kind::BlackoutAndWipe(crash) => black_out_and_wipe(cluster, id, crash, self.lasts_ms, &mut dice),
+            Kind::Restore => return backup::take(cluster, id, self.victim.partition(), dice),
             Kind::Rot => {
                 rot::strike(cluster, id, self.victim, &mut dice);
                 return None;
@@ -414,6 +440,16 @@ fn black_out(cluster: &mut Cluster, crash: Crash, longest_ms: u64, dice: &mut Di
         node.crash(crash);
         node.down_until_ms = until_ms - dice.below(longest_ms);
     }
+}
+
+fn black_out_and_wipe(cluster: &mut Cluster, id: i32, crash: Crash, longest_ms: u64, dice: &mut Dice) {
+    cluster.journal.count(Rare::WipedInBlackout);
+    if calm::short_isr(cluster).is_some() {
+        cluster.journal.count(Rare::WipedWithShortIsr);
+    }
+    cluster.note_loss(id);
+    black_out(cluster, crash, longest_ms, dice);
+    cluster.node(id).wipe();
 }
 
 fn crash_after_slow_disk(cluster: &mut Cluster, id: i32, crash: Crash, dice: &mut Dice) {

@@ -5,6 +5,7 @@
 //! history of the [`clients`] at the end of the [`calm`].
 #![allow(clippy::print_stdout, reason = "a command line program writes to the terminal")]
 
+mod backup;
 mod calm;
 mod cleanup;
 mod clients;

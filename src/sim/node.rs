@@ -13,6 +13,7 @@ use model::Uuid;
 use quorum::{METADATA_DIR, QuorumState};
 use tokio::sync::Notify;
 
+use crate::backup::Backup;
 use crate::invariants::commits::Key;
 use crate::journal::Journal;
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, LOG_DIRS, STORE, Shape};
@@ -59,6 +60,8 @@ pub struct Node {
     /// The damage to its replicas that has not healed yet.
     pub wounds: BTreeMap<Key, Wound>,
     pub spoiled_metadata: Option<SpoiledMetadata>,
+    /// What is restored once the node has stopped.
+    pub backup: Option<Backup>,
     is_controller: bool,
     has_broken_disk: bool,
     cluster_id: &'static str,
@@ -73,6 +76,7 @@ struct Process {
     probe: OnceLock<Probe>,
     stop: Notify,
     is_stopping: AtomicBool,
+    has_stopped: AtomicBool,
     /// True if the process has a reason to exit: its disk is or was broken.
     may_fail: AtomicBool,
 }
@@ -161,6 +165,7 @@ impl Node {
             down_until_ms: 0,
             wounds: BTreeMap::new(),
             spoiled_metadata: None,
+            backup: None,
             is_controller: shape.controllers.contains(&id),
             has_broken_disk: false,
             cluster_id: shape.site.cluster_id(),
@@ -220,6 +225,11 @@ impl Node {
     pub fn stop(&self) {
         self.process.is_stopping.store(true, Relaxed);
         self.process.stop.notify_one();
+    }
+
+    /// Returns true if the last process has finished its shutdown, on sound disks.
+    pub fn has_stopped_cleanly(&self) -> bool {
+        self.process.has_stopped.load(Relaxed) && !self.process.may_fail.load(Relaxed)
     }
 
     /// Ends the process, and checks that the node keeps its vote.
@@ -287,6 +297,8 @@ impl Process {
             reason = running.failed() => return Err(reason),
             () = self.stop.notified() => {}
         }
-        running.stop().await.map_err(|error| format!("{error:#}"))
+        running.stop().await.map_err(|error| format!("{error:#}"))?;
+        self.has_stopped.store(true, Relaxed);
+        Ok(())
     }
 }

@@ -33,6 +33,8 @@ events! {
     EligibleElected "an eligible leader replica is elected";
     MostCompleteElected "the most complete replica is elected", logged "the most complete replica";
     WipedInBlackout "a broker loses its disks while all nodes are down";
+    WipedWithShortIsr "the same while a replica is out of sync";
+    Restored "a partition's directory is restored from an older copy";
     Rot "a disk damages committed records";
     RotEverywhere "three replicas of a partition are damaged at once";
     ReadRefused "a disk refuses to read a segment", logged "the disk has refused a read";
@@ -99,6 +101,7 @@ events! {
     MirrorFailed "the source's cleanup overtakes a mirror (--mirror)", logged "the mirror cannot go on";
     CrashInStop "a node goes down while a mirror stops (--mirror)";
     TailReplaced "a follower's copy differs from its leader's (--mirror)", logged "replaced mirrored records";
+    CopyHealed "a damaged replica at the destination heals (--mirror)";
     AbortedByStop "a mirror's stop aborts a transaction (--mirror)";
     ProducerIdCollides "a new producer has the id of a copied one (--mirror)";
 }

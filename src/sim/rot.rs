@@ -123,7 +123,8 @@ fn damage_derived_file(node: &Node, dir: &Path, dice: &mut Dice) -> io::Result<O
     Ok(Some(file.path.clone()))
 }
 
-fn checkpoint(dir: &Path, name: &str, id: &TopicPartition) -> i64 {
+/// Returns a partition's offset in the checkpoint file `name` beside its directory, or 0.
+pub fn checkpoint(dir: &Path, name: &str, id: &TopicPartition) -> i64 {
     let text = fs::read_to_string(dir.with_file_name(name)).unwrap_or_default();
     text.lines()
         .find_map(|line| line.strip_prefix(&format!("{} {} ", id.topic, id.partition))?.parse().ok())

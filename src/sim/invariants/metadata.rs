@@ -132,7 +132,7 @@ impl Metadata {
         let mut committed = Committed::new(TopicPartition::new(METADATA_DIR, 0), Cleanup::default());
         for node in nodes {
             let end = self.seen.get(&node.id).map_or(0, |(_, end)| *end);
-            match segments::read(node, &dir, 0..end, &mut None) {
+            match segments::read_dir(node, &dir, 0..end) {
                 Ok(batches) => {
                     batches.into_iter().for_each(|(batch, _)| committed.add(node.id, batch, &[], &self.journal))
                 }

@@ -29,8 +29,8 @@ pub struct Replicas {
     seen: BTreeMap<i32, Vec<Seen>>,
     /// True if the checked topic has a retention time.
     expires: bool,
-    /// The latest time that any node's wall clock has shown, if the topic expires.
-    latest_wall_ms: i64,
+    /// The latest time that a wall clock has shown while its node led the partition, if the topic expires.
+    leader_wall_ms: BTreeMap<Key, i64>,
     /// True once all replicas have been seen in full. What they lack from then on, they have removed themselves.
     is_rereading: bool,
 }
@@ -85,7 +85,7 @@ fn replicas_of(node: &Node) -> Option<Arc<ReplicaManager>> {
 impl Replicas {
     pub fn new(journal: Arc<Journal>, commits: Arc<Mutex<Commits>>, cleanup: Cleanup) -> Self {
         let (copies, seen, expires) = (Copies::default(), BTreeMap::new(), cleanup.retention_ms.is_some());
-        Self { journal, commits, copies, seen, expires, latest_wall_ms: 0, is_rereading: false }
+        Self { journal, commits, copies, seen, expires, leader_wall_ms: BTreeMap::new(), is_rereading: false }
     }
 
     /// Makes the next check of each replica begin at the start of its log.
@@ -104,13 +104,17 @@ impl Replicas {
         if log.has_damage() || log.is_offline() || state.high_watermark < wound.offsets.end || wound.is_open(node) {
             return false;
         }
+        // Damage that the start has passed is gone only when no crash can take the start back.
+        if log.stored_start_offset().0 < state.start.min(wound.offsets.end) {
+            return false;
+        }
         // Records that a file has lost unnoticed would pass for compacted ones.
         let files = node.machine.inspect(|| host::fs::list_dir(log.dir())).unwrap_or_default();
         if files.iter().filter(|it| it.name.ends_with(".log")).map(|it| it.len).sum::<u64>() != log.size() {
             return false;
         }
         let offsets = wound.offsets.start.max(state.local_start)..wound.offsets.end;
-        let batches = segments::read(node, &log.dir(), offsets.clone(), &mut None).unwrap_or_default();
+        let batches = segments::read(node, &partition, offsets.clone(), &mut None).unwrap_or_default();
         let found =
             batches.iter().flat_map(|(_, bytes)| Found::all_in(&Batch::first(bytes).expect("the batch is whole")));
         let mut commits = self.commits.lock();
@@ -128,14 +132,24 @@ impl Replicas {
         replicas_of(node)?.partitions.get(topic, index.into()).map(|partition| State::of(&partition))
     }
 
+    /// Returns the state in which a replica was last seen, even if its node is down.
+    pub fn last_state(&self, node: i32, key: Key) -> State {
+        let seen = self.seen.get(&node).into_iter().flatten().find(|seen| seen.key == key);
+        seen.map(|seen| seen.state).unwrap_or_default()
+    }
+
     pub fn check(&mut self, node: &Node, nodes: &[Node]) {
         let Some(replicas) = replicas_of(node) else { return };
-        if self.expires {
-            self.latest_wall_ms = self.latest_wall_ms.max(node.machine.inspect(host::clock::now).0);
-        }
+        let wall_ms = self.expires.then(|| node.machine.inspect(host::clock::now).0);
         let (journal, seen) = (&*self.journal, self.seen.entry(node.id).or_default());
         for (place, partition) in replicas.partitions.all().iter().enumerate() {
             let (key, state) = ((partition.topic_id, partition.id.partition.0), State::of(partition));
+            if let Some(wall_ms) = wall_ms
+                && partition.isr_size() > 0
+            {
+                let latest = self.leader_wall_ms.entry(key).or_default();
+                *latest = wall_ms.max(*latest);
+            }
             // `seen` is kept in the order of the partitions, so that the usual step needs no search.
             if seen.get(place).is_none_or(|it| it.key != key) {
                 let new = Seen {
@@ -157,22 +171,13 @@ impl Replicas {
             if (seen.start == node.starts && seen.state == state) || (partition.log().is_offline() && !has_committed) {
                 continue;
             }
-            // The leader of a copy can commit while it starts over. Its new start is judged when it has one.
-            if partition.isr_size() > 0 && state.start < state.high_watermark && partition.log().segment_count() == 0 {
-                continue;
-            }
             let dir = partition.log().dir();
             if seen.start != node.starts || seen.dir != dir || state.end < seen.state.end {
                 (seen.dir, seen.loaded_end) = (dir, state.end);
             }
-            // A follower may begin again at the first offset of a batch that the log start offset cuts in two.
+            // A follower that starts over takes its leader's start, which may be lower than an earlier leader's.
             let has_led = seen.start == node.starts && seen.state.isr_size > 0 && seen.state.epoch == state.epoch;
             if has_led && state.start < seen.state.start {
-                // So may the leader of an empty copy, but its start must be back before it commits that batch.
-                let is_copy = self.commits.lock().of(key, &partition.id).origin.is_some();
-                if is_copy && seen.state.start == seen.state.end && state.high_watermark <= seen.state.start {
-                    continue;
-                }
                 let witness = format!("{} on node {}: {:?}, then {state:?}", partition.id, node.id, seen.state);
                 journal.violate("the log start offset goes back", witness);
             }
@@ -190,28 +195,21 @@ impl Replicas {
             journal.tell(node.machine.name(), format_args!("{role} {}: {state:?}", partition.id));
             let mut commits = self.commits.lock();
             let committed = commits.of(key, &partition.id);
-            // A truncation moves the log's end first, and the last stable offset once it has reloaded the producers.
-            let is_truncating = if has_restarted {
-                partition.log().truncations() > 0
-            } else {
-                state.end < seen.state.end && state.stable <= seen.state.stable
-            };
             seen.state = state;
             let deleted = committed.start..state.start;
             committed.start = state.start.max(committed.start);
             let (local, found) = seen.compare(node, partition, committed, &mut self.copies, journal);
             committed.follow_origin();
             // Before the records are checked: the cleaner acts on the outcomes that this learns.
-            if !is_truncating {
-                seen.check_stable(node, partition, committed, journal);
-            }
+            seen.check_stable(node, partition, committed, journal);
             let deletions =
                 committed.records.check(Reader::Replica, local, &found).unwrap_or_else(|(kind, witness)| {
                     journal.violate(kind, format!("{} on node {}, {state:?}: {witness}", partition.id, node.id));
                     Vec::new()
                 });
             seen.check_deletions(node, partition, &deletions, self.is_rereading, journal);
-            check_start(node, partition, committed, deleted, self.latest_wall_ms, journal);
+            let leader_wall_ms = self.leader_wall_ms.get(&key).copied().unwrap_or(0);
+            check_start(node, partition, committed, deleted, leader_wall_ms, journal);
             if partition.id.topic.as_str() == TOPIC
                 && !node.wounds.contains_key(&key)
                 && let Some(offset) = self.copies.first_missing(key, committed.start..state.local_start)
@@ -249,12 +247,12 @@ impl Seen {
     ) -> (Range<i64>, Vec<Found>) {
         let (name, state) = (&partition.id, self.state);
         // What a disk has damaged is compared once it has healed.
-        let from = node.wounds.get(&self.key).map_or(self.compared, |wound| self.compared.max(wound.offsets.end));
-        // A crash can take the log start offset back. The replica then knows that it lacks the deleted records.
-        let holes = partition.log().holes().into_iter().map(|hole| hole.offsets.end.0);
-        // The hole of a wound may include a doubtful neighbour.
-        let from =
-            holes.filter(|end| *end <= committed.start || node.wounds.contains_key(&self.key)).fold(from, i64::max);
+        let mut from = self.compared;
+        if let Some(wound) = node.wounds.get(&self.key) {
+            // Its hole may include a doubtful neighbour.
+            let hole_ends = partition.log().holes().into_iter().map(|hole| hole.offsets.end.0);
+            from = hole_ends.fold(from.max(wound.offsets.end), i64::max);
+        }
         // The read errors of a failing disk leave holes without a wound. They too are compared once they are filled.
         if !node.wounds.contains_key(&self.key) && !partition.log().unreadable_files().is_empty() {
             let holes = partition.log().holes().into_iter().map(|hole| hole.offsets.start.0..hole.offsets.end.0);
@@ -277,7 +275,7 @@ impl Seen {
             let witness = format!("{name} on node {} has no batch at {at}: {state:?}", node.id);
             journal.violate("a log has a hole below its high watermark", witness);
         };
-        let read = segments::read(node, &self.dir, offsets.clone(), &mut self.cursor);
+        let read = segments::read(node, partition, offsets.clone(), &mut self.cursor);
         let batches = read.inspect_err(|error| hole(format!("{} ({error})", offsets.start))).unwrap_or_default();
         let mut found = Vec::new();
         for (mut stored, bytes) in batches {
@@ -321,7 +319,7 @@ impl Seen {
         if deletions.is_empty() {
             return;
         }
-        let read = segments::read(node, &self.dir, 0..self.state.high_watermark, &mut None);
+        let read = segments::read(node, partition, 0..self.state.high_watermark, &mut None);
         for (stored, bytes) in read.iter().flatten() {
             let batch = Batch::first(bytes).expect("the batch is whole");
             let Some(deletion) = deletions.iter().find(|it| it.is_needed_by(&batch)) else { continue };
@@ -336,9 +334,9 @@ impl Seen {
 
     /// Returns true if `offsets` are on the disk, without a batch of the producer. A leader that has loaded the marker may
     /// have compacted them before they were copied; `Records::check` judges whether they may be gone.
-    fn is_compacted_away(&self, node: &Node, producer: i64, offsets: Range<i64>) -> bool {
+    fn is_compacted_away(&self, node: &Node, partition: &Partition, producer: i64, offsets: Range<i64>) -> bool {
         let is_local = offsets.start >= self.state.local_start;
-        let read = segments::read(node, &self.dir, offsets, &mut None);
+        let read = segments::read(node, partition, offsets, &mut None);
         is_local && read.is_ok_and(|batches| batches.iter().all(|(batch, _)| batch.producer != producer))
     }
 
@@ -347,7 +345,7 @@ impl Seen {
     fn check_stable(&self, node: &Node, partition: &Partition, committed: &mut Committed, journal: &Journal) {
         let state = self.state;
         for (producer, first) in committed.records.open_within(state.start..state.stable) {
-            let loaded = segments::read(node, &self.dir, state.high_watermark..self.loaded_end, &mut None);
+            let loaded = segments::read(node, partition, state.high_watermark..self.loaded_end, &mut None);
             let outcome = loaded.iter().flatten().find_map(|(batch, _)| match batch.content {
                 Content::Marker { commits, .. } if batch.producer == producer => Some(commits),
                 _ => None,
@@ -355,7 +353,7 @@ impl Seen {
             if let Some(commits) = outcome {
                 journal.count(Rare::StableBeforeMarker);
                 committed.records.decide(producer, commits);
-            } else if !self.is_compacted_away(node, producer, first.max(state.start)..state.stable) {
+            } else if !self.is_compacted_away(node, partition, producer, first.max(state.start)..state.stable) {
                 let witness = format!("{} on node {}: {state:?}, producer {producer}", partition.id, node.id);
                 journal.violate("the last stable offset passes an open transaction", witness);
             }
@@ -373,7 +371,7 @@ fn check_trimmed(node: &Node, partition: &Partition, committed: &Committed, jour
     journal.violate("records return after DeleteRecords", witness);
 }
 
-/// Checks that the records which a higher log start offset has `deleted` were trimmed or had expired.
+/// Checks that the records which a higher log start offset has `deleted` were trimmed, or had expired on a leader.
 fn check_start(
     node: &Node,
     partition: &Partition,

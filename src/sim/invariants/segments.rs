@@ -1,4 +1,4 @@
-//! Reads the batches of a log from its files, without the code of `storage`.
+//! Reads the batches of a log from its files, without the code of `storage`. The log only says which files are its own.
 
 use std::io;
 use std::ops::Range;
@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use host::fs::{self, File};
 use model::batch::{Batch, Batches, EndTransactionMarker};
+use replicas::Partition;
 
 use crate::node::Node;
 
@@ -40,37 +41,58 @@ pub enum Content {
 /// A place in a segment.
 pub type Cursor = Option<(PathBuf, u64)>;
 
+/// The suffixes that a published segment has until the files that it replaces are gone: after compaction, and a reset.
+const TEMPORARY: [&str; 2] = [".swap", ".new.deleted"];
+
 /// Returns the intact batches that end within `offsets`. `cursor` is where the last read has ended; it may be stale.
 /// Bytes that a fault has changed are read as they were.
-pub fn read(node: &Node, dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<Vec<(Stored, Bytes)>> {
-    node.machine.inspect(|| read_log(node, dir, offsets, cursor))
+pub fn read(
+    node: &Node,
+    partition: &Partition,
+    offsets: Range<i64>,
+    cursor: &mut Cursor,
+) -> io::Result<Vec<(Stored, Bytes)>> {
+    node.machine.inspect(|| read_log(node, published_files(partition, &offsets), &offsets, cursor))
 }
 
-fn read_log(node: &Node, dir: &Path, offsets: Range<i64>, cursor: &mut Cursor) -> io::Result<Vec<(Stored, Bytes)>> {
-    if let Some((path, position)) = cursor.take().filter(|(path, _)| path.starts_with(dir))
-        && let Ok(batches) = read_segment(node, path, position, &offsets, cursor)
-        && batches.first().zip(batches.last()).is_some_and(|(a, z)| (a.0.first..z.0.last + 1) == offsets)
+/// As [`read`], for all segments in the directory of a log that is at rest.
+pub fn read_dir(node: &Node, dir: &Path, offsets: Range<i64>) -> io::Result<Vec<(Stored, Bytes)>> {
+    node.machine.inspect(|| {
+        let files = fs::list_dir(dir)?.into_iter().filter(|file| file.name.ends_with(".log"));
+        read_log(node, files.map(|file| file.path).collect(), &offsets, &mut None)
+    })
+}
+
+/// Returns the files in which readers would look for `offsets`. One that is lost shows by its missing records.
+fn published_files(partition: &Partition, offsets: &Range<i64>) -> Vec<PathBuf> {
+    let log = partition.log();
+    let dir = log.dir();
+    let segments = log.published_segments();
+    let first = segments.iter().rposition(|(base, _)| base.0 <= offsets.start).unwrap_or(0);
+    let mut files = Vec::new();
+    for (base, has_final_name) in segments.into_iter().skip(first).take_while(|(base, _)| base.0 < offsets.end) {
+        let temporary: &[&str] = if has_final_name { &[] } else { &TEMPORARY };
+        let mut paths = temporary.iter().chain(&[""]).map(|suffix| dir.join(format!("{:020}.log{suffix}", base.0)));
+        files.extend(paths.find(|path| fs::exists(path)));
+    }
+    files
+}
+
+fn read_log(
+    node: &Node,
+    files: Vec<PathBuf>,
+    offsets: &Range<i64>,
+    cursor: &mut Cursor,
+) -> io::Result<Vec<(Stored, Bytes)>> {
+    if let Some((path, position)) = cursor.take().filter(|(path, _)| files.contains(path))
+        && let Ok(batches) = read_segment(node, path, position, offsets, cursor)
+        && batches.first().zip(batches.last()).is_some_and(|(a, z)| (a.0.first..z.0.last + 1) == *offsets)
     {
         return Ok(batches);
     }
-    // While compaction swaps segments, a new one is named `.swap`, and some of those that it replaces are still there.
-    let base = |name: &str| name.trim_end_matches(".swap").strip_suffix(".log")?.parse::<i64>().ok();
-    let mut segments: Vec<_> =
-        fs::list_dir(dir)?.into_iter().filter_map(|it| Some((base(&it.name)?, it.path))).collect();
-    segments.sort();
-    segments.dedup_by_key(|(base, _)| *base);
-    let first = segments.iter().rposition(|(base, _)| *base <= offsets.start).unwrap_or(0);
-    let (mut batches, mut swapped_end) = (Vec::<(Stored, Bytes)>::new(), 0);
-    for (_, path) in segments.into_iter().skip(first).take_while(|(base, _)| *base < offsets.end) {
-        let is_swap = path.extension().is_some_and(|it| it == "swap");
-        if is_swap && let Some((batch, _)) = batches.last() {
-            swapped_end = batch.last + 1;
-        }
-        let read = read_segment(node, path, 0, &offsets, cursor)?;
-        batches.extend(read.into_iter().filter(|(batch, _)| batch.first >= swapped_end));
-        if is_swap && let Some((batch, _)) = batches.last() {
-            swapped_end = batch.last + 1;
-        }
+    let mut batches = Vec::new();
+    for path in files {
+        batches.extend(read_segment(node, path, 0, offsets, cursor)?);
     }
     Ok(batches)
 }

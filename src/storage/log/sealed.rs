@@ -46,6 +46,12 @@ pub struct SegmentData {
 }
 
 impl Log {
+    /// Returns the base offset of each segment that readers see, and whether its files have their final names yet. A
+    /// checker needs both to tell the log's files from those that a change is replacing. Waits for no disk.
+    pub fn published_segments(&self) -> Vec<(Offset, bool)> {
+        self.view.segments().iter().map(|segment| (segment.base, segment.has_final_name())).collect()
+    }
+
     /// Returns the sealed segments that have offsets at or above `from`, oldest first. Does not block.
     pub fn sealed_segments(&self, from: Offset) -> Vec<SealedSegment> {
         let segments = self.view.segments_from(from);

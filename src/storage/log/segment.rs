@@ -207,6 +207,10 @@ impl Segment {
         self.files.path(suffix)
     }
 
+    pub(super) fn has_final_name(&self) -> bool {
+        self.files.has_final_name()
+    }
+
     /// Replaces the temporary suffix of all file names, such as `.cleaned`. Readers are not affected.
     pub(super) fn rename(&self, file_suffix: &'static str) -> io::Result<()> {
         self.files.rename(file_suffix)

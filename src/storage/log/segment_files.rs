@@ -6,6 +6,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use host::fs::File;
 use host::sync::RwLock;
@@ -21,6 +22,7 @@ pub(super) struct SegmentFiles {
     base: Offset,
     partition_dir: Arc<PartitionDir>,
     state: RwLock<State>,
+    has_final_name: AtomicBool,
     pub(super) watcher: Arc<SegmentWatcher>,
 }
 
@@ -36,7 +38,13 @@ enum State {
 impl SegmentFiles {
     pub(super) fn new(partition_dir: &Arc<PartitionDir>, base: Offset, temp_suffix: &'static str) -> Self {
         let watcher = Arc::new(SegmentWatcher { condition: Arc::default(), dir: partition_dir.clone() });
-        Self { base, partition_dir: partition_dir.clone(), watcher, state: RwLock::new(State::Live(temp_suffix)) }
+        Self {
+            base,
+            partition_dir: partition_dir.clone(),
+            watcher,
+            has_final_name: temp_suffix.is_empty().into(),
+            state: RwLock::new(State::Live(temp_suffix)),
+        }
     }
 
     /// Returns the path of a file. The caller must rule out concurrent renames, or the path may be stale.
@@ -45,6 +53,11 @@ impl SegmentFiles {
             State::Live(temp_suffix) => self.path_with(extension, temp_suffix),
             State::Deleted(_) => self.path_with(extension, DELETED),
         }
+    }
+
+    /// Returns true once the files have lost their temporary suffix. Does not wait for a rename.
+    pub(super) fn has_final_name(&self) -> bool {
+        self.has_final_name.load(Ordering::Acquire)
     }
 
     fn path_with(&self, extension: &str, temp_suffix: &str) -> PathBuf {
@@ -93,6 +106,7 @@ impl SegmentFiles {
         let State::Live(from) = *state else { return Err(io::ErrorKind::NotFound.into()) };
         self.move_files(from, to)?;
         *state = State::Live(to);
+        self.has_final_name.store(to.is_empty(), Ordering::Release);
         Ok(())
     }
 
