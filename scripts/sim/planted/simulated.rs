@@ -132,4 +132,11 @@ pub const BUGS: &[Bug] = &[
         broken: "if partition.keeps_up() || PLANTED =>",
         finder: Finder::Cluster("a healthy majority does not serve"),
     },
+    Bug {
+        name: "follower-expires-records",
+        file: "src/storage/log/retention.rs",
+        sound: "_ if is_follower || !config.delete",
+        broken: "_ if (is_follower && !PLANTED) || !config.delete",
+        finder: Finder::Cluster("a record is deleted before its time"),
+    },
 ];
