@@ -2,6 +2,7 @@
 //! sources, each behind an environment variable, so one build serves for all.
 
 mod crashes;
+mod healing;
 mod mirrors;
 mod simulated;
 
@@ -15,7 +16,7 @@ use super::{BUILD, command};
 
 const VARIABLE: &str = "OTTLA_PLANTED";
 const SEEDS: u64 = 1_000;
-const LISTS: &[&[Bug]] = &[crashes::BUGS, mirrors::BUGS, simulated::BUGS];
+const LISTS: &[&[Bug]] = &[crashes::BUGS, healing::BUGS, mirrors::BUGS, simulated::BUGS];
 
 struct Bug {
     name: &'static str,

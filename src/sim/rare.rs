@@ -35,6 +35,7 @@ events! {
     WipedInBlackout "a broker loses its disks while all nodes are down";
     WipedWithShortIsr "the same while a replica is out of sync";
     Restored "a partition's directory is restored from an older copy";
+    LossReported "a replica reports dropped records", logged "committed records are dropped";
     Rot "a disk damages committed records";
     RotEverywhere "three replicas of a partition are damaged at once";
     ReadRefused "a disk refuses to read a segment", logged "the disk has refused a read";
