@@ -164,8 +164,10 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// Removes the files of deleted segments whose deletion delay has passed.
+    /// Deletes the segments below the start, and removes the files whose deletion delay has passed.
     pub(crate) fn tick(&self, now: Timestamp) -> Result<(), LogError> {
+        // A segment that was still active when the start passed it would stay, and no scrub reads there.
+        self.log.delete_before_start(now)?;
         self.log.remove_due_files(now)?;
         Ok(())
     }
