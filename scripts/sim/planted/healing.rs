@@ -15,7 +15,7 @@ pub const BUGS: &[Bug] = &[
         file: "src/storage/log/damage/on_read.rs",
         sound: "if position == bytes.end {",
         broken: "if PLANTED || position == bytes.end {",
-        finder: Finder::Cluster(""),
+        finder: Finder::Cluster("a damaged record is read"),
     },
     Bug {
         name: "repair-forgets-producers",
