@@ -63,8 +63,10 @@ impl Evidence<'_> {
 
     /// Returns true if `best` has the last leader's whole log. What other logs have beyond that is not committed.
     pub(super) fn covers_last_leader(&self, best: &LogSummary) -> bool {
-        let Some(last) = self.last_leader.and_then(|id| self.log_of(id)) else { return false };
-        !last.is_blank() && !last.is_short() && !self.lacks_known_commit(last) && best.covers(last)
+        let Some(id) = self.last_leader else { return false };
+        let Some(last) = self.log_of(id) else { return false };
+        let may_be_new = last.is_blank() && !self.is_intact(id, last);
+        !may_be_new && !last.is_short() && !self.lacks_known_commit(last) && best.covers(last)
     }
 
     /// Returns true if a replica has lost records that `best` lacks too, and one that is down may have them.
