@@ -5,6 +5,7 @@ mod crashes;
 mod healing;
 mod mirrors;
 mod simulated;
+mod small_cluster;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,7 +17,7 @@ use super::{BUILD, command};
 
 const VARIABLE: &str = "OTTLA_PLANTED";
 const SEEDS: u64 = 1_000;
-const LISTS: &[&[Bug]] = &[crashes::BUGS, healing::BUGS, mirrors::BUGS, simulated::BUGS];
+const LISTS: &[&[Bug]] = &[crashes::BUGS, healing::BUGS, mirrors::BUGS, simulated::BUGS, small_cluster::BUGS];
 
 struct Bug {
     name: &'static str,

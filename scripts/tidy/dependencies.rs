@@ -157,6 +157,7 @@ const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("compat-tests", &["tls", "web"]),
     ("ottla", &["telemetry"]),
     ("console", &["broker"]),
+    ("controller", &["replication"]),
     ("quorum", &["config"]),
     ("transactions", &["replication"]),
 ];

@@ -22,4 +22,5 @@ mod recovery;
 mod scale;
 mod scram;
 mod sessions;
+mod small_cluster;
 mod topics;

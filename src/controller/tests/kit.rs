@@ -24,7 +24,7 @@ pub(super) fn empty_machine() -> Controller {
     machine_with("")
 }
 
-fn machine_with(more: &str) -> Controller {
+pub(super) fn machine_with(more: &str) -> Controller {
     let text = "process.roles=broker,controller\nnode.id=1\nlisteners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\n\
         controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=127.0.0.1:9093\nlog.dirs=/d\n";
     let node = Arc::new(NodeConfig::from_text(&format!("{text}{more}"), &[]).unwrap());

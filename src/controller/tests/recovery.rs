@@ -37,30 +37,6 @@ pub(super) fn report_log(script: &mut Script, broker: i32, log: LogSummary) {
 }
 
 #[test]
-fn the_last_replica_in_sync_is_not_elected_with_a_new_disk() {
-    // The second cluster has the metadata version of Kafka 3.9, without eligible leader replicas.
-    for script in &mut [cluster(3), old_cluster(3, 21)] {
-        send(script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
-        (1..=3).rev().for_each(|broker| fence(script, broker));
-        pass_seconds(script, 20, &[]);
-        [(3, 103), (2, 102), (1, 200)]
-            .into_iter()
-            .for_each(|(broker, directory)| restart(script, broker, directory, true));
-        send_heartbeat(script, 1);
-        let (epoch, replicas) = (heartbeat(script, 1).epoch, vec![(id(200), id(1), PartitionIndex(0))]);
-        send(script, "", Event::AssignReplicas(AssignReplicas { broker: NodeId(1), epoch, replicas }));
-        report(script, 1, 0, 0);
-        assert_eq!(partition(script.shard.latest(), "t", 0).leader, NodeId::NONE);
-
-        for (broker, end) in [(3, 5), (2, 9)] {
-            send_heartbeat(script, broker);
-            report(script, broker, 5, end);
-        }
-        assert_eq!(partition(script.shard.latest(), "t", 0).leader, NodeId(2));
-    }
-}
-
-#[test]
 fn replicas_that_the_first_records_never_reached_are_no_lost_disks() {
     for (committed, leader) in [(0, NodeId(2)), (5, NodeId::NONE)] {
         let script = &mut cluster(3);
