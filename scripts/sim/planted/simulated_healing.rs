@@ -1,0 +1,50 @@
+//! The bugs in repairs and elections that the simulation must find.
+
+use super::{Bug, Finder};
+
+pub const BUGS: &[Bug] = &[
+    Bug {
+        name: "repair-deletes-what-it-cannot-find",
+        file: "src/replicas/healing/answers.rs",
+        sound: "if self.starts_later && has_heard_all {",
+        broken: "if PLANTED || (self.starts_later && has_heard_all) {",
+        finder: Finder::Cluster("a record is deleted before its time"),
+    },
+    Bug {
+        name: "reads-pass-over-damage",
+        file: "src/storage/log/damage/on_read.rs",
+        sound: "if position == bytes.end {",
+        broken: "if PLANTED || position == bytes.end {",
+        finder: Finder::Cluster("a damaged record is read"),
+    },
+    Bug {
+        name: "repair-forgets-producers",
+        file: "src/replicas/healing/repairs.rs",
+        sound: "self.restore_producers(partition, log).await?;",
+        broken: "if !PLANTED { self.restore_producers(partition, log).await?; }",
+        finder: Finder::Cluster("does not heal"),
+    },
+    Bug {
+        name: "copies-are-not-repaired",
+        file: "src/replicas/healing/repairs.rs",
+        sound: "for hole in log.holes() {",
+        broken: "for hole in log.holes() {
+            if PLANTED && partition.writers() == replication::validate::Writers::Mirror { continue; }",
+        finder: Finder::Mirror("damage to a copy does not heal"),
+    },
+    Bug {
+        name: "election-takes-first-replica",
+        file: "src/controller/recovery.rs",
+        sound: "let best = evidence.log_of(leader)?;",
+        broken: "let best = evidence.log_of(leader)?;
+            let leader = if PLANTED { evidence.logs[0].0 } else { leader };",
+        finder: Finder::Cluster("a committed record is lost"),
+    },
+    Bug {
+        name: "short-replica-stays-eligible",
+        file: "src/controller/recovery/doubts.rs",
+        sound: "if !is_trusted ||",
+        broken: "if PLANTED || !is_trusted ||",
+        finder: Finder::Cluster("a committed record is lost"),
+    },
+];
