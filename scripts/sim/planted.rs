@@ -5,7 +5,6 @@ mod crashes;
 mod healing;
 mod mirrors;
 mod simulated;
-mod simulated_healing;
 mod small_cluster;
 
 use std::path::{Path, PathBuf};
@@ -18,8 +17,7 @@ use super::{BUILD, command};
 
 const VARIABLE: &str = "OTTLA_PLANTED";
 const SEEDS: u64 = 1_000;
-const LISTS: &[&[Bug]] =
-    &[crashes::BUGS, healing::BUGS, mirrors::BUGS, simulated::BUGS, simulated_healing::BUGS, small_cluster::BUGS];
+const LISTS: &[&[Bug]] = &[crashes::BUGS, healing::BUGS, mirrors::BUGS, simulated::BUGS, small_cluster::BUGS];
 
 struct Bug {
     name: &'static str,

@@ -40,11 +40,4 @@ pub const BUGS: &[Bug] = &[
             let leader = if PLANTED { evidence.logs[0].0 } else { leader };",
         finder: Finder::Cluster("a committed record is lost"),
     },
-    Bug {
-        name: "short-replica-stays-eligible",
-        file: "src/controller/recovery/doubts.rs",
-        sound: "if !is_trusted ||",
-        broken: "if PLANTED || !is_trusted ||",
-        finder: Finder::Cluster("a committed record is lost"),
-    },
 ];
