@@ -82,6 +82,11 @@ fn two_kills_with_forks() {
 }
 
 #[test]
+fn two_kills_with_a_missed_deletion() {
+    check(Bounds { exits: &[Exit::Kill], losses: 0, ..TWO_FAULTS });
+}
+
+#[test]
 fn two_power_cuts_with_a_loss() {
     check(Bounds { trims: 0, exits: &[Exit::PowerCut], ..TWO_FAULTS });
 }
