@@ -154,7 +154,11 @@ impl<'a> LogLoader<'a> {
         let mut segments = self.recover(candidates)?;
         let end = self.end(&mut segments)?;
         let unflushed = segments.windows(2).filter(|pair| pair[1].base > flushed);
-        self.mark_holes(&Vec::from_iter(unflushed.map(|pair| (pair[0].clone(), pair[1].base))))?;
+        let unflushed = Vec::from_iter(unflushed.map(|pair| (pair[0].clone(), pair[1].base)));
+        self.mark_holes(&unflushed)?;
+        // The producers were replayed across these holes.
+        let first_holed = unflushed.iter().find(|(segment, _)| segment.missing_from().is_some());
+        self.doubt_producers(first_holed.map(|(segment, _)| segment.base))?;
         let first = segments.first().map_or(end, |segment| segment.base);
         self.epochs.truncate_from_end(end);
         let start = self.start.settle(self.options, first, &self.epochs);
