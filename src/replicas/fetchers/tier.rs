@@ -121,7 +121,8 @@ impl LeaderFetcher {
     fn restart(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, state: Beginning) {
         let key = (partition.topic_id, partition.id.partition);
         let _fetching = partition.fetching.lock();
-        let (end, last_epoch) = (state.base(), state.last_epoch());
+        let end = state.base();
+        let last_epoch = state.last_epoch();
         let is_fetched = self.fetcher.lock().follower(key).is_some_and(|follower| follower.leader_epoch() == epoch);
         if !is_fetched || partition.log().end_offset() >= end {
             return;
