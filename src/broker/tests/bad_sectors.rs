@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use host::fs;
+use host::simulation::{Delay, DiskFaults};
 use host::troubles::Trouble;
 
 use crate::lab::{Lab, SECOND};
@@ -109,6 +110,27 @@ fn a_running_node_renews_its_damaged_metadata_until_that_recurs() {
     lab.world.run_for(25 * SECOND);
     assert_eq!(lab.leader(2, "before"), Some(1));
     assert!(troubles(&lab, 1, Trouble::Metadata).concat().contains(snapshot.to_str().unwrap()));
+}
+
+#[test]
+fn a_broker_with_a_full_disk_renews_the_metadata_that_it_cannot_apply() {
+    let lab = Lab::start();
+    let node = lab.node(1);
+    let path = Path::new(METADATA).join(FIRST_SEGMENT);
+    let size = || node.inspect(|| fs::metadata_len(&path)).unwrap();
+    let old_size = size();
+    node.pause();
+    lab.create("t", 1, &[2], &[]);
+    // Slow reads let the sector fail between the append of the records and their replay.
+    node.set_disk_faults(DiskFaults { read_delay: Delay::up_to(500), uncached_reads: 1.0, ..DiskFaults::default() });
+    node.resume();
+    lab.world.run_until(5 * SECOND, || size() > old_size);
+    drop(node.spoil(&path, old_size).unwrap());
+    let capacity = Some(node.disk_used("/a"));
+    node.set_disk_faults(DiskFaults { under: Some("/a".into()), capacity, ..DiskFaults::default() });
+
+    lab.within(20 * SECOND, "new files", || !node.is_spoiled(&path));
+    lab.within(20 * SECOND, "the topic", || lab.leader(1, "t") == Some(2));
 }
 
 #[test]

@@ -370,12 +370,12 @@ impl MetadataStateMachine {
 
     /// Replaces the log and all snapshots by a snapshot of the applied records, once that has been read back. The log
     /// must be confirmed, and no transaction open.
-    pub(super) fn renew_files(&mut self, now: Timestamp) -> Result<(), StateMachineError> {
+    pub(super) fn renew_files(&mut self, occasion: Occasion, now: Timestamp) -> Result<(), StateMachineError> {
         let snapshot = self.to_snapshot();
         let id = snapshot.id();
         // The bootstrap snapshot has records that are not in the image yet.
         if id.end > Offset(0) {
-            snapshot.write(&self.dir, Occasion::Due, now)?;
+            snapshot.write(&self.dir, occasion, now)?;
             let verified = snapshot::verify(&self.dir.join(id.file_name()));
             if verified.is_err() && !self.snapshots.has(id) {
                 snapshot::remove(&self.dir, id)?;
@@ -448,7 +448,7 @@ impl MetadataSnapshot {
 pub(crate) enum Occasion {
     /// It only shortens the log, so it asks for room first.
     Due,
-    /// A voter cannot go on without it.
+    /// A node cannot go on without it.
     Needed,
 }
 

@@ -11,7 +11,7 @@ use host::troubles::{Held, Trouble};
 use model::Offset;
 use storage::log::{Check, CheckStep};
 
-use super::metadata_state_machine::MetadataStateMachine;
+use super::metadata_state_machine::{MetadataStateMachine, Occasion};
 use crate::files::snapshot::{self, SnapshotId};
 
 /// A round of housekeeping reads no further file or part of the log after this many bytes.
@@ -44,7 +44,7 @@ pub(crate) fn run(state_machine: &Mutex<MetadataStateMachine>) {
     {
         scrubber.note(state_machine, cause);
     }
-    scrubber.renew(state_machine);
+    scrubber.renew(state_machine, Occasion::Due);
 }
 
 /// Renews the files at once, after a read has failed that the node cannot do without. Returns false if it has not.
@@ -52,7 +52,7 @@ pub(crate) fn renew_now(state_machine: &Mutex<MetadataStateMachine>, cause: Stri
     let scrubber = state_machine.lock().scrubber.clone();
     let mut scrubber = scrubber.lock();
     scrubber.note(state_machine, cause);
-    scrubber.renew_unless(state_machine, |_| false);
+    scrubber.renew(state_machine, Occasion::Needed);
     scrubber.damage.is_none()
 }
 
@@ -116,28 +116,23 @@ impl Scrubber {
         self.snapshots.extend(state_machine.snapshots.doubted.take());
     }
 
-    fn renew(&mut self, state_machine: &Mutex<MetadataStateMachine>) {
-        // Records that an observer has not applied yet may be committed, and lost by the controllers.
-        self.renew_unless(state_machine, |it| it.log().end() > it.mark().position.end);
-    }
-
-    fn renew_unless(
-        &mut self,
-        state_machine: &Mutex<MetadataStateMachine>,
-        must_wait: fn(&MetadataStateMachine) -> bool,
-    ) {
+    fn renew(&mut self, state_machine: &Mutex<MetadataStateMachine>, occasion: Occasion) {
         let Some((cause, _)) = &self.damage else { return };
         self.renewals.retain(|at| at.elapsed_ms() < DAY_MS);
-        if self.renewals.len() >= MAX_RENEWALS || self.failed_at.is_some_and(|at| at.elapsed_ms() < RETRY_MS) {
+        let can_wait = occasion == Occasion::Due;
+        let has_just_failed = self.failed_at.is_some_and(|at| at.elapsed_ms() < RETRY_MS);
+        if self.renewals.len() >= MAX_RENEWALS || (can_wait && has_just_failed) {
             return;
         }
         let writing = state_machine.lock().writing.clone();
         let _writing = writing.lock();
         let mut state_machine = state_machine.lock();
-        if state_machine.is_unconfirmed() || state_machine.in_transaction() || must_wait(&state_machine) {
+        // Records that an observer has not applied yet may be committed, and lost by the controllers.
+        let has_unapplied = state_machine.log().end() > state_machine.mark().position.end;
+        if state_machine.is_unconfirmed() || state_machine.in_transaction() || (can_wait && has_unapplied) {
             return;
         }
-        if let Err(error) = state_machine.renew_files(clock::now()) {
+        if let Err(error) = state_machine.renew_files(occasion, clock::now()) {
             tracing::warn!(%error, "the damaged metadata files cannot be replaced; trying again in a minute");
             self.failed_at = Some(clock::monotonic());
             return;
