@@ -178,3 +178,26 @@ impl MetadataLog {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use model::batch::{BatchBuilder, BatchSettings};
+
+    use super::*;
+
+    #[test]
+    fn a_segment_that_is_sealed_below_the_start_is_deleted() {
+        let dir = tempfile::tempdir().unwrap();
+        let now = host::clock::now();
+        let log = MetadataLog::open(&dir.path().join(crate::METADATA_DIR), &MetadataLogConfig::default(), now).unwrap();
+        let settings = BatchSettings { base_offset: Offset(0), leader_epoch: LeaderEpoch(1), ..Default::default() };
+        let mut batch = BatchBuilder::new(settings);
+        batch.append(None, Some(b"value"), &[], now);
+        log.append(batch.build().unwrap()).unwrap();
+        log.publish_end();
+        log.delete_before(log.end(), now).unwrap();
+        log.log.roll(now).unwrap();
+        log.tick(now).unwrap();
+        assert_eq!(log.size(), 0);
+    }
+}
