@@ -37,6 +37,10 @@ impl Controller {
             return reject(ErrorCode::UnknownTopicOrPartition);
         };
         check(image, broker, partition, &wanted).map_err(ApiError::code)?;
+        // The new ISR may complete the move.
+        if partition.is_reassigning() {
+            self.reports.absentees.note_change((topic.id, wanted.partition), partition);
+        }
         if partition.recovering {
             self.reports.note_unclean_election((topic.id, wanted.partition), partition.leader_epoch);
         }

@@ -206,6 +206,7 @@ impl Machine for Controller {
     type Effect = Effect;
 
     fn decide(&mut self, image: &Image, at: EventContext, Request { to, event }: Request) -> Outcome<Self> {
+        self.reports.absentees.note_first_metadata(image);
         let Decision { records, reply: body, atomic } = self.decide_event(image, at, event);
         Outcome { records, effects: vec![Effect::Reply { to, body }], atomic, scope: Scope::All }
     }

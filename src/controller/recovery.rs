@@ -8,8 +8,10 @@
 //! | [`doubts`] | which replicas stop counting as in sync or eligible, because they lack committed records |
 //! | [`LogSummary`] | which of the reported logs is the most complete |
 //! | [`evidence`] | whether a replica that has not reported could have more |
+//! | [`absentees`] | which replicas may have missed commits under other rules |
 //! | this one | whether to elect now, or to wait |
 
+mod absentees;
 mod doubts;
 mod evidence;
 
@@ -44,6 +46,7 @@ pub(crate) struct Reports {
     /// The leader epoch of each partition's last unclean election. The metadata shows one only until the ISR changes.
     unclean_elections: BTreeMap<Key, LeaderEpoch>,
     depositions: BTreeMap<Key, Deposition>,
+    pub(crate) absentees: absentees::Absentees,
 }
 
 /// The most complete of the replicas that run.
@@ -105,11 +108,13 @@ impl Reports {
         // A partition with few replicas has committed records without those that a move is adding.
         let settled = partition.replicas.len().saturating_sub(partition.adding_replicas.len());
         let min_isr = min_isr.min(settled.max(1));
-        let evidence = Evidence { partition, min_isr, logs, last_leader, deposed: deposition.map(|it| it.leader) };
+        let deposed = deposition.map(|it| it.leader);
+        let absentees = self.absentees.of(key, partition);
+        let evidence = Evidence { partition, min_isr, logs, last_leader, deposed, absentees };
 
         let best = evidence.log_of(leader)?;
-        let has_all_reported = covers_all || evidence.covers_last_leader(best);
-        let is_complete = has_all_reported && !evidence.may_find_lost_end(best);
+        let covers_reported_commits = covers_all || evidence.covers_last_leader(best);
+        let is_complete = covers_reported_commits && !evidence.may_find_lost_end(best);
         let is_proven = is_complete && evidence.has_enough_intact();
         Some(Choice {
             leader,
@@ -128,6 +133,7 @@ impl Reports {
 
     /// Forgets the elections that are over, and deleted partitions.
     fn forget_outdated(&mut self, image: &Image) {
+        self.absentees.forget_returned(image);
         let epoch_of = |key: &Key| find(image, *key).map(|(_, partition)| partition.leader_epoch);
         self.enough_since.retain(|key, (epoch, _)| epoch_of(key) == Some(*epoch));
         self.required_starts.retain(|key, (epoch, ..)| epoch_of(key) == Some(*epoch));

@@ -106,8 +106,8 @@ impl Controller {
         let (_, allows_unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
         let has_missed_one = self.reports.unclean_elections.get(&key).copied() > log.last_epoch();
         // Nobody has ordered the election that ends a comparison, so a replica that was down then gets its own.
-        let was_ordered = self.earlier_objectors(key, partition).is_empty();
-        allows_unclean || (was_ordered && (partition.recovering || has_missed_one))
+        let follows_objection = !self.earlier_objectors(key, partition).is_empty();
+        allows_unclean || (!follows_objection && (partition.recovering || has_missed_one))
     }
 
     /// Returns the followers whose objections have led to the election of the current leader.

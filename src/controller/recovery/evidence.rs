@@ -6,7 +6,7 @@
 //! | a replica is | if | and then has |
 //! |---|---|---|
 //! | intact | its broker shows that its machine and its directory are unchanged | all that it had |
-//! | a witness | its log is neither blank nor short | all that it had synced |
+//! | a witness | it is intact, or its log is neither blank nor short | all that it had synced |
 //! | short | it knows that it had more | less; but once all have reported, no wait brings more |
 //! | blank | it has no trace of a record | nothing, and may be on a new disk |
 
@@ -22,6 +22,8 @@ pub(super) struct Evidence<'a> {
     pub(super) last_leader: Option<NodeId>,
     /// A leader that a follower has found to lack committed records. It is short without knowing it.
     pub(super) deposed: Option<NodeId>,
+    /// See [`super::absentees`].
+    pub(super) absentees: Vec<NodeId>,
 }
 
 impl Evidence<'_> {
@@ -40,6 +42,11 @@ impl Evidence<'_> {
 
     /// Returns true if the replicas that are not intact are too few to have committed a record among themselves.
     pub(super) fn has_enough_intact(&self) -> bool {
+        let has_earlier_commits =
+            self.logs.iter().any(|(id, log)| self.is_intact(*id, log) && !self.absentees.contains(id));
+        if !has_earlier_commits {
+            return false;
+        }
         let intact = self.logs.iter().filter(|(id, log)| self.is_intact(*id, log)).count();
         self.partition.replicas.len() - intact < self.min_isr
     }

@@ -108,12 +108,35 @@ fn a_follower_gets_one_comparison_in_a_row() {
 }
 
 #[test]
-fn intact_replicas_prove_nothing_if_they_left_under_a_lower_minimum() {
-    for (intact_min_isr, expected) in [(Some(2), 2), (Some(1), -1), (None, -1)] {
+fn intact_replicas_prove_nothing_if_others_may_have_committed_without_them() {
+    let nothing: fn(&mut Script) = |_| {};
+    let lower_minimum: fn(&mut Script) = |script| {
+        for minimum in ["1", "2"] {
+            send(script, "", alter(2, "t", &[("min.insync.replicas", 0, Some(minimum))]));
+        }
+    };
+    let cancelled_move: fn(&mut Script) = |script| {
+        for broker in [4, 5] {
+            register(script, broker);
+            send_heartbeat(script, broker);
+        }
+        reassign(script, Some(&[1, 2, 3, 4, 5]));
+        alter_isr(script, 1, new_isr(script, &[1, 4]));
+        reassign(script, None);
+    };
+    let cases = [
+        (Some(2), nothing, 2),
+        (Some(1), nothing, -1),
+        (None, nothing, -1),
+        (Some(2), lower_minimum, -1),
+        (Some(2), cancelled_move, -1),
+    ];
+    for (intact_min_isr, meanwhile, expected) in cases {
         let script = &mut reporting_cluster();
         alter_isr(script, 1, new_isr(script, &[1]));
         fence(script, 2);
         fence(script, 3);
+        meanwhile(script);
         fence(script, 1);
         pass_seconds(script, 20, &[]);
         for broker in [2, 3] {

@@ -132,6 +132,8 @@ struct Quorum {
 impl Quorum {
     fn call(&mut self, call: &Call) {
         self.controller.borrow_mut().become_active();
+        // It stands for one that knows that neither the replicas nor their minimum have ever changed.
+        self.controller.borrow_mut().reports.absentees.note_first_metadata(&Image::default());
         match call {
             Call::Start(id, arrival) => self.start(*id, *arrival),
             Call::Fence(id) => {
@@ -149,7 +151,7 @@ impl Quorum {
             }
             Call::Skip(start) => {
                 for (topic, key, value) in starts::raised(&self.image, vec![(TopicPartition::new("t", 0), start.0)]) {
-                    self.write(config_record(&ConfigResource::topic(&*topic), &key, Some(value)).into());
+                    self.write(config_record(&ConfigResource::topic(&topic), &key, Some(value)).into());
                 }
             }
         }
