@@ -35,6 +35,7 @@ pub struct Handovers {
     stall: Option<Held>,
     calm_checks: u32,
     full_checks: u32,
+    checks: u32,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,7 +48,7 @@ enum Cause {
 impl Handovers {
     /// Starts with a disk that works.
     pub fn new(dir: Arc<LogDir>) -> Self {
-        Self { dir, handed_over: Vec::new(), stall: None, calm_checks: 0, full_checks: 0 }
+        Self { dir, handed_over: Vec::new(), stall: None, calm_checks: 0, full_checks: 0, checks: 0 }
     }
 
     /// Looks at the disk, without touching it. Call it twice a second.
@@ -69,6 +70,10 @@ impl Handovers {
         if self.full_checks == FULL_CHECKS {
             self.full_checks = 0;
             self.leave_full_disk(replicas);
+        }
+        self.checks = self.checks.wrapping_add(1);
+        if self.checks.is_multiple_of(FULL_CHECKS) && replicas.partitions.room.has_shortages() {
+            self.expire_for_followers(replicas);
         }
         for (partition, cause) in &self.handed_over {
             self.advance(replicas, partition, *cause);
@@ -99,6 +104,15 @@ impl Handovers {
             );
         }
         partitions.into_iter().for_each(|partition| self.begin(partition, Cause::FullDisk));
+    }
+
+    /// A follower frees its disk only as far as its leader's start has moved.
+    fn expire_for_followers(&self, replicas: &ReplicaManager) {
+        for partition in replicas.partitions.all() {
+            if self.has(&partition) && replicas.partitions.room.has_short_follower(&partition) {
+                partition.log().ask_for_retention();
+            }
+        }
     }
 
     fn can_begin(&self, replicas: &ReplicaManager, partition: &Arc<Partition>) -> bool {

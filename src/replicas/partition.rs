@@ -107,6 +107,7 @@ pub struct Partition {
     follower_throttled: AtomicBool,
 }
 
+#[expect(clippy::large_enum_variant, reason = "a box would cost each append an indirection")]
 enum Role {
     Leader {
         leader: Mutex<Leader>,

@@ -96,6 +96,18 @@ impl Room {
             && self.look(partition, |replicas| replicas.ample_followers() >= replicas.needed()) == Some(true)
     }
 
+    /// Returns true if any follower is short of space.
+    pub(crate) fn has_shortages(&self) -> bool {
+        !self.followers.load().is_empty()
+    }
+
+    /// Returns true if this broker leads the partition, and one of its followers is short of space.
+    pub(crate) fn has_short_follower(&self, partition: &Partition) -> bool {
+        let is_short =
+            |replicas: &Replicas<'_>| replicas.registered.replicas.iter().any(|id| replicas.shortage(*id).is_some());
+        partition.is_leader() && self.look(partition, is_short) == Some(true)
+    }
+
     fn look<T>(&self, partition: &Partition, look: impl FnOnce(&Replicas<'_>) -> T) -> Option<T> {
         let published = self.metadata.published();
         let registered = published.image.topic_by_id(partition.topic_id)?.partitions.get(&partition.id.partition)?;

@@ -35,6 +35,8 @@ pub struct Disk {
     pub(crate) has_new_starts: Hint,
     /// A log may have segments below its start offset.
     pub(crate) has_trimmed: Hint,
+    /// A log may be asked to apply its retention now.
+    pub(crate) has_urgent_retention: Hint,
     /// A log may have new damage.
     pub(crate) has_damage: Hint,
     pub(crate) read_errors: ReadErrors,
@@ -55,6 +57,7 @@ impl Default for Disk {
             has_new_high_watermarks,
             has_new_starts,
             has_trimmed: Hint::default(),
+            has_urgent_retention: Hint::default(),
             has_damage,
             read_errors: ReadErrors::default(),
         }

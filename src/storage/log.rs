@@ -127,6 +127,8 @@ pub struct Log {
     /// The last record that is known to be in remote storage: its leader epoch and offset.
     highest_remote: Mutex<Option<(LeaderEpoch, Offset)>>,
     is_leading: AtomicBool,
+    /// See [`Log::ask_for_retention`].
+    is_retention_urgent: AtomicBool,
     damage: damage::Damage,
     failure: OnceLock<Failure>,
 }

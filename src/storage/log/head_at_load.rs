@@ -22,13 +22,15 @@ pub(super) struct FoundStart {
 
 #[derive(Default)]
 pub(super) enum BeforeSegments {
-    /// There are none, or no other copy could bring them back.
+    /// There are none, as far as the files tell.
     #[default]
     Nothing,
     /// They are in remote storage, up to this offset.
     Tiered(Offset),
     /// Their files are gone. As a leader, a replica that took them for deleted would make the others delete theirs.
     Lost(Range<Offset>),
+    /// Their files are gone, and there is no other copy. The log starts behind them.
+    Dropped(Range<Offset>),
 }
 
 impl FoundStart {
@@ -41,19 +43,25 @@ impl FoundStart {
         let config = &options.config;
         let first_epoch = epochs.earliest().map(|(_, from)| from);
         let deleted_below = match (stored, first_epoch) {
-            (Some(head), _) => head.start,
+            (Some(head), _) if config.is_replicated => head.start,
+            // The directory may be from a backup, and no leader would tell it of later deletions.
+            (Some(head), _) => head.start.max(options.log_start),
             // No checksum covers the checkpoint. One that damage has raised would delete records on all replicas.
             (None, Some(from)) if config.is_replicated => options.log_start.min(from),
             (None, _) => options.log_start,
         };
         // Remote records are of no use without their leader epochs, which may have been trimmed ahead of the head.
         let expected_from = match stored {
-            Some(head) if config.tier.is_none() => Some(head.start),
+            Some(_) if config.tier.is_none() => Some(deleted_below),
             _ => first_epoch.map(|from| from.max(deleted_below)),
         };
         let before_segments = match (expected_from, first_base) {
             (Some(from), Some(base)) if from < base && config.tier.is_some() => BeforeSegments::Tiered(base),
             (Some(from), Some(base)) if from < base && config.is_replicated => BeforeSegments::Lost(from..base),
+            // After a crash, the epochs alone may be older than the last deletion.
+            (Some(from), Some(base)) if from < base && (stored.is_some() || options.clean) => {
+                BeforeSegments::Dropped(from..base)
+            }
             _ => BeforeSegments::Nothing,
         };
         Self { deleted_below, before_segments }
@@ -63,7 +71,7 @@ impl FoundStart {
     pub(super) fn tier_end(&self) -> Option<Offset> {
         match self.before_segments {
             BeforeSegments::Tiered(end) => Some(end),
-            BeforeSegments::Nothing | BeforeSegments::Lost(_) => None,
+            BeforeSegments::Nothing | BeforeSegments::Lost(_) | BeforeSegments::Dropped(_) => None,
         }
     }
 

@@ -15,6 +15,7 @@ use super::durability::Durability;
 use super::epoch_file::LeaderEpochs;
 use super::files::PartitionDir;
 use super::flush::Unsynced;
+use super::head_at_load::BeforeSegments;
 use super::head_file::{self, HeadFile};
 use super::producers::ProducerState;
 use super::recovery::{LoadedLog, LogLoader};
@@ -190,6 +191,7 @@ impl Log {
             readers: Default::default(),
             highest_remote: Mutex::new(None),
             is_leading: AtomicBool::new(false),
+            is_retention_urgent: AtomicBool::new(false),
             damage: loaded.damage,
             failure: OnceLock::new(),
             config: ArcSwap::from_pointee(options.config),
@@ -198,6 +200,12 @@ impl Log {
         log.producers.change(|producers| producers.on_high_watermark(log.high_watermark()));
         if is_sealed_dirty {
             log.durability.note_roll();
+        }
+        if let BeforeSegments::Dropped(offsets) = loaded.before_segments
+            && log.durability.has_checkpoints()
+        {
+            tracing::error!(dir = %log.dir().display(), from = %offsets.start, upto = %offsets.end, "the log's first segments are gone");
+            log.note_dropped(offsets, now);
         }
         if let Some(had) = log.lost_end() {
             tracing::warn!(dir = %log.dir().display(), end = %log.end_offset(), %had, "the log is shorter than it was");

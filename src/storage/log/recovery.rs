@@ -25,6 +25,7 @@ use crate::checkpoints::Limit;
 
 /// The loaded state of a log (`LoadedLogOffsets`).
 pub(super) struct LoadedLog {
+    pub(super) before_segments: BeforeSegments,
     pub(super) stored_head: Option<Head>,
     pub(super) savepoints: Savepoints,
     pub(super) listed_with_aborted: BTreeSet<Offset>,
@@ -49,6 +50,7 @@ impl LoadedLog {
         let segment = Segment::create_first(partition_dir, start, now, preallocate)?;
         segment.close_file();
         Ok(Self {
+            before_segments: BeforeSegments::Nothing,
             stored_head: None,
             savepoints: Savepoints::default(),
             listed_with_aborted: BTreeSet::new(),
@@ -179,6 +181,7 @@ impl<'a> LogLoader<'a> {
         let recovery_point = self.recovery_point.min(end);
         let Self { snapshots, epochs, deleted_files, damage, stored_head, savepoints, .. } = self;
         Ok(LoadedLog {
+            before_segments: self.start.before_segments,
             stored_head,
             savepoints,
             listed_with_aborted: list.with_aborted,

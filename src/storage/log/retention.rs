@@ -29,6 +29,7 @@ impl Log {
             // The leader epochs and the producer snapshots must be on disk before the segments that they come from go.
             self.flush_sealed()?;
         }
+        let is_urgent = self.is_retention_urgent.swap(false, Ordering::AcqRel);
         let config = self.config();
         let is_follower = config.is_replicated && !self.is_leading.load(Ordering::Acquire);
         if is_follower && self.is_active_trimmed() {
@@ -40,8 +41,63 @@ impl Log {
             _ if is_follower || !config.delete => Ok(deleted),
             _ => {
                 self.expire(&config, now)?;
-                Ok(deleted + self.delete_before_start(now)?)
+                let deleted = deleted + self.delete_before_start(now)?;
+                if is_urgent {
+                    self.expire_within_first_segment(&config, now)?;
+                }
+                Ok(deleted)
             }
+        }
+    }
+
+    /// Has retention run soon, and move the start into a segment if only a part of it has expired. A follower that is
+    /// short of space has smaller segments, and can delete those. Does not wait for the disk.
+    pub fn ask_for_retention(&self) {
+        self.is_retention_urgent.store(true, Ordering::Release);
+        self.disk.has_urgent_retention.set();
+    }
+
+    pub(crate) fn is_retention_urgent(&self) -> bool {
+        self.is_retention_urgent.load(Ordering::Acquire)
+    }
+
+    /// The indexes propose the new start, and the batch there must confirm it.
+    fn expire_within_first_segment(&self, config: &LogConfig, now: Timestamp) -> Result<(), StorageError> {
+        let mut writer = self.writer.lock();
+        self.check(&writer)?;
+        let segment = self.view.segments()[0].clone();
+        if !segment.is_sound() {
+            return Ok(());
+        }
+        let batch_with = |offset| segment.find(&*segment.file_uncached()?, offset, segment.size());
+        let mut start = self.start_offset();
+        let surplus = self.bytes_above(config.retention_bytes);
+        if let Some(entry) = segment.indexed_before(surplus)?
+            && let Some(batch) = batch_with(entry.last_offset)?
+            && batch.position == entry.position
+            && batch.last_offset == entry.last_offset
+        {
+            start = start.max(batch.base_offset);
+        }
+        if config.retention_ms >= 0 {
+            let expired = Timestamp(0)..now.plus_ms(-config.retention_ms);
+            let offset = segment.offset_before(expired.end.plus_ms(-1))?;
+            if batch_with(offset)?
+                .is_some_and(|batch| batch.last_offset == offset && expired.contains(&batch.max_timestamp))
+            {
+                start = start.max(offset.plus(1));
+            }
+        }
+        self.apply(&mut writer, Change::Advance(start.min(self.high_watermark())))
+    }
+
+    /// Returns by how much the log exceeds a limit. A negative limit is none.
+    fn bytes_above(&self, retention_bytes: i64) -> u64 {
+        // The other replicas may be below the limit, and would follow this one's start offset.
+        let is_bloated = self.config.load().compact && self.is_cleaning_blocked();
+        match u64::try_from(retention_bytes) {
+            Ok(max_bytes) if !is_bloated => self.size().saturating_sub(max_bytes),
+            _ => 0,
         }
     }
 
@@ -74,12 +130,7 @@ impl Log {
 
     /// Returns the end of the oldest committed segments that exceed a limit, if any does. A negative limit is none.
     fn expired_below(&self, retention_bytes: i64, retention_ms: i64, now: Timestamp) -> io::Result<Option<Offset>> {
-        // The other replicas may be below the limit, and would follow this one's start offset.
-        let is_bloated = self.config.load().compact && self.is_cleaning_blocked();
-        let mut surplus = match u64::try_from(retention_bytes) {
-            Ok(max_bytes) if !is_bloated => self.size().saturating_sub(max_bytes),
-            _ => 0,
-        };
+        let mut surplus = self.bytes_above(retention_bytes);
         let segments = self.view.segments();
         let mut expired = None;
         for (at, segment) in segments.iter().enumerate() {

@@ -95,6 +95,10 @@ impl LogManager {
                 () => log.enforce_retention(now).map(drop),
             });
         }
+        if dir.disk().has_urgent_retention.take() {
+            let is_due = |log: &Log| log.is_retention_urgent() && !log.config().compact;
+            self.for_logs(dir, is_due, |log, _| log.enforce_retention(now).map(drop));
+        }
         self.store_starts(dir);
         if is_short && (dir.disk().has_trimmed.take() || is_urgent) {
             self.for_logs(dir, Log::has_trimmed_segments, |log, _| log.delete_trimmed(now));

@@ -79,6 +79,7 @@ pub(in crate::log) fn finish(
     tracing::info!(dir = %options.dir.display(), %base, "finishing an interrupted restart of the log");
     options.clean = false;
     options.recovery_point = options.recovery_point.min(base);
+    options.log_start = beginning.start;
     options.high_watermark = options.high_watermark.min(base);
     options.cleaner_checkpoint = options.cleaner_checkpoint.min(Some(base));
     if let Some((checkpoints, partition)) = &options.checkpoints {

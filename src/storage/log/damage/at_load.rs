@@ -185,6 +185,7 @@ impl LogLoader<'_> {
             }
         }
         if has_news && self.options.checkpoints.is_some() {
+            // Memory may be ahead of the file, so make the two copies differ, which forces the write.
             self.damage.gaps.lock().is_stored = false;
             gaps.is_stored = true;
             return self.damage.store_gaps(self.partition_dir, |stored| *stored = gaps);
@@ -226,7 +227,8 @@ impl LogLoader<'_> {
         Ok(if is_old { None } else { Some(survey) })
     }
 
-    /// Replaces a damaged segment by its good parts. Returns false if the log ends in it.
+    /// Examines a segment that recovery will read. An intact one leaves its new indexes in `derived`; a damaged one is
+    /// replaced by its good parts. Returns false if the log ends in it, or if recovery will refuse its record format.
     fn isolate(&mut self, candidates: &mut Vec<Candidate>, at: usize) -> io::Result<bool> {
         let (old, unsound) = candidates[at].clone();
         let end = candidates.get(at + 1).map(|(next, _)| next.base);

@@ -156,3 +156,32 @@ fn a_segment_in_an_old_format_expires() {
     assert_eq!(log.enforce_retention(NOW).unwrap(), 0);
     assert_eq!(log.enforce_retention(NOW.plus_ms(1 << 40)).unwrap(), 3);
 }
+
+#[test]
+fn the_only_copy_says_which_of_its_first_records_are_gone() {
+    let root = tempfile::tempdir().unwrap();
+    nine_records(root.path()).close().unwrap();
+    std::fs::remove_file(root.path().join(format!("t-0/{:020}.log", 0))).unwrap();
+    let log = open(OpenOptions { config: LogConfig::default(), ..closed_at(root.path(), 9) });
+    assert_eq!(log.head().dropped, [Dropped { offsets: Offset(0)..Offset(3), at: NOW }]);
+}
+
+#[test]
+fn a_leader_expires_a_part_of_a_segment_for_a_follower_without_space() {
+    for is_by_size in [false, true] {
+        let root = tempfile::tempdir().unwrap();
+        let log = open(killed_at(root.path(), 0));
+        log.set_leading(true, NOW);
+        for age_ms in (0..10).rev() {
+            log.append_as_leader(&plain(&[&"x".repeat(5000)], NOW.plus_ms(-age_ms)), EPOCH, NOW).unwrap();
+        }
+        log.set_high_watermark(log.end_offset());
+        let (retention_bytes, retention_ms) = if is_by_size { (12_000, -1) } else { (-1, 2) };
+        log.set_config(LogConfig { retention_bytes, retention_ms, ..LogConfig::clone(&log.config()) });
+        for expected in [0, 7] {
+            log.enforce_retention(NOW).unwrap();
+            assert_eq!(log.start_offset(), Offset(expected));
+            log.ask_for_retention();
+        }
+    }
+}
