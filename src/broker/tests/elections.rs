@@ -207,6 +207,26 @@ fn a_replica_proves_nothing_after_a_power_cut_or_a_restore() {
     }));
 }
 
+#[test]
+fn a_replica_proves_nothing_if_recovery_has_cut_it() {
+    let lab = start(true);
+    write(&lab, 1);
+    lab.stop(3);
+    // Only 1 and 2 have this record, and no checkpoint knows of it.
+    assert_eq!(lab.write(1, "t", 0, -1), (0, 1));
+    (1..=2).for_each(|id| lab.node(id).kill());
+    let segment = partition_dir(&lab).join(format!("{:020}.log", 0));
+    lab.node(1).inspect(|| {
+        let file = host::fs::File::open_rw(&segment).unwrap();
+        file.write_all_at(&[0; 20], host::fs::read(&segment).unwrap().len() as u64 - 20).unwrap();
+    });
+    lab.world.run_for(12 * SECOND);
+    restart(&lab, &[1, 3]);
+    assert_eq!(lab.leader(1, "t"), Some(-1));
+    restart(&lab, &[2]);
+    assert_all_in_sync(&lab, 2);
+}
+
 fn sync_all(dir: &Path) {
     for entry in host::fs::list_dir(dir).unwrap() {
         if entry.is_dir {

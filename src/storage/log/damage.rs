@@ -105,6 +105,8 @@ pub(super) struct Damage {
     salvage: Mutex<salvage::Progress>,
     /// True if the producer state may have been restored as if the holes were empty.
     may_have_replayed_holes: AtomicBool,
+    /// True if recovery has removed bytes from the end of the log.
+    pub(super) was_cut_at_load: AtomicBool,
     /// True once corruption has been reported at error level.
     pub(super) is_reported: AtomicBool,
 }
@@ -119,6 +121,7 @@ impl Default for Damage {
             set_aside: Mutex::default(),
             salvage: Mutex::default(),
             may_have_replayed_holes: false.into(),
+            was_cut_at_load: false.into(),
             is_reported: false.into(),
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use model::{Offset, Timestamp};
 use replication::epochs::EpochCache;
@@ -431,6 +432,7 @@ impl<'a> LogLoader<'a> {
 
     /// Cuts the invalid bytes off a segment, and sets them aside if they were committed.
     fn drop_tail(&self, segment: &Segment) -> io::Result<()> {
+        self.damage.was_cut_at_load.store(true, Ordering::SeqCst);
         if segment.scan_tail()?.next_offset < self.options.high_watermark {
             self.damage.copy_aside(self.partition_dir, segment, segment.size()..u64::MAX, self.now)?;
         }
@@ -439,6 +441,7 @@ impl<'a> LogLoader<'a> {
 
     /// Deletes a segment that follows lost records, and sets it aside if it was committed.
     pub(super) fn drop_segment(&mut self, segment: &Segment) -> io::Result<()> {
+        self.damage.was_cut_at_load.store(true, Ordering::SeqCst);
         if segment.base < self.options.high_watermark {
             self.damage.set_aside(self.partition_dir, segment, self.now)?;
         }

@@ -102,8 +102,8 @@ impl LogManager {
         for (at, log) in self.all() {
             let Some((identity, min_isr)) = listed.get(&log.dir()) else { continue };
             let is_same_directory = host::fs::file_identity(&log.dir()).as_ref() == Some(identity);
-            // Recovery sets damaged records aside, and cannot tell whether the last few were committed.
-            let may_be_cut = log.lost_end().is_some() || !log.files_set_aside().is_empty();
+            // Above the stored high watermark, recovery cannot tell a torn write from damage to committed records.
+            let may_be_cut = log.was_cut_at_load() || log.lost_end().is_some() || !log.files_set_aside().is_empty();
             if is_same_directory && !may_be_cut {
                 self.note_in_sync(&at, *min_isr);
             }

@@ -128,6 +128,11 @@ impl Damage {
 }
 
 impl Log {
+    /// Returns true if recovery has removed bytes from the end of the log when it was opened.
+    pub(crate) fn was_cut_at_load(&self) -> bool {
+        self.damage.was_cut_at_load.load(std::sync::atomic::Ordering::SeqCst)
+    }
+
     /// Returns the files that were set aside.
     pub fn files_set_aside(&self) -> Vec<SetAside> {
         self.damage.set_aside.lock().clone()
