@@ -10,6 +10,15 @@
 //! | [`evidence`] | whether a replica that has not reported could have more |
 //! | [`absentees`] | which replicas may have missed commits under other rules |
 //! | this one | whether to elect now, or to wait |
+//!
+//! The most complete log that was reported is elected if one of these holds:
+//!
+//! | the choice | because it has | is enough |
+//! |---|---|---|
+//! | is *proven* | every committed record | always |
+//! | is *safe* | every committed record that has reached a disk | if no replica is in sync or eligible |
+//! | settles an objection | no less than the leader that was deposed | always |
+//! | is any other | the most of those that run | with `unclean.leader.election.enable` |
 
 mod absentees;
 mod doubts;
@@ -58,7 +67,8 @@ pub(crate) struct Choice {
     is_proven: bool,
     /// True if a deposed leader and the follower that has objected to it were both compared.
     settles_objection: bool,
-    are_all_blank: bool,
+    /// True if each reported log is blank, or knows that it has lost records.
+    are_all_lacking: bool,
     has_heard_all: bool,
     /// The offset below which it still has records that another replica has deleted.
     required_start: Option<Offset>,
@@ -121,7 +131,7 @@ impl Reports {
             is_safe: is_proven || (is_complete && evidence.has_enough_witnesses()),
             is_proven,
             settles_objection: deposition.is_some_and(|it| it.has_heard_both(&evidence)),
-            are_all_blank: evidence.are_all_blank(),
+            are_all_lacking: evidence.logs.iter().all(|(_, log)| log.is_blank() || log.is_short()),
             has_heard_all: evidence.has_heard_all(),
             required_start: evidence.required_start(best),
         })
@@ -192,8 +202,8 @@ impl Controller {
             return None;
         }
 
-        // Even an unclean election waits for more than blank logs: a broker with a new disk tends to be back first.
-        let is_urgent = allows_unclean && !choice.are_all_blank;
+        // Even an unclean election waits for more than such logs: a broker with little to load tends to be back first.
+        let is_urgent = allows_unclean && !choice.are_all_lacking;
         if !choice.has_heard_all && !is_urgent {
             let (_, since) = *self.reports.enough_since.entry(key).or_insert((partition.leader_epoch, now));
             if now - since < self.config.node.healing.leader_recovery_wait_ms {

@@ -70,6 +70,21 @@ fn replicas_that_damage_has_emptied_wait_for_the_one_with_the_records() {
     assert_eq!(partition(script.shard.latest(), "t", 0).leader, NodeId(2));
 }
 
+#[test]
+fn an_unclean_election_gives_the_others_time_if_the_first_replica_is_short() {
+    let script = &mut reporting_cluster();
+    (1..=3).rev().for_each(|broker| fence(script, broker));
+    send(script, "", alter(2, "t", &[("unclean.leader.election.enable", 0, Some("true"))]));
+    pass_seconds(script, 20, &[]);
+    (1..=3).for_each(|broker| restart(script, broker, 100 + broker as u8, false));
+    send_heartbeat(script, 1);
+    report_log(script, 1, LogSummary { lost_end: Some(Offset(5)), ..LogSummary::default() });
+    assert_eq!(leader(script), -1);
+    send_heartbeat(script, 2);
+    report(script, 2, 5, 5);
+    assert_eq!(leader(script), 2);
+}
+
 /// Returns three brokers that report their logs, and a partition that broker 1 leads.
 fn reporting_cluster() -> Script {
     let mut script = cluster(3);
