@@ -57,6 +57,7 @@ pub(super) struct Checked {
     pub(super) outcome: CheckStep,
     /// The offset after the segment.
     pub(super) end: Offset,
+    pub(super) is_old_format: bool,
 }
 
 impl Healing {
@@ -160,7 +161,9 @@ impl Healing {
                 Ok((step, batches, check))
             })
             .await?;
-            let CheckStep::More(bytes) = step else { return Ok(Checked { outcome: step, end: check.offsets().end }) };
+            let CheckStep::More(bytes) = step else {
+                return Ok(Checked { outcome: step, end: check.offsets().end, is_old_format: check.is_old_format() });
+            };
             self.metrics.scrubbed_bytes.add(bytes);
             on_step(bytes, batches);
             pace.after(bytes).await;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use host::sync::Mutex;
 use model::{ErrorCode, Offset};
 use replication::follower::TopicIdPartition;
-use storage::log::{CheckStep, CheckedBatch, CleanError};
+use storage::log::{CheckStep, CheckedBatch, CleanError, StorageError};
 use tokio::sync::Notify;
 use wire::own_fields::{DIGESTS, ReplicaOrder, ReplicaOrders, Verification};
 
@@ -95,6 +95,14 @@ impl Healing {
             if checked.outcome == CheckStep::Changed {
                 // Read the segment that has taken its place.
                 continue;
+            }
+            if checked.is_old_format && checked.end > partition.log().start_offset() {
+                let reason = format!(
+                    "the segment that ends before offset {} has messages of format 0 or 1: see \"Old message formats\" in \
+                     docs/migrate.md",
+                    checked.end
+                );
+                return Err(StorageError::Corrupt(reason).into());
             }
             if checked.outcome == CheckStep::Damaged {
                 update(partition, id, |verification| verification.damaged_segments += 1);

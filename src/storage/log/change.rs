@@ -185,6 +185,22 @@ impl Log {
         Err(self.fail(error))
     }
 
+    /// Gives the only copy of a log a head file, so that the loss of its first segments shows even after a crash.
+    pub(super) fn store_first_head(&self) {
+        if self.config.load().is_replicated {
+            return;
+        }
+        let mut stored = self.head_file.lock();
+        if host::fs::exists(self.partition_dir.path(head_file::HEAD_FILE)) {
+            return;
+        }
+        let head = self.view.head();
+        // No record depends on this, and the next roll tries again.
+        if self.write_head(&head, None).is_ok() {
+            self.head_file.note(&mut stored, head);
+        }
+    }
+
     pub(super) fn write_head_if_changed(&self) -> io::Result<()> {
         let mut stored = self.head_file.lock();
         let head = self.view.head();

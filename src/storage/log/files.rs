@@ -154,13 +154,13 @@ pub fn read_topic_id(dir: &Path) -> Result<Option<TopicId>, OpenError> {
     Ok((!id.is_zero()).then_some(id))
 }
 
-/// Rewrites a `partition.metadata` that differs from that of topic `id` in at most two bytes, and returns true then.
+/// Rewrites a `partition.metadata` that differs from that of topic `id` in at most eight bytes, and returns true then.
 /// Topic ids are random, so that of an earlier topic of the same name is never so close.
 pub(crate) fn mend_topic_id(dir: &Path, id: TopicId) -> io::Result<bool> {
     let found = host::fs::read(dir.join(METADATA))?;
     let expected = topic_id_text(id);
     let wrong = found.iter().zip(expected.as_bytes()).filter(|(found, expected)| found != expected).count();
-    if wrong + found.len().abs_diff(expected.len()) > 2 {
+    if wrong + found.len().abs_diff(expected.len()) > 8 {
         return Ok(false);
     }
     write_topic_id(dir, id)?;

@@ -61,6 +61,7 @@ impl Log {
         let has_unflushed = self.has_unflushed_segments();
         if has_unflushed {
             self.flush(self.view.end().base)?;
+            self.store_first_head();
         }
         Ok(has_unflushed)
     }

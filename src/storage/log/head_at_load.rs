@@ -43,9 +43,7 @@ impl FoundStart {
         let config = &options.config;
         let first_epoch = epochs.earliest().map(|(_, from)| from);
         let deleted_below = match (stored, first_epoch) {
-            (Some(head), _) if config.is_replicated => head.start,
-            // The directory may be from a backup, and no leader would tell it of later deletions.
-            (Some(head), _) => head.start.max(options.log_start),
+            (Some(head), _) => head.start,
             // No checksum covers the checkpoint. One that damage has raised would delete records on all replicas.
             (None, Some(from)) if config.is_replicated => options.log_start.min(from),
             (None, _) => options.log_start,

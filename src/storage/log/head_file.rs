@@ -1,5 +1,5 @@
-//! Stores the [`Head`] of a log, and a reset that has begun. A log has no such file until its head first changes, or
-//! until it leaves records to the tier.
+//! Stores the [`Head`] of a log, and a reset that has begun. A log has no such file until its head first changes, it
+//! leaves records to the tier, or it rolls as the only copy.
 //!
 //! ```text
 //! start 300 trimmed

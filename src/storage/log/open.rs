@@ -107,7 +107,12 @@ impl Log {
             loaded => loaded?,
         };
         let may_have_gaps = options.is_compacted_without_checkpoint();
+        let checkpointed_start = options.log_start;
         let log = Self::assemble(options, partition_dir, topic_id, loaded, now)?;
+        if log.lost_end().is_some() && !log.config().is_replicated {
+            // The directory may be from a backup, and no leader would tell it of later deletions.
+            log.follow(checkpointed_start.min(log.high_watermark()), log.high_watermark())?;
+        }
         if may_have_gaps {
             // Compaction may have left offset gaps. Flush now, so that the first checkpointed recovery point lies
             // beyond the gaps. Otherwise the next recovery would mistake a gap above the recovery point for lost

@@ -218,6 +218,11 @@ impl Check {
         }
     }
 
+    /// Returns true if the segment has messages of format 0 or 1, which can be neither checked nor read.
+    pub fn is_old_format(&self) -> bool {
+        self.is_foreign
+    }
+
     pub(super) fn has_changed(&self) -> bool {
         let (current, next_base) = self.log.view.segment_with(self.offsets.start);
         self.log.truncations() != self.truncations

@@ -98,10 +98,14 @@ fn the_stored_head_outvotes_a_wrong_checkpoint() {
     let log = nine_records(root.path());
     log.increment_log_start_offset(Offset(4)).unwrap();
     log.store_head().unwrap();
-    for checkpoint in [0, 8, 400] {
-        let log = open(OpenOptions { log_start: Offset(checkpoint), ..killed_at(root.path(), 9) });
+    for (checkpoint, is_replicated) in [(0, true), (8, true), (400, true), (8, false), (400, false)] {
+        let config = LogConfig { is_replicated, ..LogConfig::default() };
+        let log = open(OpenOptions { log_start: Offset(checkpoint), config, ..killed_at(root.path(), 9) });
         assert_eq!((log.start_offset(), log.end_offset()), (Offset(4), Offset(9)));
     }
+    let restored =
+        open(OpenOptions { log_start: Offset(8), config: LogConfig::default(), ..killed_at(root.path(), 20) });
+    assert_eq!(restored.start_offset(), Offset(8), "only the checkpoint knows what was deleted since the backup");
 }
 
 #[test]
@@ -153,17 +157,26 @@ fn a_segment_in_an_old_format_expires() {
     let log = open(closed_at(root.path(), 9));
     log.set_leading(true, NOW);
     scrub(&log);
+    assert!(log.begin_check(Offset(0), Source::PageCache).unwrap().is_old_format());
     assert_eq!(log.enforce_retention(NOW).unwrap(), 0);
     assert_eq!(log.enforce_retention(NOW.plus_ms(1 << 40)).unwrap(), 3);
 }
 
 #[test]
 fn the_only_copy_says_which_of_its_first_records_are_gone() {
-    let root = tempfile::tempdir().unwrap();
-    nine_records(root.path()).close().unwrap();
-    std::fs::remove_file(root.path().join(format!("t-0/{:020}.log", 0))).unwrap();
-    let log = open(OpenOptions { config: LogConfig::default(), ..closed_at(root.path(), 9) });
-    assert_eq!(log.head().dropped, [Dropped { offsets: Offset(0)..Offset(3), at: NOW }]);
+    for clean in [true, false] {
+        let root = tempfile::tempdir().unwrap();
+        let log = nine_records(root.path());
+        log.set_config(LogConfig::default());
+        if clean {
+            log.close().unwrap();
+        } else {
+            log.flush_sealed().unwrap();
+        }
+        std::fs::remove_file(root.path().join(format!("t-0/{:020}.log", 0))).unwrap();
+        let log = open(OpenOptions { config: LogConfig::default(), clean, ..closed_at(root.path(), 9) });
+        assert_eq!(log.head().dropped, [Dropped { offsets: Offset(0)..Offset(3), at: NOW }]);
+    }
 }
 
 #[test]
