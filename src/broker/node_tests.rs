@@ -9,6 +9,8 @@ mod controller_configs;
 mod damage;
 mod delete_records;
 mod describe;
+#[cfg(target_os = "linux")]
+mod fetch_costs;
 mod fetchers;
 mod follower_fetching;
 mod following;

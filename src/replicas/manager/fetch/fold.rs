@@ -32,17 +32,17 @@ impl ReplicaManager {
         let mut result = FetchResult { partitions: Vec::with_capacity(requested.len()), ..FetchResult::default() };
         let selector =
             params.client_rack.as_ref().map(|client_rack| self.metadata.with_image(|it| client_rack.selector(it)));
+        let copies = storage::log::are_files_scarce();
+        let limit = if copies { params.max_bytes.min(COPIED_BYTES) } else { params.max_bytes };
+        let mut response = ResponseSize { limit, bytes: 0, is_full: false };
         for (at, requested) in requested.iter().enumerate() {
             let delayed = delayed.map(|delayed| (delayed, at));
             let context = ReadContext { params, selector: selector.as_ref(), delayed };
-            let copies = storage::log::are_files_scarce();
-            let limit = if copies { params.max_bytes.min(COPIED_BYTES) } else { params.max_bytes };
-            let max_bytes = limit.saturating_sub(result.bytes);
             let replica = self.find_replica(requested, params);
             let read = replica
                 .as_ref()
                 .map_err(|error| ReadFailure::Error(*error))
-                .and_then(|partition| self.read_partition(partition, requested, context, max_bytes, result.bytes == 0));
+                .and_then(|partition| self.read_partition(partition, requested, context, &mut response));
             if let Ok(partition) = &replica {
                 partition.metrics.fetch_requests.increment();
                 let has_failed = read.as_ref().is_err_and(|failure| is_unexpected(failure.code()));
@@ -88,8 +88,7 @@ impl ReplicaManager {
         partition: &Arc<Partition>,
         requested: &FetchPartition,
         ReadContext { params, selector, delayed }: ReadContext<'_>,
-        max_bytes: usize,
-        min_one_batch: bool,
+        response: &mut ResponseSize,
     ) -> Result<PartitionRead, ReadFailure> {
         match params.reader {
             Reader::Consumer { from_followers: true } if partition.keeps_up() => {
@@ -127,10 +126,15 @@ impl ReplicaManager {
             Reader::Follower(follower, _) => self.partitions.room.treatment(partition, follower),
             Reader::Consumer { .. } | Reader::Repairer => Treatment::default(),
         };
+        // A follower at the high watermark may join the ISR with this very fetch.
+        let is_throttled = from < high_watermark && self.is_throttled(partition, params.reader);
+        let is_withheld = treatment.is_paused || is_throttled || response.is_full;
+        let bytes_left = response.limit.saturating_sub(response.bytes);
+        let min_one_batch = response.bytes == 0;
         let wanted = Wanted {
-            // An empty read still checks the offset.
-            offsets: if treatment.is_paused { from..from.min(end) } else { from..end },
-            size: ReadSize { max_bytes: max_bytes.min(own_max), min_bytes: params.min_bytes, min_one_batch },
+            // An empty read still checks the offset, and touches no file.
+            offsets: if is_withheld { from..from.min(end) } else { from..end },
+            size: ReadSize { max_bytes: bytes_left.min(own_max), min_bytes: params.min_bytes, min_one_batch },
             with_aborted: params.committed_only,
             purpose: params.reader.purpose(),
         };
@@ -142,6 +146,15 @@ impl ReplicaManager {
             Read::Pending(pending) => (0, from, Found::Pending(pending)),
             Read::Failed(failure) => return Err(failure),
         };
+        response.bytes += size;
+        let has_left_records = match &read {
+            Found::Batches(records) => records.next_offset.is_some_and(|next| next < end),
+            Found::Nothing => wanted.offsets.start < wanted.offsets.end,
+            _ => false,
+        };
+        if has_left_records && bytes_left < own_max && response.bytes >= params.min_bytes.max(1) {
+            response.is_full = true;
+        }
         if let Some((delayed, at)) = delayed {
             // Tell the parked fetch how many more bytes this partition can contribute. That is 0 if the read hit a limit,
             // because later appends then cannot add to the response.
@@ -161,15 +174,25 @@ impl ReplicaManager {
             if !has_only_deleted || partition.is_in_sync(follower) {
                 self.isr.record_follower_fetch(partition, fetch, requested.leader_epoch)?;
             }
-            // Send no records to a throttled follower while the quota is exceeded. In-sync replicas are exempt, because
-            // acks=all waits for them (`ReplicaManager.shouldLeaderThrottle`).
-            if partition.is_leader_throttled() && !partition.is_in_sync(follower) && self.throttles.leader.is_exceeded()
-            {
-                return found(Found::Nothing);
-            }
         }
         found(read)
     }
+
+    /// Returns true for a throttled follower while the quota is exceeded. In-sync replicas are exempt, because acks=all
+    /// waits for them (`ReplicaManager.shouldLeaderThrottle`).
+    fn is_throttled(&self, partition: &Partition, reader: Reader) -> bool {
+        let Reader::Follower(follower, _) = reader else { return false };
+        partition.is_leader_throttled() && !partition.is_in_sync(follower) && self.throttles.leader.is_exceeded()
+    }
+}
+
+/// The size of the records in a response so far.
+struct ResponseSize {
+    limit: usize,
+    bytes: usize,
+    /// True once the limit has cut a partition's records short. Kafka fills the rest with a part of a batch, so it sends
+    /// nothing of later partitions either.
+    is_full: bool,
 }
 
 /// The request-level state needed to read one partition.
