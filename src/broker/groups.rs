@@ -78,6 +78,7 @@ impl GroupCoordinators {
     pub fn on_metadata(&self, replicas: &ReplicaManager, before: &Image, image: &Image, delta: Option<&Delta>) {
         let metadata = &replicas.metadata;
         let new_view = {
+            let delta = delta.filter(|delta| !cluster_view::has_new_racks(before, image, delta));
             let mut cluster_view = self.cluster_view.lock();
             let next =
                 cluster_view::update(&cluster_view, &metadata.config(), image, metadata.published().offset, delta);

@@ -51,6 +51,9 @@ pub(crate) type ReplyTo<C> = machine::ForCall<C, Token>;
 /// The part of the cluster's metadata that group coordination needs. Clones share their contents.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterView {
+    /// The metadata offset at the view's creation, and the number of topic changes since. The count alone would be
+    /// ambiguous, because it restarts at 0 when the view is rebuilt. Comes first, so that it ends a comparison early.
+    changes: (i64, u64),
     topics: Map<TopicName, Topic>,
     names: Map<TopicId, TopicName>,
     /// The most recently deleted topics, oldest first.
@@ -58,9 +61,6 @@ pub struct ClusterView {
     /// The offset of the metadata image that this view reflects. ConsumerGroupRegularExpression records store this
     /// offset in their `version` field.
     pub version: i64,
-    /// The metadata offset at the view's creation, and the number of topic changes since. The count alone would be
-    /// ambiguous, because it restarts at 0 when the view is rebuilt.
-    changes: (i64, u64),
     /// The metadata offset at the view's creation, and the number of topics created since.
     creations: (i64, u64),
     /// `group.share.assignment.interval.ms`, a dynamic configuration; `None` until it is known.

@@ -4,8 +4,7 @@
 //!   (`MetadataRecordSerde`).
 //! - [`Image::replay`] applies records one at a time. Publish only [`Image::visible`], which excludes open
 //!   metadata transactions.
-//! - [`Delta::between`] computes the changes between two images (`MetadataDelta`). [`Delta::replay`] collects changes
-//!   incrementally instead, one record at a time.
+//! - [`Delta::between`] computes the changes between two images (`MetadataDelta`).
 //! - [`Image::to_records`] converts an image to records, for writing a snapshot.
 //! - [`MetadataVersion`] decides which records, and which versions of them, a cluster may use.
 
@@ -13,6 +12,7 @@ pub mod delta;
 pub mod features;
 pub mod history;
 pub mod image;
+mod map;
 mod record;
 pub mod records;
 mod snapshot;
@@ -23,8 +23,6 @@ mod version;
 pub use delta::Delta;
 pub use features::Feature;
 pub use image::{Acls, ConfigResource, Image, Partition, QuotaEntity, ResourceType, Topic};
+pub use map::Map;
 pub use record::{Record, RecordError};
 pub use version::MetadataVersion;
-
-/// A copy-on-write ordered map. Clones share their entries.
-pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;

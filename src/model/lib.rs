@@ -33,5 +33,5 @@ pub use schema_demand::{SchemaDemand, SubjectStrategy};
 pub use security::{KafkaPrincipal, SecurityProtocol};
 pub use subnet::{InvalidSubnet, Subnet};
 pub use text::{cut, java_trim};
-pub use topic::{CLUSTER_METADATA, InvalidTopicName, TopicName, TopicPartition, collision_key};
+pub use topic::{CLUSTER_METADATA, InvalidTopicName, TopicName, TopicPartition};
 pub use transaction_check::{TransactionCheck, VerificationGuard};

@@ -62,12 +62,6 @@ impl TopicName {
     }
 }
 
-/// Returns `name` with each `.` replaced by `_` (`Topic.unifyCollisionChars`). Metric names do not distinguish these
-/// two characters, so two topic names collide if this function returns the same result for both.
-pub fn collision_key(name: &str) -> String {
-    name.replace('.', "_")
-}
-
 impl From<&str> for TopicName {
     fn from(name: &str) -> Self {
         Self(name.into())
@@ -139,12 +133,5 @@ mod tests {
         assert!(matches!(TopicName::check("a/b"), Err(InvalidTopicName::IllegalCharacter(_))));
         assert!(matches!(TopicName::check("é"), Err(InvalidTopicName::IllegalCharacter(_))));
         assert_eq!(TopicName::check(&"a".repeat(249)), Ok(()));
-    }
-
-    #[test]
-    fn dots_and_underscores_collide() {
-        assert_eq!(collision_key("a.b"), collision_key("a_b"));
-        assert_ne!(collision_key("a.b"), collision_key("a-b"));
-        assert_ne!(collision_key("a.b"), collision_key("a.bc"));
     }
 }

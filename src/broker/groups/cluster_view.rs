@@ -22,9 +22,8 @@ pub fn update(
     view.consumer_assignment_interval_ms = Some(node.groups.consumer_assignment_interval_ms);
     view.streams = streams_defaults(node);
     match delta {
-        // Update incrementally only if no broker has changed: a broker's new rack may affect any topic. The
-        // settings of streams groups include the broker's defaults.
-        Some(delta) if delta.brokers.is_empty() && view.streams == before.streams => {
+        // The settings of streams groups include the broker's defaults.
+        Some(delta) if view.streams == before.streams => {
             for id in delta.topics.keys() {
                 match (image.topic_by_id(*id), view.name(*id).cloned()) {
                     (Some(topic), _) => view.insert(topic.name.clone(), describe(image, topic)),
@@ -56,6 +55,12 @@ pub fn update(
     }
     view.version = offset;
     Some(Arc::new(view))
+}
+
+/// Returns true if a broker's rack has changed, which may affect any topic.
+pub fn has_new_racks(before: &Image, image: &Image, delta: &Delta) -> bool {
+    let rack = |image: &Image, id| image.brokers.get(id).and_then(|broker| broker.rack.clone());
+    delta.brokers.iter().any(|id| rack(before, id) != rack(image, id))
 }
 
 fn describe(image: &Image, topic: &metadata::Topic) -> Topic {

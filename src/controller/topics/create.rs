@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use metadata::records::{ConfigRecord, PartitionRecord, TopicRecord};
 use metadata::{ConfigResource, Image, Record};
-use model::{CLUSTER_METADATA, ErrorCode, NodeId, TopicName, collision_key};
+use model::{CLUSTER_METADATA, ErrorCode, NodeId, TopicName};
 
 use super::{MAX_PARTITIONS, MAX_RECORDS, assignment, duplicate, policy};
 use crate::configs::ConfigOperation;
@@ -26,12 +26,11 @@ impl Controller {
             let error = policy("Excessively large number of partitions per request.");
             return Decision::reply(Reply::CreateTopics(Err(error)));
         }
-        let colliding = colliding(image, &candidates);
         let mut random = Random::new(request.seed);
         let mut records = Vec::new();
         let mut results = Vec::new();
         for topic in candidates {
-            let result = self.create_topic(image, topic, &colliding, &mut random).map(|(created, topic_records)| {
+            let result = self.create_topic(image, topic, &mut random).map(|(created, topic_records)| {
                 records.extend(topic_records);
                 created
             });
@@ -62,10 +61,9 @@ impl Controller {
         &mut self,
         image: &Image,
         topic: &NewTopic,
-        colliding: &BTreeMap<String, TopicName>,
         random: &mut Random,
     ) -> Result<(CreatedTopic, Vec<Record>), ApiError> {
-        check_name(image, &topic.name, colliding)?;
+        check_name(image, &topic.name)?;
         let configs = self.new_configs(image, topic)?;
         let partitions = match topic.assignments.is_empty() {
             true => self.placed(image, topic, random)?,
@@ -187,18 +185,20 @@ fn assigned(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionRecord>, Api
     Ok(partitions.into_values().collect())
 }
 
-/// Returns the existing topics whose names differ from a new topic's only in `.` versus `_`. The map is keyed by
-/// [`collision_key`].
-fn colliding(image: &Image, topics: &[&NewTopic]) -> BTreeMap<String, TopicName> {
-    let new = topics.iter().filter(|topic| topic.name.contains(['.', '_']) && image.topic(&topic.name).is_none());
-    let mut keys: BTreeSet<String> = new.map(|topic| collision_key(&topic.name)).collect();
-    if keys.is_empty() {
-        return BTreeMap::new();
+/// Returns an existing topic whose name differs from this one only in `.` versus `_`. Metric names do not
+/// distinguish the two (`Topic.hasCollision`).
+fn colliding(image: &Image, name: &str) -> Option<String> {
+    let mut parts = name.split(['.', '_']);
+    // The spellings of the name so far with which some topic begins.
+    let mut spellings = vec![parts.next()?.to_owned()];
+    for part in parts {
+        spellings = spellings.iter().flat_map(|start| [format!("{start}.{part}"), format!("{start}_{part}")]).collect();
+        spellings.retain(|start| image.has_topic_starting_with(start));
     }
-    image.topics().filter_map(|topic| Some((keys.take(&collision_key(&topic.name))?, topic.name.clone()))).collect()
+    spellings.into_iter().find(|spelling| image.topic(spelling).is_some())
 }
 
-fn check_name(image: &Image, name: &str, colliding: &BTreeMap<String, TopicName>) -> Result<(), ApiError> {
+fn check_name(image: &Image, name: &str) -> Result<(), ApiError> {
     let invalid = |message: String| Err(ApiError::new(ErrorCode::InvalidTopicException, message));
     if image.topic(name).is_some() {
         return Err(ApiError::new(ErrorCode::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
@@ -206,7 +206,7 @@ fn check_name(image: &Image, name: &str, colliding: &BTreeMap<String, TopicName>
     if let Err(why) = TopicName::check(name) {
         return invalid(why.to_string());
     }
-    if let Some(other) = colliding.get(&collision_key(name)) {
+    if let Some(other) = colliding(image, name) {
         return invalid(format!("Topic '{name}' collides with existing topic: {other}"));
     }
     Ok(())

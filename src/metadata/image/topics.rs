@@ -1,5 +1,8 @@
 //! Topics and partitions (`TopicsDelta`, `PartitionRegistration`).
 
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
 use model::{LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, TopicId, TopicName, Uuid};
 
 use super::Image;
@@ -59,6 +62,16 @@ impl Image {
     /// Returns all topics, sorted by name.
     pub fn topics(&self) -> impl Iterator<Item = &Topic> {
         self.topic_ids.values().filter_map(|id| self.topics.get(id))
+    }
+
+    /// Returns true if the name of any topic starts with `prefix`.
+    pub fn has_topic_starting_with(&self, prefix: &str) -> bool {
+        let mut later = self.topic_ids.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        later.next().is_some_and(|(name, _)| name.starts_with(prefix))
+    }
+
+    pub(crate) fn topics_changed_since(&self, old: &Self) -> BTreeSet<TopicId> {
+        self.topics.changed_since(&old.topics)
     }
 
     /// Returns the number of topics.

@@ -137,9 +137,9 @@ fn a_new_leader_starts_a_new_leader_epoch() {
 fn a_deleted_topic_loses_its_configuration() {
     let mut image = image(&everything());
     let remove = RemoveTopicRecord { topic_id: id(1), ..Default::default() }.into();
-    let mut delta = Delta::default();
-    delta.replay(&image, &remove);
+    let before = image.clone();
     image.replay(&remove);
+    let delta = Delta::between(&before, &image);
     assert!(image.topic("t").is_none() && image.config(&ConfigResource::topic("t")).is_none());
     assert_eq!(delta.configs, [ConfigResource::topic("t")].into());
     assert_eq!(delta.topics[&id(1)].len(), 2);
@@ -148,43 +148,34 @@ fn a_deleted_topic_loses_its_configuration() {
 #[test]
 fn a_metadata_transaction_is_visible_only_after_it_ends() {
     let mut image = Image::default();
-    let mut delta = Delta::default();
+    let delta = |image: &Image| Delta::between(&Image::default(), image.visible());
     let begin = BeginTransactionRecord::default().into();
     for record in [begin, topic("t", 1), partition(1, 0)] {
-        delta.replay(&image, &record);
         image.replay(&record);
     }
     assert!(image.topic("t").is_some() && image.visible().topic("t").is_none());
-    assert!(delta.is_empty() && image.to_records().is_empty());
+    assert!(delta(&image).is_empty() && image.to_records().is_empty());
 
     let mut aborted = image.clone();
     aborted.replay(&AbortTransactionRecord::default().into());
     assert_eq!(aborted, Image::default());
 
     let end = EndTransactionRecord::default().into();
-    delta.replay(&image, &end);
     image.replay(&end);
     assert!(image.visible().topic("t").is_some());
-    assert_eq!(delta.topics, [(id(1), [PartitionIndex(0)].into())].into());
+    assert_eq!(delta(&image).topics, [(id(1), [PartitionIndex(0)].into())].into());
 }
 
 #[test]
-fn replaying_records_and_comparing_images_give_the_same_delta() {
-    let (mut current, mut replayed) = (Image::default(), Delta::default());
-    let mut records = everything();
-    records.retain(|record| !matches!(record, Record::ZkMigrationState(_)));
-    for record in &records {
-        replayed.replay(&current, record);
-        current.replay(record);
-    }
-    assert_eq!(replayed, Delta::between(&Image::default(), &current));
-    let mut later = current.clone();
-    let mut replayed = Delta::default();
+fn a_delta_lists_only_what_the_records_have_changed() {
+    let before = image(&everything());
+    let mut after = before.clone();
     for record in [change(1, 0, 2), config(2, "t", "retention.ms", None), topic("u", 2), partition(2, 0)] {
-        replayed.replay(&later, &record);
-        later.replay(&record);
+        after.replay(&record);
     }
-    assert_eq!(replayed, Delta::between(&current, &later));
+    let topics = [id(1), id(2)].map(|id| (id, [PartitionIndex(0)].into())).into();
+    let configs = [ConfigResource::topic("t")].into();
+    assert_eq!(Delta::between(&before, &after), Delta { topics, configs, ..Delta::default() });
 }
 
 #[test]
