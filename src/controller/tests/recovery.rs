@@ -72,7 +72,8 @@ fn replicas_that_damage_has_emptied_wait_for_the_one_with_the_records() {
 
 #[test]
 fn an_unclean_election_gives_the_others_time_if_the_first_replica_is_short() {
-    let script = &mut reporting_cluster();
+    let script = &mut cluster(3);
+    send(script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
     (1..=3).rev().for_each(|broker| fence(script, broker));
     send(script, "", alter(2, "t", &[("unclean.leader.election.enable", 0, Some("true"))]));
     pass_seconds(script, 20, &[]);
