@@ -191,7 +191,7 @@ impl BrokerLifecycle {
     }
 }
 
-/// Sends heartbeats to the active controller.
+/// Sends heartbeats to the active controller, and pings to all.
 #[derive(Clone)]
 pub struct HeartbeatSender {
     pub lifecycle: Arc<BrokerLifecycle>,
@@ -204,14 +204,20 @@ pub struct HeartbeatSender {
 }
 
 impl HeartbeatSender {
-    /// Starts the task. The broker must have registered.
-    pub fn start(self, tasks: &Essential) -> Worker {
+    /// Starts the task on the control plane. The broker must have registered.
+    pub async fn start(self, tasks: &Essential) -> Worker {
+        let controllers = Arc::new(self.controllers.with_own_connections());
+        host::task::on_control_plane(async { Self { controllers, ..self }.spawn(tasks) }).await
+    }
+
+    fn spawn(self, tasks: &Essential) -> Worker {
         // Detect new failures by counting the offline directories: a failed directory stays offline until a restart.
         let reported_offline = self.logs.offline_dirs().len();
         Worker::essential(tasks, "heartbeats", |stop| async move {
             tokio::select! {
                 biased;
                 () = stop.wait() => {}
+                () = self.controllers.ping(self.metadata.epoch()) => {}
                 () = self.run(reported_offline) => {}
             }
         })

@@ -29,7 +29,7 @@ use client::Pool;
 use config::{METRICS_NAMING, NodeConfig};
 use host::clock::{Instant, monotonic};
 use host::net::{Listener, SocketOptions};
-use host::task::Worker;
+use host::task::{JoinSet, Worker, on_control_plane, on_data_plane};
 use model::NodeId;
 use net::ConnectionCounts;
 use parking_lot::Mutex;
@@ -148,14 +148,40 @@ pub fn naming(config: &NodeConfig) -> anyhow::Result<Naming> {
 pub async fn serve(address: &config::HostPort, sources: Sources, console: Console) -> std::io::Result<Worker> {
     let addresses = host::net::resolve(&address.host, address.port).await?;
     let first = addresses.first().copied().ok_or(std::io::ErrorKind::NotFound)?;
-    let listener = Listener::bind(first, SocketOptions::default())?;
+    let listener = on_control_plane(async { Listener::bind(first, SocketOptions::default()) }).await?;
     tracing::info!("metrics are served on http://{}/metrics", listener.local_addr()?);
     if let Some((broker, _)) = &sources.broker {
         broker.metrics.set_subscriptions(&broker.replicas.metadata.published().image);
         broker.metrics.are_served.store(true, Relaxed);
     }
-    let (listener, pages) = (Arc::new(listener), Arc::new(NodePages::new(sources, console)));
-    Ok(Worker::restarted("metrics", move |_| web::serve(listener.clone(), pages.clone())))
+    let listener = Arc::new(listener);
+    let pages = Arc::new(ProbesFirst(Arc::new(NodePages::new(sources, console))));
+    let serve = move |_| web::serve(listener.clone(), pages.clone());
+    Ok(on_control_plane(async { Worker::restarted("metrics", serve) }).await)
+}
+
+/// Answers probes on the control plane, so that no orchestrator restarts a busy node. The other pages are work for
+/// clients, and are made on the data plane.
+struct ProbesFirst(Arc<NodePages>);
+
+impl web::Pages for ProbesFirst {
+    fn page(&self, request: web::Request) -> PageFuture<'_> {
+        if matches!(request.path.as_str(), "/healthy" | "/ready") {
+            return self.0.page(request);
+        }
+        let pages = self.0.clone();
+        Box::pin(async move {
+            // Dropping the set ends the task, as when the client leaves.
+            let mut task = JoinSet::new();
+            on_data_plane(async { task.spawn(async move { pages.page(request).await }) }).await;
+            let failed = |_| Some(web::Page::text(StatusCode::INTERNAL_SERVER_ERROR, "the page could not be made"));
+            task.join_next().await?.unwrap_or_else(failed)
+        })
+    }
+
+    fn takes_forms(&self, path: &str) -> bool {
+        self.0.takes_forms(path)
+    }
 }
 
 impl web::Pages for NodePages {

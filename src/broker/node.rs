@@ -73,6 +73,10 @@ impl ApiRequestHandler for Node {
         admission.run(api, entries, work).await
     }
 
+    async fn run_listing(&self, api: ApiKey, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
+        self.admission.others.run_listing(api, work).await
+    }
+
     /// Returns true for a large follower fetch. Such a fetch skips the queue in which large requests wait for
     /// admission, because every acks=all write waits for the followers.
     fn is_urgent(&self, context: &Context, entries: usize) -> bool {
@@ -138,6 +142,12 @@ impl Node {
     /// is being dropped.
     pub fn me(&self) -> Option<Arc<Self>> {
         self.me.upgrade()
+    }
+
+    /// Makes long responses wait while this memory is exhausted.
+    pub fn watch_response_memory(&self, memory: &net::ResponseMemory) {
+        self.admission.forwarded.watch(memory.clone());
+        self.admission.others.watch(memory.clone());
     }
 
     /// Returns `node.id`.

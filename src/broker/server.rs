@@ -24,8 +24,9 @@ use config::NodeConfig;
 use controller::{Controller, ControllerConfig};
 use controller_server::{
     Addresses, BrokerLivenessMonitor, ControllerNode, ControllerRegistration, ControllerService, Controllers,
+    SilenceMonitor,
 };
-use host::task::{BoxFuture, Essential, Worker};
+use host::task::{BoxFuture, Essential, Worker, on_control_plane};
 use model::{BrokerEpoch, ClusterId, DirectoryId, NodeId};
 use net::{Server, SharedLimits};
 use quorum::{AppliedImage, ChangeHistory, Lookahead, Observer, Quorum, Status};
@@ -102,6 +103,7 @@ impl Metadata {
 struct RunningController {
     server: Server,
     liveness_monitor: BrokerLivenessMonitor,
+    silence_monitor: Option<Worker>,
     registration: ControllerRegistration,
     /// Applies dynamic configurations on a controller-only node. `None` in combined mode, where the broker does that.
     config_publisher: Option<Worker>,
@@ -145,13 +147,14 @@ impl Running {
             let endpoints = listeners::advertised_controller(&config, &bound_controller)?;
             let advertised = (endpoints.as_slice(), &*controller_addresses);
             let open = || directories::quorum(&config, &logs, advertised, controller_factory(&config, &cluster_id));
-            let quorum = directories::open_or_copy_anew(&config, &logs, &controller_addresses, open);
+            let quorum = on_control_plane(directories::open_or_copy_anew(&config, &logs, &controller_addresses, open));
             let quorum = Arc::new(quorum.await.context("the metadata cannot be read")?);
             let local_node = controller_node(Some(quorum.clone()), (quorum.watch(), quorum.watch_status()));
             (Metadata::Voter(quorum), local_node, endpoints)
         } else {
             let open = || directories::observer(&config, &logs, controller_addresses.clone());
-            let observer = directories::open_or_copy_anew(&config, &logs, &controller_addresses, open);
+            let observer =
+                on_control_plane(directories::open_or_copy_anew(&config, &logs, &controller_addresses, open));
             let observer = observer.await.context("the metadata cannot be read")?;
             let local_node = controller_node(None, (observer.watch(), observer.watch_status()));
             (Metadata::Observer(observer), local_node, Vec::new())
@@ -162,19 +165,29 @@ impl Running {
         let controllers = || Controllers::new(config.node_id, local_node.clone(), metadata.watch(), request_timeout);
         let controller = match &metadata {
             Metadata::Observer(_) => None,
-            Metadata::Voter(quorum) => {
-                // Serve the controller listener now, so that the other voters can reach this node: the steps below need
-                // a working quorum.
-                let server = ControllerService::serve(local_node.clone(), bound_controller.listen()?);
-                let liveness_monitor =
-                    BrokerLivenessMonitor::start(quorum.clone(), cluster_id.clone(), config.node_id, &tasks);
-                let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
-                let config_publisher = (!config.is_broker).then(|| {
-                    let publishing = dynamic_config::publish(shared_config.clone(), limits.clone(), quorum.watch());
-                    Worker::essential(&tasks, "config publisher", |_| publishing)
-                });
-                Some(RunningController { server, liveness_monitor, registration, config_publisher })
-            }
+            Metadata::Voter(quorum) => Some(
+                on_control_plane(async {
+                    // Serve the controller listener now, so that the other voters can reach this node: the steps below need
+                    // a working quorum.
+                    let server = ControllerService::serve(local_node.clone(), bound_controller.listen()?);
+                    let liveness_monitor =
+                        BrokerLivenessMonitor::start(quorum.clone(), cluster_id.clone(), config.node_id, &tasks);
+                    let silence_monitor = SilenceMonitor::start(local_node.clone(), quorum.clone(), &tasks);
+                    let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
+                    let config_publisher = (!config.is_broker).then(|| {
+                        let publishing = dynamic_config::publish(shared_config.clone(), limits.clone(), quorum.watch());
+                        Worker::essential(&tasks, "config publisher", |_| publishing)
+                    });
+                    anyhow::Ok(RunningController {
+                        server,
+                        liveness_monitor,
+                        silence_monitor,
+                        registration,
+                        config_publisher,
+                    })
+                })
+                .await?,
+            ),
         };
 
         let directories = logs.dirs().map(|dir| dir.path().display().to_string()).collect();
@@ -203,13 +216,15 @@ impl Running {
             let no_replica = (NodeId::NONE, DirectoryId::ZERO);
             let source = directories::metadata_fetcher(&config, &logs, controller_addresses, no_replica);
             let static_voters = config.voters.len();
-            running.lookahead = Some(Worker::essential(&tasks, "metadata lookahead", |stop| async move {
+            let look_ahead = |stop: host::task::StopSignal| async move {
                 tokio::select! {
                     biased;
                     () = stop.wait() => {}
                     never = lookahead.run(&source, static_voters) => match never {},
                 }
-            }));
+            };
+            let looking = on_control_plane(async { Worker::essential(&tasks, "metadata lookahead", look_ahead) });
+            running.lookahead = Some(looking.await);
             let applied = images.borrow().clone();
             let published = Published { image: metadata::Image::clone(&applied.image), offset: applied.end.0 - 1 };
             let controllers = Controllers::new(config.node_id, local_node, (images.clone(), status), request_timeout);
@@ -388,6 +403,7 @@ impl Running {
             }
             controller.registration.stop().await;
             controller.liveness_monitor.stop().await;
+            Worker::stop_all(controller.silence_monitor).await;
             controller.server.stop(GRACE).await;
         }
         Worker::stop_all(self.space).await;

@@ -46,7 +46,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
     }
     let (has_console, schema_registry) = (config.console_enable, config.schema_registry_url.clone());
     let node_id = config.node_id.0;
-    let runtime = host::task::node_runtime(config.log_dirs.len()).context("the runtime cannot be started")?;
+    let runtime = host::task::NodeRuntime::new(config.log_dirs.len()).context("the runtime cannot be started")?;
     runtime.block_on(async {
         let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
         let mut node = start(config).await?;

@@ -240,6 +240,15 @@ impl NodeConfig {
         &self.resolved.raw
     }
 
+    /// Returns `ottla.broker.silence.timeout.ms`, unless the operator has set only the session timeout.
+    pub fn broker_silence_timeout_ms(&self) -> Option<i64> {
+        let is_set = |key: &str| self.settings().contains_key(key);
+        if is_set("broker.session.timeout.ms") && !is_set("ottla.broker.silence.timeout.ms") {
+            return None;
+        }
+        Some(self.kraft.broker_silence_timeout_ms)
+    }
+
     /// Returns the settings by source.
     pub fn layers(&self) -> &Layers {
         &self.layers

@@ -236,6 +236,7 @@ sections! {
         initial_broker_registration_timeout_ms: i32 = "initial.broker.registration.timeout.ms",
         broker_heartbeat_interval_ms: i32 = "broker.heartbeat.interval.ms",
         broker_session_timeout_ms: i32 = "broker.session.timeout.ms",
+        broker_silence_timeout_ms: i64 = "ottla.broker.silence.timeout.ms",
         metadata_max_record_bytes_between_snapshots: i64 = "metadata.log.max.record.bytes.between.snapshots",
         metadata_max_snapshot_interval_ms: i64 = "metadata.log.max.snapshot.interval.ms",
         metadata_segment_bytes: i32 = "metadata.log.segment.bytes",

@@ -9,7 +9,7 @@
 //! Unfenced            -> ControlledShutdown   it asks to shut down and leads partitions
 //! Fenced, Unfenced    -> ShutdownNow          it asks to shut down and leads no partition
 //! ControlledShutdown  -> ShutdownNow          it leads no partition, and all active brokers know the new leaders
-//! any                 -> Fenced               its session expires, or there is evidence that its process has ended
+//! any                 -> Fenced               its session expires, its process has ended, or its pings have stopped
 //! ```
 //!
 //! An active broker is one that is neither fenced nor in controlled shutdown. The metadata has no `ShutdownNow` state:
@@ -162,7 +162,7 @@ impl Controller {
     pub(crate) fn write_fenced(&mut self, image: &Image, broker: &RegisterBrokerRecord, records: &mut Vec<Record>) {
         let id = broker.broker_id;
         self.update_leaders(image, BrokerChange::Removed(id), records, |partition| partition.isr.contains(&id));
-        records.push(BrokerRegistrationChangeRecord { fenced: 1, ..change_of(broker) }.into());
+        records.push(fencing_of(broker));
     }
 
     fn write_unfenced(&mut self, image: &Image, broker: &RegisterBrokerRecord, records: &mut Vec<Record>) {
@@ -223,6 +223,10 @@ impl BrokerState {
             (false, None) => Self::Unfenced,
         }
     }
+}
+
+pub(crate) fn fencing_of(broker: &RegisterBrokerRecord) -> Record {
+    BrokerRegistrationChangeRecord { fenced: 1, ..change_of(broker) }.into()
 }
 
 fn change_of(broker: &RegisterBrokerRecord) -> BrokerRegistrationChangeRecord {

@@ -10,7 +10,7 @@ use model::acl::{Acl, AclFilter};
 use model::{BrokerEpoch, ClusterId, NodeId, Offset, TopicId, Uuid};
 use security::scram::SaltedPassword;
 
-use crate::{BrokerUnreachable, ChangeDelegationToken, CreateDelegationToken};
+use crate::{BrokerUnreachable, ChangeDelegationToken, CreateDelegationToken, SilentBroker};
 pub use client_quotas::*;
 pub use partitions::*;
 
@@ -45,6 +45,8 @@ pub enum Event {
     ChangeMirror(crate::ChangeMirror),
     /// Evidence that a broker's process has ended, though its session has not expired.
     BrokerUnreachable(BrokerUnreachable),
+    /// All active brokers whose pings this controller misses. The reply is [`crate::Reply::Healed`].
+    SilentBrokers(Vec<SilentBroker>),
     /// Fences a broker, whatever the state of its session.
     FenceBroker(NodeId),
     /// UnregisterBroker.

@@ -14,7 +14,7 @@
 //! 3. Submit [`Event::Tick`] at once, and again after the `next_tick_ms` of [`Reply::Tick`]. Put ticks and heartbeats
 //!    in the same queue, so that a tick cannot overtake a waiting heartbeat and expire that broker's session.
 //! 4. Keep submitting [`Event::BrokerUnreachable`] as long as this node's own connections to a broker show that the
-//!    broker's process has ended.
+//!    broker's process has ended, and [`Event::SilentBrokers`] as long as most voters miss a broker's pings.
 //! 5. Submit all other requests as they arrive. Each one gets exactly one [`Effect::Reply`] with its [`Token`].
 
 mod acls;
@@ -46,6 +46,7 @@ mod reply;
 mod schemas_topic;
 mod scram;
 mod sessions;
+mod silence;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -71,6 +72,7 @@ pub use recovery::REPORTS_FEATURE;
 pub use reply::*;
 pub use schemas_topic::{REGISTRY_FEATURE, broker_with_registry};
 pub use scram::scram_record;
+pub use silence::SilentBroker;
 pub use topics::batch_too_large;
 pub use unreachable::{BrokerUnreachable, Evidence};
 
@@ -173,6 +175,7 @@ impl Controller {
             Event::RegisterBroker(request) => self.register_broker(image, at, request),
             Event::BrokerHeartbeat(request) => self.broker_heartbeat(image, at, request),
             Event::BrokerUnreachable(report) => self.broker_unreachable(image, at, report),
+            Event::SilentBrokers(silent) => self.silent_brokers(image, at, &silent),
             Event::BrokerReport(report) => self.broker_report(image, at, report),
             Event::Doubts(doubts) => self.rule_on_doubts(image, doubts),
             Event::ChangeMirror(request) => self.change_mirror(image, request),

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use metadata::Image;
 use model::{BrokerEpoch, NodeId, Offset, Timestamp};
 
+use crate::silence::Removals;
 use crate::unreachable::Suspicion;
 
 /// Milliseconds on the controller's own clock, which starts at 0 and advances with [`BrokerSessions::advance`].
@@ -52,6 +53,7 @@ pub(crate) struct BrokerSession {
     /// True if the controller has allowed the broker to shut down: its process has ended or is about to.
     pub(crate) may_shut_down: bool,
     pub(crate) suspicion: Suspicion,
+    pub(crate) removals: Removals,
     /// See [`crate::BrokerHeartbeat::unreached`]. It covers the registrations up to `metadata_offset`.
     pub(crate) unreached: Option<Vec<BrokerEpoch>>,
     /// The time at which this controller first saw the broker as unfenced.
@@ -69,9 +71,15 @@ impl BrokerSession {
             controlled_shutdown_offset: None,
             may_shut_down: false,
             suspicion: Suspicion::default(),
+            removals: Removals::default(),
             unreached: None,
             unfenced_at: None,
         }
+    }
+
+    /// Returns the time of the last heartbeat to this active controller.
+    pub(crate) fn last_heartbeat(&self) -> Option<Elapsed> {
+        if self.has_sent_heartbeat { self.last_contact } else { None }
     }
 }
 
@@ -132,6 +140,7 @@ impl BrokerSessions {
     pub(crate) fn touch(&mut self, broker: NodeId, epoch: BrokerEpoch) -> &mut BrokerSession {
         let session = self.brokers.entry(broker).or_insert_with(|| BrokerSession::new(epoch));
         (session.last_contact, session.has_sent_heartbeat) = (Some(self.elapsed), true);
+        session.removals.is_away = false;
         session
     }
 

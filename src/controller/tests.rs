@@ -22,5 +22,6 @@ mod recovery;
 mod scale;
 mod scram;
 mod sessions;
+mod silence;
 mod small_cluster;
 mod topics;

@@ -1,7 +1,7 @@
 //! Fences a broker early if its process has provably ended. Apache Kafka always waits for the session timeout.
 //!
-//! A broker that is slow, paused or partitioned can be detected only by a timeout. A paused process keeps its
-//! connections, and the kernel accepts new ones for it. In a network partition, nothing responds at all. A killed
+//! A broker that is slow, paused or partitioned can be detected only by a timeout (`silence.rs`). A paused process
+//! keeps its connections, and the kernel accepts new ones for it. In a network partition, nothing responds at all. A killed
 //! process is different: the kernel closes its connections and refuses new ones. So the controller fences a broker
 //! after two reports ([`Evidence`]), one of a closed connection and one of a refused connection, provided that:
 //!

@@ -23,7 +23,7 @@ use host::task::BoxFuture;
 use kafka_protocol::messages::EnvelopeRequest;
 use kafka_protocol::protocol::Request;
 use metadata::Image;
-use model::{ErrorCode, NodeId, Offset};
+use model::{BrokerEpoch, ErrorCode, NodeId, Offset};
 use quorum::{AppliedImage, Status};
 use requests::FileSlice;
 use requests::own_requests::{api_of, handle_with};
@@ -31,6 +31,7 @@ use tokio::sync::{Semaphore, watch};
 use wire::client::{ClientRequest, decode_forwarded_response, encode_forwarded_request};
 use wire::{Chunk, Context, Handle, HandlerResponse, forwarded_throttle_time};
 
+use crate::liveness::pings::Pinger;
 use crate::server::{APPLIED, ControllerNode};
 pub use addresses::Addresses;
 pub use metadata_fetcher::MetadataFetcher;
@@ -131,11 +132,23 @@ impl Controllers {
         (images, status): (watch::Receiver<AppliedImage>, watch::Receiver<Status>),
         request_timeout: Duration,
     ) -> Self {
-        let mut channel = local.addresses.channel().clone();
-        channel.cluster_id = Some(local.cluster_id.0.clone());
-        let pool = Pool::new(format!("broker-{node_id}-to-controller"), channel);
+        let pool = Pool::new(format!("broker-{node_id}-to-controller"), local.channel());
         let (published, in_flight) = (watch::Sender::new(Offset(0)), Semaphore::new(MAX_FORWARDED));
         Self { local, node_id, status, images, published, pool, in_flight, request_timeout }
+    }
+
+    /// Returns a channel that shares no connection with this one, for the control plane.
+    pub fn with_own_connections(&self) -> Self {
+        let watches = (self.images.clone(), self.status.clone());
+        Self {
+            published: self.published.clone(),
+            ..Self::new(self.node_id, self.local.clone(), watches, self.request_timeout)
+        }
+    }
+
+    /// Pings all controllers for this incarnation of the broker, until the future is dropped.
+    pub async fn ping(&self, epoch: BrokerEpoch) {
+        Pinger::new(self.local.clone()).run(epoch).await;
     }
 
     /// Sends a request to the active controller, without retries.

@@ -1,11 +1,15 @@
 //! Background tasks of a controller. For each broker, a probe task keeps a connection open, to detect the broker's
 //! death before its session times out. Periodic tick events make the active controller check for expired sessions.
+//! A broker that hangs keeps its connections; its `pings` stop instead.
 
 mod connection;
+pub(crate) mod pings;
 mod probe;
 mod probes;
+pub(crate) mod silence;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod witness;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -27,6 +27,7 @@ use wire::client::ClientRequest;
 use wire::{ApiKey, Context, Handle, ServeResult, Session, Work};
 
 use crate::channel::Addresses;
+use crate::liveness::witness::Witness;
 pub use apis::is_forwardable;
 pub use handlers::{APPLIED, METADATA_TOPIC};
 use observers::Observers;
@@ -39,12 +40,13 @@ pub struct ControllerNode {
     /// `None` on a broker-only node, which never becomes the active controller.
     quorum: Option<Arc<Quorum>>,
     /// The metadata that this node has applied.
-    images: watch::Receiver<AppliedImage>,
+    pub(crate) images: watch::Receiver<AppliedImage>,
     status: watch::Receiver<Status>,
-    config: Arc<NodeConfig>,
+    pub(crate) config: Arc<NodeConfig>,
     pub(crate) addresses: Arc<Addresses>,
     pub(crate) cluster_id: ClusterId,
     observers: Mutex<Observers>,
+    pub(crate) witness: Witness,
     admission: Admission,
     /// `None` if no authorizer is configured: every request is allowed.
     authorizer: Option<Arc<Authorizer>>,
@@ -80,6 +82,7 @@ impl ControllerNode {
             addresses,
             cluster_id,
             observers: Mutex::default(),
+            witness: Witness::default(),
             admission: Admission::default(),
             own_session,
         })
@@ -140,8 +143,13 @@ impl ControllerNode {
     }
 
     /// `node.id`.
-    fn id(&self) -> NodeId {
+    pub(crate) fn id(&self) -> NodeId {
         self.config.node_id
+    }
+
+    /// Returns the builder of connections to the controllers of this cluster.
+    pub(crate) fn channel(&self) -> client::ChannelBuilder {
+        client::ChannelBuilder { cluster_id: Some(self.cluster_id.0.clone()), ..self.addresses.channel().clone() }
     }
 
     /// Returns a controller's address. Looks first at where the quorum reaches it, then among the configured and

@@ -6,6 +6,7 @@
 
 mod background;
 mod condition;
+mod control_plane;
 mod cpu_bound;
 mod errands;
 mod essential;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 pub use background::{background, blocking};
 pub use condition::{wait_for, wait_for_until};
+pub use control_plane::{NodeRuntime, on_control_plane, on_data_plane};
 #[cfg(feature = "simulation")]
 pub(crate) use cpu_bound::outside_cpu_bound;
 pub use cpu_bound::{TimeSlice, cpu_bound};
@@ -30,7 +32,8 @@ pub use errands::Errands;
 pub(crate) use essential::panic_message;
 pub use essential::{Essential, Failure, catch_future_panic, catch_panic, restart_on_panic};
 pub use join_set::JoinSet;
-pub use reserve::{Runtime, may_block};
+pub use reserve::may_block;
+pub(crate) use reserve::{Wait, may_wait_for};
 pub use tokio::task::{JoinError, JoinHandle, coop::consume_budget, yield_now};
 pub use tokio::time::{Interval, MissedTickBehavior, Sleep, Timeout, error::Elapsed, interval, sleep, timeout};
 pub use turns::{Turn, Turns};
@@ -46,15 +49,6 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// Builds the runtime of a tool: one thread per processor.
 pub fn runtime() -> io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("ottla").build()
-}
-
-/// Builds the runtime of a node: one thread per processor, and enough in reserve for all reads and writes of `disks`
-/// disks to wait at once.
-pub fn node_runtime(disks: usize) -> io::Result<Runtime> {
-    /// For long computations, and for the few calls that take no turn.
-    const OTHERS: usize = 8;
-    const MAX_RESERVE: usize = 1024;
-    Runtime::new(processors(), (disks * 2 * Turns::per_disk() + processors() / 2 + OTHERS).min(MAX_RESERVE))
 }
 
 /// Returns the number of processors that this process may use.

@@ -36,6 +36,6 @@ mod writer;
 pub use frame::Frame;
 pub use limits::{DEFAULT_POOL_BYTES, Limits, SharedLimits};
 pub use memory_pool::Permit;
-pub use registry::{ConnectionCounts, Stats};
+pub use registry::{ConnectionCounts, ResponseMemory, Stats};
 pub use server::{BoundListeners, ListenerSpec, Listening, Server};
 pub use service::{Caller, Callers, Chunk, PeerInfo, RequestOutcome, Response, Service};

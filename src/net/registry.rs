@@ -80,6 +80,17 @@ impl ConnectionCounts {
     }
 }
 
+/// A handle to the memory of unsent responses. May outlive the server.
+#[derive(Clone)]
+pub struct ResponseMemory(pub(crate) Arc<Registry>);
+
+impl ResponseMemory {
+    /// Returns true while [`crate::Limits::response_bytes`] is exceeded.
+    pub fn is_exhausted(&self) -> bool {
+        self.0.response_bytes.load(Relaxed) > self.0.limits.load().response_bytes
+    }
+}
+
 impl Registry {
     pub(crate) fn new(limits: SharedLimits) -> Arc<Self> {
         let (large, small) = limits.load().request_memory();

@@ -13,7 +13,7 @@ use tls::ServerTls;
 use crate::Service;
 use crate::acceptor::Acceptor;
 use crate::limits::{SharedLimits, TICK_MS};
-use crate::registry::{ConnectionCounts, Registry, Stats};
+use crate::registry::{ConnectionCounts, Registry, ResponseMemory, Stats};
 use crate::responses::Phase;
 
 /// A listener to be bound.
@@ -135,6 +135,11 @@ impl Server {
     /// Returns a handle to the open connection counts, for metrics.
     pub fn connection_counts(&self) -> ConnectionCounts {
         ConnectionCounts(Arc::clone(&self.registry))
+    }
+
+    /// Returns a handle to the memory of unsent responses.
+    pub fn response_memory(&self) -> ResponseMemory {
+        ResponseMemory(Arc::clone(&self.registry))
     }
 
     /// Returns metrics of all connections.

@@ -163,6 +163,12 @@ impl Leader {
         // have led in between, and the followers may have truncated.
         let is_consecutive = leadership.leader_epoch.0 == self.leader_epoch.0 + 1;
         self.leader_epoch = leadership.leader_epoch;
+        // The controller takes a silent follower out of some ISRs without fencing it.
+        for removed in self.isr.iter().filter(|id| !leadership.isr.contains(id)) {
+            if let Some(progress) = self.followers.get_mut(removed) {
+                progress.forget_catching_up();
+            }
+        }
         self.update_assignment_and_isr(leadership);
         if is_new_epoch {
             self.epoch_start = self.end;

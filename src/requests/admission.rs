@@ -1,10 +1,14 @@
 //! Admission of expensive requests: limits the total size of the large requests in flight, and moves long-running
-//! requests to separate threads.
+//! requests to separate threads. Those with long responses also [take turns](crate::listings).
 
+use std::sync::OnceLock;
+
+use net::ResponseMemory;
 use tokio::sync::Semaphore;
 use wire::{ApiKey, EncodedResponse, ServeResult, Work};
 
 use crate::FileSlice;
+use crate::listings::Listings;
 
 /// The maximum total number of entries (array elements, such as topics and partitions) in the large requests in flight,
 /// across all connections. Equal to the limit for a single request.
@@ -15,22 +19,49 @@ const MAX_FREE_ENTRIES: usize = 1_000;
 /// microsecond per entry, such a request takes at least 250 microseconds to handle.
 pub const LONG_REQUEST_ENTRIES: usize = 250;
 
-/// Permits for large requests, one for each entry.
-pub struct Admission(Semaphore);
+/// The queues of expensive requests.
+pub struct Admission {
+    /// Permits for large requests, one for each entry.
+    entries: Semaphore,
+    /// Clients need metadata to go on, so it does not queue behind the listings of tools.
+    metadata: Listings,
+    other_listings: Listings,
+    response_memory: OnceLock<ResponseMemory>,
+}
 
 impl Default for Admission {
     fn default() -> Self {
-        Self(Semaphore::new(MAX_ENTRIES as usize))
+        Self {
+            entries: Semaphore::new(MAX_ENTRIES as usize),
+            metadata: Listings::default(),
+            other_listings: Listings::default(),
+            response_memory: OnceLock::new(),
+        }
     }
 }
 
 impl Admission {
+    /// Makes listings wait while this memory is exhausted. Only the first call counts.
+    pub fn watch(&self, memory: ResponseMemory) {
+        self.response_memory.get_or_init(|| memory);
+    }
+
+    /// Builds a response that may be long, when its turn has come.
+    pub async fn run_listing(&self, api: ApiKey, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
+        let listings = if api == ApiKey::Metadata { &self.metadata } else { &self.other_listings };
+        let is_memory_exhausted = || self.response_memory.get().is_some_and(ResponseMemory::is_exhausted);
+        Box::pin(listings.run(is_memory_exhausted, work)).await
+    }
+
     /// Runs a request's handler once there are permits for its entries. Long-running requests get a separate thread.
     pub async fn run(&self, api: ApiKey, entries: usize, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
         let _permit = match u32::try_from(entries) {
-            Ok(permits) if entries > MAX_FREE_ENTRIES => self.0.acquire_many(permits.min(MAX_ENTRIES)).await.ok(),
+            Ok(permits) if entries > MAX_FREE_ENTRIES => self.entries.acquire_many(permits.min(MAX_ENTRIES)).await.ok(),
             _ => None,
         };
+        if is_listing(api) {
+            return self.run_listing(api, work).await;
+        }
         if !is_long(api, entries) {
             return work.await;
         }
@@ -41,25 +72,38 @@ impl Admission {
     }
 }
 
+/// Returns true if any request of this API may have a long response. The handlers of Metadata and OffsetFetch judge each
+/// request instead ([`wire::Handle::has_long_response`]).
+fn is_listing(api: ApiKey) -> bool {
+    matches!(
+        api,
+        ApiKey::ConsumerGroupDescribe
+            | ApiKey::DescribeAcls
+            | ApiKey::DescribeClientQuotas
+            | ApiKey::DescribeConfigs
+            | ApiKey::DescribeDelegationToken
+            | ApiKey::DescribeGroups
+            | ApiKey::DescribeLogDirs
+            | ApiKey::DescribeProducers
+            | ApiKey::DescribeShareGroupOffsets
+            | ApiKey::DescribeTopicPartitions
+            | ApiKey::DescribeTransactions
+            | ApiKey::DescribeUserScramCredentials
+            | ApiKey::ListConfigResources
+            | ApiKey::ListGroups
+            | ApiKey::ListPartitionReassignments
+            | ApiKey::ListTransactions
+            | ApiKey::ShareGroupDescribe
+            | ApiKey::StreamsGroupDescribe
+    )
+}
+
 /// Returns true if a request may be slow: it has many entries, or its API can be expensive even with few entries.
 fn is_long(api: ApiKey, entries: usize) -> bool {
     match api {
-        ApiKey::DescribeConfigs
-        | ApiKey::DescribeGroups
-        | ApiKey::ConsumerGroupDescribe
-        | ApiKey::ListGroups
-        | ApiKey::StreamsGroupDescribe
-        | ApiKey::ShareGroupDescribe
-        | ApiKey::DescribeShareGroupOffsets
-        | ApiKey::DescribeLogDirs
-        | ApiKey::DescribeProducers
-        | ApiKey::DescribeTopicPartitions
-        | ApiKey::DescribeTransactions
         // A change of broker configs may read key stores.
-        | ApiKey::AlterConfigs
+        ApiKey::AlterConfigs
         | ApiKey::IncrementalAlterConfigs
-        // ListTransactions may compile a regular expression.
-        | ApiKey::ListTransactions
         // ListOffsets may decompress batches to search them for a timestamp.
         | ApiKey::ListOffsets => true,
         _ => entries > LONG_REQUEST_ENTRIES,

@@ -22,6 +22,7 @@ mod describe_delegation_tokens;
 mod file_slice;
 mod http_login;
 pub mod list_response;
+mod listings;
 pub mod loggers;
 pub mod own_requests;
 mod scram_credentials;

@@ -185,6 +185,10 @@ impl Shape {
             ("leader.imbalance.check.interval.seconds", dice.pick(&[5, 300])),
         ];
         settings.push(("ottla.log.write.back.bytes", dice.pick(&[512, 4_096])));
+        // The shortest session stands for an operator who has set only that.
+        if session_ms > 2_000 {
+            settings.push(("ottla.broker.silence.timeout.ms", 1_250));
+        }
         // Without checks on the way out, all readers go on from their bookmarks.
         if !has_rot && dice.one_in(2) {
             settings.push(("ottla.read.check.max.bytes.per.second", 0));

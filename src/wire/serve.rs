@@ -59,6 +59,16 @@ pub trait ApiRequestHandler: Send + Sync {
         work: Work<'_, Self::Slice>,
     ) -> impl Future<Output = ServeResult<Self::Slice>> + Send;
 
+    /// Runs the part of the work of [`Self::run`] that handles a request and encodes the response, if
+    /// [`Handle::has_long_response`] says so.
+    fn run_listing(
+        &self,
+        _api: ApiKey,
+        work: Work<'_, Self::Slice>,
+    ) -> impl Future<Output = ServeResult<Self::Slice>> + Send {
+        work
+    }
+
     /// Returns true if this request must not be delayed, even if it has many entries. [`Self::run`] is then called with
     /// `entries` set to 0.
     fn is_urgent(&self, _context: &Context, _entries: usize) -> bool {
@@ -89,6 +99,11 @@ pub trait Handle<R: Request>: ApiRequestHandler {
         context: &Context,
         request: R,
     ) -> impl Future<Output = HandlerResponse<R::Response, Self::Slice>> + Send;
+
+    /// Returns true if the response may be far longer than this request, in an API whose responses usually are not.
+    fn has_long_response(&self, _context: &Context, _request: &R) -> bool {
+        false
+    }
 }
 
 /// The response of a handler.
@@ -171,7 +186,7 @@ pub async fn serve<R, B>(
     set_throttle_time: SetThrottleTime<R::Response>,
 ) -> ServeResult<B::Slice>
 where
-    R: Request,
+    R: Request + Send,
     R::Response: Default + Send + 'static,
     B: Handle<R>,
 {
@@ -194,8 +209,12 @@ where
         drop(body);
         let request = request.map_err(|error| InvalidRequest::Content(error.to_string()))?;
         let throttle_time = node.throttle_time(&context, size);
-        let response = node.handle(&context, request).await;
-        Ok(encode_throttled(response, context.correlation_id(), layout, throttle_time, set_throttle_time))
+        let is_listing = node.has_long_response(&context, &request);
+        let respond = pin!(async {
+            let response = node.handle(&context, request).await;
+            Ok(encode_throttled(response, context.correlation_id(), layout, throttle_time, set_throttle_time))
+        });
+        if is_listing { node.run_listing(api, respond).await } else { respond.await }
     });
     node.run(api, if is_urgent { 0 } else { entries }, work).await
 }

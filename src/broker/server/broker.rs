@@ -108,14 +108,14 @@ impl RunningBroker {
             doubts: replicas.doubts.clone(),
             peers: peers.clone(),
         };
-        let mut heartbeats = sender.clone().start(tasks);
+        let mut heartbeats = sender.clone().start(tasks).await;
         let (loader, newest) = (publisher.clone(), images.clone());
         host::task::blocking(move || loader.load(&newest)).await??;
         let publishing = publisher.start(tasks, images);
         if sender.must_register_as_unclean().await {
             heartbeats.stop().await;
             lifecycle::register_as_unclean(&metadata, &sender.controllers, &sender.logs, registration).await?;
-            heartbeats = sender.start(tasks);
+            heartbeats = sender.start(tasks).await;
         }
         let housekeeping = Housekeeping {
             replicas: replicas.clone(),
@@ -135,6 +135,7 @@ impl RunningBroker {
         let listening = bound.listen()?;
         lifecycle.unfence().await;
         let server = listening.serve(Arc::new(Service(node.clone())));
+        node.watch_response_memory(&server.response_memory());
         Ok(Self {
             mirrors: node.mirrors.start(),
             node,

@@ -81,6 +81,15 @@ fn initial_voters(config: &NodeConfig, options: &FormatOptions) -> anyhow::Resul
     })
 }
 
+/// Returns `num.recovery.threads.per.data.dir`. Unless that is set, the directories share all processors.
+fn recovery_threads_per_dir(config: &NodeConfig, processors: usize) -> NonZeroUsize {
+    let mut threads = usize::try_from(config.logs.recovery_threads_per_data_dir).unwrap_or(1);
+    if !config.settings().contains_key("num.recovery.threads.per.data.dir") {
+        threads = threads.max(processors.div_ceil(config.log_dirs.len().max(1)));
+    }
+    NonZeroUsize::new(threads).unwrap_or(NonZeroUsize::MIN)
+}
+
 /// Opens the log directories. Formats them first if none is formatted and nothing says that this node has company.
 pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
     format_if_new(config.clone()).await?;
@@ -89,8 +98,7 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
         check_migrated(&config, &dirs)?;
         let logs = &config.logs;
         let settings = LogManagerConfig {
-            recovery_threads_per_dir: NonZeroUsize::new(logs.recovery_threads_per_data_dir.max(1) as usize)
-                .unwrap_or(NonZeroUsize::MIN),
+            recovery_threads_per_dir: recovery_threads_per_dir(&config, host::task::processors()),
             initial_task_delay_ms: logs.initial_task_delay_ms,
             retention_check_ms: logs.retention_check_interval_ms,
             file_delete_delay_ms: logs.segment_delete_delay_ms,
@@ -305,4 +313,21 @@ pub fn cordoned(config: &NodeConfig) -> Vec<PathBuf> {
 /// Returns the absolute path of a directory. The node uses absolute paths internally, and tools display them.
 pub(super) fn absolute(dir: &str) -> anyhow::Result<PathBuf> {
     host::fs::absolute(Path::new(dir)).with_context(|| format!("log directory {dir:?}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recovery_uses_all_processors_unless_its_threads_are_set() {
+        let threads = |overrides: &[(&str, &str)], processors| {
+            let mut settings = config::preset::single_node();
+            settings.extend(overrides.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+            recovery_threads_per_dir(&NodeConfig::from_settings(settings).unwrap(), processors).get()
+        };
+        assert_eq!((threads(&[], 1), threads(&[], 64)), (2, 64));
+        assert_eq!(threads(&[("log.dirs", "/a,/b,/c,/d")], 64), 16);
+        assert_eq!(threads(&[("num.recovery.threads.per.data.dir", "2")], 64), 2);
+    }
 }

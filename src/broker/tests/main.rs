@@ -10,6 +10,7 @@ mod dropped;
 mod elections;
 mod every_version;
 mod full_disks;
+mod hangs;
 mod healing;
 mod lab;
 mod names;

@@ -47,6 +47,8 @@ keys! {
         "After all in-sync replicas of a partition have crashed: how long the controller waits for the remaining ones, once enough have returned.";
     "ottla.internal.topics.add.replicas.enable" Boolean "true" any(), Medium ReadOnly,
         "Whether the controller adds replicas to an internal topic that has fewer than its replication factor setting asks for.";
+    "ottla.broker.silence.timeout.ms" Long "1250" at_least(600), Medium ReadOnly,
+        "Time after which a broker that most controllers do not hear from leaves its partitions. If broker.session.timeout.ms is set, this applies only if it is set too.";
     "ottla.broker.replace.after.ms" Long "0" at_least(0), Medium ReadOnly,
         "Time after which the controller moves the replicas of a broker that is down to the others. 0 means never.";
 }

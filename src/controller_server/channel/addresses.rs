@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use client::ChannelBuilder;
-use model::NodeId;
+use model::{LeaderEpoch, NodeId};
 use parking_lot::Mutex;
 use quorum::Voter;
 use telemetry::ChannelMetrics;
 use tls::SharedConfig;
+use tokio::sync::watch;
 
 /// The maximum number of learned addresses; far above the number of controllers in any real cluster.
 const MAX_LEARNED: usize = 100;
@@ -22,6 +23,8 @@ pub struct Addresses {
     moved: Mutex<BTreeSet<NodeId>>,
     /// The addresses in the latest VotersRecord.
     recorded: Mutex<Vec<(String, u16)>>,
+    /// The leader that a controller has named last in response to a ping, with its address.
+    announced: watch::Sender<(NodeId, LeaderEpoch, (String, u16))>,
     /// The first of `controller.listener.names`.
     listener: String,
     channel: ChannelBuilder,
@@ -46,6 +49,7 @@ impl Addresses {
             learned: Mutex::default(),
             moved: Mutex::default(),
             recorded: Mutex::default(),
+            announced: watch::Sender::new((NodeId::NONE, LeaderEpoch::NONE, Default::default())),
             listener: config.listeners.controller_names.first().cloned().unwrap_or_default(),
             channel: channels::controller_channel(shared_config)?,
             raft_metrics: Arc::default(),
@@ -65,6 +69,24 @@ impl Addresses {
         let mut moved = self.moved.lock();
         if !moved.remove(&controller) && self.configured.contains_key(&controller) {
             moved.insert(controller);
+        }
+    }
+
+    /// Records the leader that some controller follows.
+    pub(crate) fn announce_leader(&self, leader: NodeId, epoch: LeaderEpoch, address: (String, u16)) {
+        self.announced.send_replace((leader, epoch, address));
+    }
+
+    /// Waits until a controller names the leader of an epoch after this one.
+    pub(super) async fn until_leader_after(&self, epoch: LeaderEpoch) -> (NodeId, LeaderEpoch, (String, u16)) {
+        let mut announced = self.announced.subscribe();
+        loop {
+            // This fails only when `self` is dropped.
+            let _ = announced.changed().await;
+            let (leader, later, address) = announced.borrow_and_update().clone();
+            if later > epoch {
+                return (leader, later, address);
+            }
         }
     }
 

@@ -27,6 +27,8 @@ use super::Addresses;
 
 /// `max_wait_ms` of fetches (`KafkaRaftClient.MAX_FETCH_WAIT_MS`).
 const MAX_WAIT_MS: i32 = 500;
+/// A controller that works has normally responded within this time.
+const OVERDUE: Duration = Duration::from_millis(MAX_WAIT_MS as u64 + 250);
 /// After this many redirects to another leader, the fetch fails and is retried later.
 const MAX_REDIRECTS: usize = 3;
 /// After this many failures in a row, which is more than an election causes, a leader's configured address is doubted.
@@ -117,11 +119,31 @@ impl MetadataFetcher {
             self.state.lock().connection = Some((target.clone(), connection));
             Ok(response)
         };
-        let response: io::Result<R::Response> = response.await;
+        let response: io::Result<R::Response> = tokio::select! {
+            biased;
+            response = response => response,
+            () = self.until_replaced(&target) => {
+                return Err(io::Error::other(format!("{}:{}: another controller has taken over", target.0, target.1)));
+            }
+        };
         response.map_err(|error| {
             self.forget_leader();
             io::Error::new(error.kind(), format!("{}:{}: {error}", target.0, target.1))
         })
+    }
+
+    /// Returns when a response is overdue, and pings have revealed a later leader at another address. A controller that
+    /// hangs is then left long before the request times out.
+    async fn until_replaced(&self, target: &Target) {
+        host::task::sleep(OVERDUE).await;
+        loop {
+            let epoch = self.state.lock().epoch;
+            let (leader, epoch, address) = self.addresses.until_leader_after(epoch).await;
+            if address != *target {
+                self.update_leader(leader, epoch, Some(address));
+                return;
+            }
+        }
     }
 
     /// Forgets the leader, so that the next request goes to the next configured controller.

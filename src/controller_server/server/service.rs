@@ -20,7 +20,9 @@ pub struct ControllerService(Arc<ControllerNode>);
 impl ControllerService {
     /// Starts to accept connections on the controller's listeners.
     pub fn serve(controller: Arc<ControllerNode>, listeners: Listening) -> Server {
-        listeners.serve(Arc::new(Self(controller)))
+        let server = listeners.serve(Arc::new(Self(controller.clone())));
+        controller.admission.watch(server.response_memory());
+        server
     }
 }
 

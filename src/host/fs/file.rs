@@ -19,7 +19,7 @@ use crate::limits::Reserved;
 use crate::os::{self, Durable};
 #[cfg(feature = "simulation")]
 use crate::simulation::{Mode, OpenFile};
-use crate::task::may_block;
+use crate::task::{Wait, may_block, may_wait_for};
 
 /// See [`File::bypass_cache`].
 pub const UNCACHED_ALIGNMENT: usize = 4096;
@@ -183,7 +183,7 @@ impl File {
 
     fn read_once(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let file = real_or!(Handle, &self.0, file => file.read_at(buffer, position));
-        Ok(may_block(|| rustix::io::retry_on_intr(|| rustix::io::pread(file, &mut *buffer, position)))?)
+        Ok(may_wait_for(Wait::Read, || rustix::io::retry_on_intr(|| rustix::io::pread(file, &mut *buffer, position)))?)
     }
 
     /// Fills the buffer from a position; `UnexpectedEof` if the file ends first.
@@ -205,7 +205,7 @@ impl File {
             bytes.len() as u64,
             || {
                 let file = real_or!(Handle, &self.0, file => file.write_all_at(bytes, position));
-                may_block(|| file.write_all_at(bytes, position))?;
+                may_wait_for(Wait::Write, || file.write_all_at(bytes, position))?;
                 record(|| Change::Write(file, position, bytes.to_vec()));
                 Ok(())
             },
@@ -228,7 +228,7 @@ impl File {
             // Skip leading empty slices: a write of 0 bytes would look like a full disk.
             IoSlice::advance_slices(&mut rest, 0);
             while !rest.is_empty() {
-                match may_block(|| rustix::io::pwritev(file, rest, position)) {
+                match may_wait_for(Wait::Write, || rustix::io::pwritev(file, rest, position)) {
                     Ok(0) => return Err(ErrorKind::WriteZero.into()),
                     Ok(written) => {
                         position += written as u64;

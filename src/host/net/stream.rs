@@ -15,7 +15,7 @@ use crate::fs::File;
 use crate::os;
 #[cfg(feature = "simulation")]
 use crate::simulation::{Io, Socket, Writer};
-use crate::task::may_block;
+use crate::task::{Wait, may_wait_for};
 
 /// Maximum bytes per `sendfile` call, so that one connection does not block a thread of the runtime for long.
 const MAX_SENDFILE: u64 = 512 << 10;
@@ -188,7 +188,7 @@ impl WriteHalf {
         let half = real_or!(Writing, &self.inner, Writer(it) => it.send_file(file, offset, len).await.map(Some));
         let socket: &TcpStream = half.as_ref();
         let Some(real) = file.real() else { return Ok(None) };
-        let send = || may_block(|| os::send_file(socket, real, offset, len.min(MAX_SENDFILE) as usize));
+        let send = || may_wait_for(Wait::Read, || os::send_file(socket, real, offset, len.min(MAX_SENDFILE) as usize));
         let sent = socket.async_io(Interest::WRITABLE, send).await.map_err(|error| file.read_failed(offset, error))?;
         Ok(sent.map(|sent| sent as u64))
     }

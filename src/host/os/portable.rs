@@ -37,7 +37,9 @@ pub(super) fn cache_identity(_: &std::path::Path) -> Option<String> {
 }
 
 pub(super) fn read_cached_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
-    Ok(Some(crate::task::may_block(|| retry_on_intr(|| rustix::io::pread(file, &mut *buffer, position)))?))
+    Ok(Some(crate::task::may_wait_for(crate::task::Wait::Read, || {
+        retry_on_intr(|| rustix::io::pread(file, &mut *buffer, position))
+    })?))
 }
 
 pub(super) fn limit_unsent(_: &TcpStream, _: u32) {}

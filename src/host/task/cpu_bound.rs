@@ -12,11 +12,14 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
 
+use super::reserve::Plane;
 use crate::clock::{Instant, monotonic};
 use crate::system::PerProcess;
 
 /// Permits for long computations: one for every two processors, so that half the processors stay free for short tasks.
 static PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super::processors().div_ceil(2)));
+/// The control plane does not queue behind clients.
+static CONTROL_PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(1));
 
 thread_local! {
     /// True while this thread is polling a future passed to [`cpu_bound`].
@@ -58,8 +61,9 @@ pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
         let polled = if IS_CPU_BOUND.get() {
             poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await
         } else {
+            let permits = if super::reserve::plane() == Plane::Control { &CONTROL_PERMITS } else { &PERMITS };
             // `acquire_owned` fails only on a closed semaphore, and this one is never closed.
-            let mut permit = PERMITS.get().into_owned().acquire_owned().await.ok();
+            let mut permit = permits.get().into_owned().acquire_owned().await.ok();
             poll_fn(|cx| Poll::Ready(compute(permit.take(), || work.as_mut().poll(cx)))).await
         };
         if let Poll::Ready(output) = polled {

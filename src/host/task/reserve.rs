@@ -10,7 +10,7 @@
 
 use std::cell::OnceCell;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, Thread};
 use std::time::Duration;
@@ -34,9 +34,26 @@ thread_local! {
     static MEMBER: OnceCell<(Arc<Reserve>, Arc<Calls>)> = const { OnceCell::new() };
 }
 
+/// Which of a node's [two runtimes](super::control_plane) a thread belongs to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Plane {
+    #[default]
+    Data,
+    Control,
+}
+
+/// What a call may wait for. If one call lasts, the next of its kind probably will too.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Wait {
+    Read = 1,
+    Write = 2,
+    /// Syncs, locks, and changes to directories.
+    Other = 4,
+}
+
 /// A runtime whose workers are replaced while they wait in [`may_block`].
 #[derive(Debug)]
-pub struct Runtime {
+pub(super) struct Runtime {
     inner: Option<tokio::runtime::Runtime>,
     handle: Handle,
     reserve: Arc<Reserve>,
@@ -44,13 +61,14 @@ pub struct Runtime {
 
 #[derive(Debug, Default)]
 struct Reserve {
+    plane: Plane,
     state: Mutex<State>,
     members: Mutex<Vec<Watched>>,
     /// While no more calls than this last, their threads pass their permits to compute on. The next computation may
     /// get stuck too, and threads must be left for the workers.
     max_stuck: usize,
-    /// True while a call has outlasted a tick. Further calls will probably wait too, so they do not wait for a tick.
-    has_stuck: AtomicBool,
+    /// The bits of each [`Wait`] of which a call has outlasted a tick. Further such calls are relieved at once.
+    stuck_kinds: AtomicU8,
     watchdog: OnceLock<Thread>,
     is_watchdog_asleep: AtomicBool,
 }
@@ -66,10 +84,15 @@ struct State {
     is_closed: bool,
 }
 
-/// Counts the starts and ends of one thread's calls, so it is odd during a call.
+/// One thread's calls.
 #[derive(Debug, Default)]
 #[repr(align(128))]
-struct Calls(AtomicU64);
+struct Calls {
+    /// Counts their starts and ends, so it is odd during a call.
+    count: AtomicU64,
+    /// The [`Wait`] of the latest.
+    kind: AtomicU8,
+}
 
 #[derive(Debug)]
 struct Watched {
@@ -84,13 +107,13 @@ struct Watched {
 impl Runtime {
     /// Starts `workers` threads for tasks, and `reserve` more. Tasks stop running only if more than `reserve` threads
     /// wait at once.
-    pub fn new(workers: usize, reserve: usize) -> io::Result<Self> {
+    pub(super) fn new(plane: Plane, workers: usize, reserve: usize) -> io::Result<Self> {
         let threads = reserve;
-        let reserve = Arc::new(Reserve { max_stuck: threads.saturating_sub(workers), ..Reserve::default() });
+        let reserve = Arc::new(Reserve { plane, max_stuck: threads.saturating_sub(workers), ..Reserve::default() });
         let joined = reserve.clone();
         let inner = Builder::new_multi_thread()
             .enable_all()
-            .thread_name("ottla")
+            .thread_name(if plane == Plane::Control { "control" } else { "ottla" })
             .worker_threads(workers)
             .max_blocking_threads(threads)
             .on_thread_start(move || joined.join())
@@ -108,9 +131,8 @@ impl Runtime {
         Ok(runtime)
     }
 
-    /// Runs a future on the calling thread, which is not replaced if it waits.
-    pub fn block_on<F: Future>(&self, future: F) -> F::Output {
-        self.handle.block_on(future)
+    pub(super) fn handle(&self) -> &Handle {
+        &self.handle
     }
 }
 
@@ -128,12 +150,21 @@ impl Drop for Runtime {
 
 /// Runs a call that is usually quick, but may wait for a disk, or for a lock whose holder does. If it lasts for a few
 /// milliseconds, another thread goes on with the other tasks. Callers bound the number of such calls with
-/// [`Turns`](super::Turns). Outside a [`Runtime`], only runs the call.
+/// [`Turns`](super::Turns). Outside a node's runtimes, only runs the call.
 pub fn may_block<T>(call: impl FnOnce() -> T) -> T {
-    match Call::begin() {
+    may_wait_for(Wait::Other, call)
+}
+
+/// As [`may_block`], for a kind of call that is frequent.
+pub(crate) fn may_wait_for<T>(kind: Wait, call: impl FnOnce() -> T) -> T {
+    match Call::begin(kind) {
         None => call(),
         Some(_running) => block_in_place(|| {
-            with_reserve(|reserve| reserve.has_stuck.load(Relaxed).then(|| reserve.release()));
+            with_reserve(|reserve| {
+                if reserve.stuck_kinds.load(Relaxed) & kind as u8 != 0 {
+                    reserve.release();
+                }
+            });
             call()
         }),
     }
@@ -148,6 +179,13 @@ pub(super) fn blocks<T>(call: impl FnOnce() -> T) -> T {
     })
 }
 
+/// Returns the plane of the calling thread.
+pub(super) fn plane() -> Plane {
+    let mut plane = Plane::Data;
+    with_reserve(|reserve| plane = reserve.plane);
+    plane
+}
+
 fn with_reserve<T>(act: impl FnOnce(&Reserve) -> T) {
     let _ = MEMBER.try_with(|member| member.get().map(|(reserve, _)| act(reserve)));
 }
@@ -157,10 +195,11 @@ struct Call;
 
 impl Call {
     /// Returns `None` if the thread is not watched, or is in a call already.
-    fn begin() -> Option<Self> {
+    fn begin(kind: Wait) -> Option<Self> {
         let begin = |member: &OnceCell<(Arc<Reserve>, Arc<Calls>)>| {
-            let (reserve, calls) = member.get().filter(|(_, calls)| calls.0.load(Relaxed).is_multiple_of(2))?;
-            calls.0.fetch_add(1, SeqCst);
+            let (reserve, calls) = member.get().filter(|(_, calls)| calls.count.load(Relaxed).is_multiple_of(2))?;
+            calls.kind.store(kind as u8, Relaxed);
+            calls.count.fetch_add(1, SeqCst);
             if reserve.is_watchdog_asleep.load(SeqCst) && reserve.is_watchdog_asleep.swap(false, SeqCst) {
                 reserve.watchdog.get().into_iter().for_each(Thread::unpark);
             }
@@ -172,7 +211,7 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        let _ = MEMBER.try_with(|member| member.get().map(|(_, calls)| calls.0.fetch_add(1, Relaxed)));
+        let _ = MEMBER.try_with(|member| member.get().map(|(_, calls)| calls.count.fetch_add(1, Relaxed)));
     }
 }
 
@@ -223,18 +262,18 @@ impl Reserve {
         let (mut idle_ticks, mut uncollected) = (0, 0);
         while !self.state.lock().is_closed {
             thread::sleep(TICK);
-            let (progress, has_stuck) = self.tick();
-            self.has_stuck.store(has_stuck, Relaxed);
+            let (progress, stuck_kinds) = self.tick();
+            self.stuck_kinds.store(stuck_kinds, Relaxed);
             uncollected += progress;
             if uncollected >= 2 * STALE_OFFERS {
                 uncollected = 0;
                 self.release();
             }
-            idle_ticks = if progress > 0 || has_stuck { 0 } else { idle_ticks + 1 };
+            idle_ticks = if progress > 0 || stuck_kinds != 0 { 0 } else { idle_ticks + 1 };
             if idle_ticks >= IDLE_TICKS {
                 // Either a thread that begins a call sees the flag, or this check sees the call.
                 self.is_watchdog_asleep.store(true, SeqCst);
-                if self.members.lock().iter().all(|member| member.calls.0.load(SeqCst) == member.seen) {
+                if self.members.lock().iter().all(|member| member.calls.count.load(SeqCst) == member.seen) {
                     thread::park();
                 }
                 self.is_watchdog_asleep.store(false, SeqCst);
@@ -244,14 +283,16 @@ impl Reserve {
     }
 
     /// Releases a thread for each call that has lasted since the last tick. Returns the number of starts and ends of
-    /// calls since then, and whether any call has lasted.
-    fn tick(&self) -> (u64, bool) {
+    /// calls since then, and the kinds of those that have lasted.
+    fn tick(&self) -> (u64, u8) {
+        let mut stuck_kinds = 0;
         let (mut progress, mut stuck) = (0, Vec::new());
         for member in &mut *self.members.lock() {
-            let count = member.calls.0.load(SeqCst);
+            let count = member.calls.count.load(SeqCst);
             let before = std::mem::replace(&mut member.seen, count);
             progress += count - before;
             if count == before && !count.is_multiple_of(2) {
+                stuck_kinds |= member.calls.kind.load(Relaxed);
                 stuck.push(member.permit.clone());
                 if std::mem::replace(&mut member.relieved, count) != count {
                     self.release();
@@ -261,7 +302,7 @@ impl Reserve {
         if stuck.len() <= self.max_stuck {
             stuck.iter().for_each(|permit| permit.release());
         }
-        (progress, !stuck.is_empty())
+        (progress, stuck_kinds)
     }
 }
 
@@ -278,7 +319,7 @@ mod tests {
 
     #[test]
     fn tasks_go_on_while_every_worker_waits_again_and_again() {
-        Runtime::new(1, 4).unwrap().block_on(async {
+        Runtime::new(Plane::Data, 1, 4).unwrap().handle().block_on(async {
             for _ in 0..20 {
                 let mut waiting = Vec::new();
                 for _ in 0..4 {
@@ -304,7 +345,7 @@ mod tests {
 
     #[test]
     fn tasks_go_on_when_a_thread_returns_to_an_empty_reserve() {
-        Runtime::new(1, 1).unwrap().block_on(async {
+        Runtime::new(Plane::Data, 1, 1).unwrap().handle().block_on(async {
             let (begin, begun) = mpsc::channel();
             let wait = || {
                 let (begin, (end, ended)) = (begin.clone(), mpsc::channel::<()>());
@@ -322,7 +363,7 @@ mod tests {
     #[test]
     fn computations_go_on_while_as_many_as_have_permits_wait_for_a_disk() {
         let permits = super::super::processors().div_ceil(2);
-        Runtime::new(1, permits + 3).unwrap().block_on(async {
+        Runtime::new(Plane::Data, 1, permits + 3).unwrap().handle().block_on(async {
             let mut waiting = Vec::new();
             for _ in 0..permits {
                 let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel::<()>());
@@ -339,8 +380,23 @@ mod tests {
     }
 
     #[test]
+    fn a_call_that_lasts_hastens_only_the_relief_of_its_own_kind() {
+        let runtime = Runtime::new(Plane::Data, 1, 4).unwrap();
+        runtime.handle().block_on(async {
+            let (end, ended) = mpsc::channel::<()>();
+            let reader = spawn(async move { may_wait_for(Wait::Read, || ended.recv_timeout(LONG)) });
+            while runtime.reserve.stuck_kinds.load(Relaxed) == 0 {
+                sleep(TICK).await;
+            }
+            assert_eq!(runtime.reserve.stuck_kinds.load(Relaxed), Wait::Read as u8);
+            end.send(()).unwrap();
+            assert_eq!(reader.await.unwrap(), Ok(()));
+        });
+    }
+
+    #[test]
     fn quick_calls_and_long_computations_mix() {
-        Runtime::new(2, 3).unwrap().block_on(async {
+        Runtime::new(Plane::Data, 2, 3).unwrap().handle().block_on(async {
             let count = |task: u64| async move {
                 let mut sum = 0;
                 for call in 0..100 * STALE_OFFERS {

@@ -102,6 +102,11 @@ impl Quorum {
         self.parts.peers.roster.voters().ids()
     }
 
+    /// Returns the node ids of the voters.
+    pub fn voter_ids(&self) -> Vec<NodeId> {
+        self.parts.peers.roster.voters().ids()
+    }
+
     /// Returns the dynamic voters with their directories and endpoints (KIP-853); empty if voters are static.
     pub fn dynamic_voters(&self) -> Vec<Voter> {
         self.parts.peers.roster.voters().dynamic.clone()

@@ -62,6 +62,12 @@ impl Progress {
         *self = Self { leader_end, fetched_at: since, caught_up_at: since, ..*self };
     }
 
+    /// Keeps the high watermark from waiting for this follower until it has caught up anew.
+    pub(super) fn forget_catching_up(&mut self) {
+        self.fetched_at = LONG_AGO;
+        self.caught_up_at = LONG_AGO;
+    }
+
     /// Updates the progress from a fetch. Returns true if the follower's log end offset changed.
     pub(super) fn on_fetch(&mut self, fetch: &FollowerFetch, leader_end: Offset, now: Timestamp) -> bool {
         let moved = self.end != fetch.fetch_offset;

@@ -103,6 +103,30 @@ impl Handle<MetadataRequest> for Node {
         }
         response.into()
     }
+
+    fn has_long_response(&self, context: &Context, request: &MetadataRequest) -> bool {
+        let published = self.published();
+        let image = &published.image;
+        match &request.topics {
+            Some(topics) if !(topics.is_empty() && context.empty_list_is_all_topics()) => {
+                are_many(topics.iter().filter_map(|topic| match &topic.name {
+                    Some(name) if topic.topic_id.is_nil() => image.topic(name),
+                    _ => image.topic_by_id(topic.topic_id.into()),
+                }))
+            }
+            _ => are_many(image.topics()),
+        }
+    }
+}
+
+/// Returns true if the topics take about a millisecond or more to describe.
+fn are_many<'a>(mut topics: impl Iterator<Item = &'a Topic>) -> bool {
+    const MANY_PARTITIONS: usize = 1_000;
+    let mut partitions = 0;
+    topics.any(|topic| {
+        partitions += topic.partitions.size();
+        partitions > MANY_PARTITIONS
+    })
 }
 
 /// Describes an existing topic.

@@ -56,6 +56,15 @@ impl Handle<OffsetFetch> for Node {
         })
         .await
     }
+
+    /// Tools ask for all offsets of a group. Consumers name their partitions.
+    fn has_long_response(&self, context: &Context, OffsetFetch(request): &OffsetFetch) -> bool {
+        if context.fetches_many_groups() {
+            request.groups.iter().any(|group| group.topics.is_none())
+        } else {
+            request.topics.is_none()
+        }
+    }
 }
 
 /// Converts a single-group request (v1 to v7) into an entry of the batched format.

@@ -1,10 +1,10 @@
 //! ApiVersions v0 to v5 on the controller's listeners.
 
-use model::ErrorCode;
+use model::{ErrorCode, NodeId};
 use requests::FileSlice;
 use requests::api_versions::{ListenerApis, api_versions_response, error_response, is_mistaken_for_another};
 use wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use wire::own_fields::{self, IdentityCheck};
+use wire::own_fields::{self, IdentityCheck, Ping, Pong};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::server::ControllerNode;
@@ -30,6 +30,22 @@ impl Handle<ApiVersionsRequest> for ControllerNode {
             }
             own_fields::insert_tag(&mut response.unknown_tags, &check);
         }
+        if let Some(ping) = own_fields::get_tag::<Ping>(&request.unknown_tags)
+            && self.is_voter_session(context.session())
+        {
+            own_fields::insert_tag(&mut response.unknown_tags, &self.pong(&ping));
+        }
         response.into()
+    }
+}
+
+impl ControllerNode {
+    fn pong(&self, ping: &Ping) -> Pong {
+        if self.image().brokers.get(&ping.broker_id).is_some_and(|it| it.broker_epoch == ping.broker_epoch) {
+            self.witness.on_ping(ping.broker_id, ping.broker_epoch);
+        }
+        let status = self.status.borrow().clone();
+        let leader_id = status.leader.unwrap_or(NodeId::NONE);
+        Pong { leader_id, leader_epoch: status.epoch, missed: self.witness.missed(), ..Default::default() }
     }
 }

@@ -1,0 +1,125 @@
+//! Takes a broker that hangs, or has lost its power or network, out of its partitions before its session expires.
+//!
+//! Brokers ping all controllers. A majority of the voters, and at least two, must have missed a broker's pings, so a
+//! controller that is itself slow or cut off removes nobody. Acting early must never cost a partition its service:
+//!
+//! | without the silent brokers | the broker |
+//! |---|---|
+//! | each of its partitions keeps `min.insync.replicas` | is fenced |
+//! | some do not | keeps its place in those until its session expires, and leaves the ISRs of the others |
+//!
+//! A broker that returns from such a silence must be silent for twice as long the next time.
+
+use machine::EventContext;
+use metadata::{Image, Partition, Record};
+use model::{BrokerEpoch, NodeId};
+
+use crate::draft::Draft;
+use crate::elections::after_broker_change;
+use crate::partition_change::BrokerChange;
+use crate::sessions::Elapsed;
+use crate::{Controller, Decision, Reply};
+
+/// After this time without a removal, a broker's earlier ones are forgotten.
+const FORGIVEN_MS: i64 = 600_000;
+
+/// A broker whose pings the active controller misses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SilentBroker {
+    /// The broker.
+    pub broker: NodeId,
+    /// The incarnation that has pinged.
+    pub epoch: BrokerEpoch,
+    /// For how long a majority of the voters have missed them; 0 if they have not.
+    pub silent_ms: i64,
+}
+
+/// The removals of one incarnation of a broker for its silence.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Removals {
+    count: u32,
+    last_at: Elapsed,
+    /// True until the first heartbeat after a removal.
+    pub(crate) is_away: bool,
+}
+
+impl Removals {
+    fn recent(&self, now: Elapsed) -> u32 {
+        if now - self.last_at < FORGIVEN_MS { self.count } else { 0 }
+    }
+
+    /// Returns the silence after which the broker is removed.
+    fn timeout_ms(&self, configured_ms: i64, now: Elapsed) -> i64 {
+        configured_ms.saturating_mul(2_i64.saturating_pow(self.recent(now)))
+    }
+}
+
+impl Controller {
+    pub(crate) fn silent_brokers(&mut self, image: &Image, at: EventContext, silent: &[SilentBroker]) -> Decision {
+        let now = self.sessions.advance(image, at.now);
+        let mut draft = Draft::new(image);
+        let mut notices = Vec::new();
+        for report in silent {
+            if !self.is_due_for_removal(image, now, report) {
+                continue;
+            }
+            let (image, records) = draft.next_step();
+            let outcome = match self.remove_silent(image, report.broker, silent, records) {
+                0 => "it is fenced".to_owned(),
+                kept => format!("it leaves the ISRs, except in {kept} partitions that have too few other replicas"),
+            };
+            notices.push(format!(
+                "most controllers have not heard from broker {} for {} ms; {outcome}",
+                report.broker, report.silent_ms
+            ));
+            if let Some(session) = self.sessions.get_mut(report.broker) {
+                session.removals = Removals { count: session.removals.recent(now) + 1, last_at: now, is_away: true };
+            }
+        }
+        Decision::of(draft.into_records(), Reply::Healed(notices))
+    }
+
+    fn is_due_for_removal(&mut self, image: &Image, now: Elapsed, report: &SilentBroker) -> bool {
+        let Some(configured_ms) = self.config.node.broker_silence_timeout_ms() else { return false };
+        let Some(session) = self.sessions.get_mut(report.broker) else { return false };
+        if session.epoch != report.epoch || session.removals.is_away || !image.is_active(report.broker) {
+            return false;
+        }
+        let timeout_ms = session.removals.timeout_ms(configured_ms, now);
+        let has_sent_heartbeat = session.last_heartbeat().is_some_and(|at| now - at < timeout_ms);
+        report.silent_ms >= timeout_ms && !has_sent_heartbeat
+    }
+
+    /// Returns the number of partitions in which the broker keeps its place. If there is none, it is fenced.
+    fn remove_silent(
+        &mut self,
+        image: &Image,
+        id: NodeId,
+        silent: &[SilentBroker],
+        records: &mut Vec<Record>,
+    ) -> usize {
+        let is_heard = |replica: &&NodeId| image.is_active(**replica) && silent.iter().all(|it| it.broker != **replica);
+        let heard_in_sync = |partition: &Partition| partition.isr.iter().filter(is_heard).count();
+        let defaults = self.effective_config.election_defaults(image);
+        let mut kept = 0;
+        for topic in image.topics() {
+            let mut settings = None;
+            for (index, partition) in topic.partitions.iter().filter(|(_, partition)| partition.isr.contains(&id)) {
+                let settings = *settings.get_or_insert_with(|| defaults.for_topic(image, topic));
+                let (min_isr, _) = settings;
+                if heard_in_sync(partition) < min_isr.max(1) {
+                    kept += 1;
+                    continue;
+                }
+                let change = after_broker_change(image, &self.sessions, BrokerChange::Removed(id), settings, partition);
+                records.extend(change.record(topic.id, *index).map(Record::from));
+            }
+        }
+        if kept == 0
+            && let Some(broker) = image.brokers.get(&id)
+        {
+            records.push(crate::brokers::fencing_of(broker));
+        }
+        kept
+    }
+}

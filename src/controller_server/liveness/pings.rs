@@ -1,0 +1,102 @@
+//! A broker's pings to all controllers, by which they notice that it hangs (`controller/silence.rs`).
+//!
+//! A ping is an ApiVersions request with a tagged field. Unlike a heartbeat, it does not wait for the controller's queue.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{Address, Pool};
+use host::clock::monotonic;
+use host::task::{JoinSet, sleep_until};
+use model::{BrokerEpoch, NodeId};
+use wire::messages::api_versions::ApiVersionsRequest;
+use wire::own_fields::{self, Ping, Pong};
+
+use crate::ControllerNode;
+
+const INTERVAL_MS: u64 = 200;
+/// The interval after two failures in a row.
+const FAILING_INTERVAL_MS: u64 = 1_000;
+/// The interval for a controller that ignores pings. It may be upgraded.
+const IGNORED_INTERVAL_MS: u64 = 30_000;
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Sends pings over connections of its own.
+pub(crate) struct Pinger {
+    node: Arc<ControllerNode>,
+    pool: Pool,
+}
+
+impl Pinger {
+    pub(crate) fn new(node: Arc<ControllerNode>) -> Arc<Self> {
+        let pool = Pool::new(format!("broker-{}-ping", node.id()), node.channel());
+        Arc::new(Self { node, pool })
+    }
+
+    /// Returns `None` if the controller ignores pings.
+    pub(super) async fn ping(&self, controller: NodeId, ping: &Ping) -> io::Result<Option<Pong>> {
+        let (host, port) = self.node.address_of(controller).ok_or(io::ErrorKind::AddrNotAvailable)?;
+        let mut request = ApiVersionsRequest {
+            client_software_name: "ottla".to_owned(),
+            client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+            ..Default::default()
+        };
+        own_fields::insert_tag(&mut request.unknown_tags, ping);
+        let response = self.pool.call(&Address { node: controller, host, port }, &request, TIMEOUT).await?;
+        Ok(own_fields::get_tag(&response.unknown_tags))
+    }
+
+    /// Pings the controllers of other nodes for this incarnation of the broker, until the future is dropped.
+    pub(crate) async fn run(self: Arc<Self>, broker_epoch: BrokerEpoch) {
+        let ping = Ping { broker_id: self.node.id(), broker_epoch, ..Default::default() };
+        let mut images = self.node.images.clone();
+        // Dropping a set ends its task.
+        let mut tasks: BTreeMap<NodeId, JoinSet<()>> = BTreeMap::new();
+        loop {
+            let mut controllers: BTreeSet<_> = images.borrow_and_update().image.controllers.keys().copied().collect();
+            controllers.extend(self.node.addresses.voters().map(|(id, _)| id));
+            controllers.remove(&self.node.id());
+            if controllers.len() < 2 || self.node.config.broker_silence_timeout_ms().is_none() {
+                controllers.clear();
+            }
+            tasks.retain(|id, _| controllers.contains(id));
+            for id in controllers {
+                let task = tasks.entry(id).or_default();
+                if task.is_empty() {
+                    task.spawn(self.clone().keep_pinging(id, ping.clone()));
+                }
+            }
+            if images.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    async fn keep_pinging(self: Arc<Self>, controller: NodeId, ping: Ping) {
+        let mut has_failed = false;
+        loop {
+            let sent_at = monotonic();
+            let result = self.ping(controller, &ping).await;
+            let interval_ms = match &result {
+                Ok(Some(pong)) => {
+                    self.pass_on_leader(pong);
+                    INTERVAL_MS
+                }
+                Ok(None) => IGNORED_INTERVAL_MS,
+                Err(_) if has_failed => FAILING_INTERVAL_MS,
+                Err(_) => INTERVAL_MS,
+            };
+            has_failed = result.is_err();
+            sleep_until(sent_at.plus_ms(interval_ms)).await;
+        }
+    }
+
+    /// A broker without the controller role may still wait for metadata from a leader that hangs.
+    fn pass_on_leader(&self, pong: &Pong) {
+        if let Some(address) = self.node.address_of(pong.leader_id) {
+            self.node.addresses.announce_leader(pong.leader_id, pong.leader_epoch, address);
+        }
+    }
+}

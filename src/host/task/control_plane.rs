@@ -1,0 +1,109 @@
+//! The two runtimes of a node. Clients can keep the threads of the *data plane* busy for any time. So what keeps a node in
+//! its cluster runs on the *control plane*, which has threads, timers and a poller of its own.
+//!
+//! A task, socket or timer belongs to the plane on which it is made. The control plane must not use a connection that was
+//! opened on the data plane.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::pin;
+use std::sync::OnceLock;
+
+use tokio::runtime::Handle;
+
+use super::reserve::{Plane, Runtime};
+use super::{Turns, processors};
+
+/// Threads in reserve for long computations, and for the few calls that take no turn at a disk.
+const OTHERS: usize = 8;
+const MAX_RESERVE: usize = 1024;
+/// With a second one, a TLS handshake or a large message delays no heartbeat.
+const CONTROL_WORKERS: usize = 2;
+
+/// Not set in tools, tests and simulations, which have one runtime for everything.
+static HANDLES: OnceLock<Handles> = OnceLock::new();
+
+struct Handles {
+    data: Handle,
+    control: Handle,
+}
+
+/// The runtimes of the node of this process.
+#[derive(Debug)]
+pub struct NodeRuntime {
+    data: Runtime,
+    _control: Runtime,
+}
+
+impl NodeRuntime {
+    /// Starts both. The data plane has one thread per processor, and enough in reserve for all reads and writes of
+    /// `disks` disks to wait at once.
+    pub fn new(disks: usize) -> io::Result<Self> {
+        let reserve = disks * 2 * Turns::per_disk() + processors() / 2 + OTHERS;
+        let data = Runtime::new(Plane::Data, processors(), reserve.min(MAX_RESERVE))?;
+        let control = Runtime::new(Plane::Control, CONTROL_WORKERS, OTHERS)?;
+        let handles = Handles { data: data.handle().clone(), control: control.handle().clone() };
+        HANDLES.set(handles).map_err(|_| io::Error::other("this process has had a node already"))?;
+        Ok(Self { data, _control: control })
+    }
+
+    /// Runs a future of the data plane on the calling thread, which is not replaced if it waits.
+    pub fn block_on<F: Future>(&self, future: F) -> F::Output {
+        self.data.handle().block_on(future)
+    }
+}
+
+/// Awaits a future that makes its tasks, sockets and timers on the control plane. The caller's thread still polls it.
+pub async fn on_control_plane<F: Future>(future: F) -> F::Output {
+    within(HANDLES.get().map(|handles| &handles.control), future).await
+}
+
+/// As [`on_control_plane`], for the data plane.
+pub async fn on_data_plane<F: Future>(future: F) -> F::Output {
+    within(HANDLES.get().map(|handles| &handles.data), future).await
+}
+
+async fn within<F: Future>(runtime: Option<&Handle>, future: F) -> F::Output {
+    let mut future = pin!(future);
+    poll_fn(|cx| {
+        let _entered = runtime.map(Handle::enter);
+        future.as_mut().poll(cx)
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Barrier, mpsc};
+    use std::time::Duration;
+
+    use super::super::{cpu_bound, sleep, spawn};
+    use super::*;
+
+    /// Tests may share a process, so this one leaves [`HANDLES`] alone.
+    #[test]
+    fn the_control_plane_goes_on_while_clients_hold_every_worker_and_permit() {
+        let data = Runtime::new(Plane::Data, 1, processors() + 2).unwrap();
+        let control = Runtime::new(Plane::Control, 1, 2).unwrap();
+        let permits = processors().div_ceil(2);
+        let end = Arc::new(Barrier::new(permits + 2));
+        let (begin, begun) = mpsc::channel();
+        let (beat, beaten) = mpsc::channel();
+        data.handle().block_on(async {
+            for is_long in std::iter::repeat_n(true, permits).chain([false]) {
+                let (begin, end) = (begin.clone(), end.clone());
+                let work = async move { begin.send(()).map(|()| end.wait()).is_ok() };
+                spawn(async move { if is_long { cpu_bound(work).await } else { work.await } });
+                begun.recv().unwrap();
+            }
+            let heartbeat = async move {
+                sleep(Duration::from_millis(1)).await;
+                cpu_bound(async { beat.send(()) }).await
+            };
+            within(Some(control.handle()), async { drop(spawn(heartbeat)) }).await;
+        });
+        let has_beaten = beaten.recv_timeout(Duration::from_secs(60));
+        end.wait();
+        assert_eq!(has_beaten, Ok(()));
+    }
+}

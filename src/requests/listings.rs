@@ -1,0 +1,112 @@
+//! Turns for *listings*: responses that grow with the cluster, however small their requests are.
+//!
+//! Only a few are built at a time, and none is begun while clients have yet to read too many responses. So a thousand
+//! such requests need no more memory than ten, and other long requests do not queue behind them.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use host::clock::monotonic;
+use host::task::{cpu_bound, sleep, timeout};
+use tokio::sync::Semaphore;
+use wire::{EncodedResponse, ServeResult, Work};
+
+use crate::FileSlice;
+
+/// A listing that takes longer probably waits for a coordinator or a peer. It goes on without its turn.
+const MAX_TURN: Duration = Duration::from_secs(1);
+/// Clients that do not read are disconnected well within this time. Those that read slowly must not stop listings.
+const MAX_MEMORY_WAIT_MS: u64 = 10_000;
+const MEMORY_CHECK: Duration = Duration::from_millis(5);
+
+/// A queue of listings.
+pub(crate) struct Listings {
+    turns: Semaphore,
+}
+
+impl Default for Listings {
+    fn default() -> Self {
+        Self { turns: Semaphore::new((host::task::processors() / 2).clamp(2, 4)) }
+    }
+}
+
+impl Listings {
+    /// Builds a response when its turn has come. Later requests of its connection wait for it.
+    pub(crate) async fn run(
+        &self,
+        is_memory_exhausted: impl Fn() -> bool,
+        work: Work<'_, FileSlice>,
+    ) -> ServeResult<FileSlice> {
+        let turn = self.turns.acquire().await;
+        let since = monotonic();
+        while is_memory_exhausted() && since.elapsed_ms() < MAX_MEMORY_WAIT_MS {
+            sleep(MEMORY_CHECK).await;
+        }
+        let mut building = pin!(cpu_bound(async {
+            let mut response = work.await?;
+            while let EncodedResponse::Later(later) = response {
+                response = later.await;
+            }
+            Ok(response)
+        }));
+        if let Ok(response) = timeout(MAX_TURN, &mut building).await {
+            return response;
+        }
+        drop(turn);
+        building.await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    use host::task::JoinSet;
+
+    use super::*;
+
+    /// Returns how many listings were in progress at once, if each takes `time`.
+    async fn most_at_once(listings: usize, time: Duration) -> usize {
+        let queue = Arc::new(Listings::default());
+        let running = Arc::new(AtomicUsize::new(0));
+        let most = Arc::new(AtomicUsize::new(0));
+        let mut clients = JoinSet::new();
+        for _ in 0..listings {
+            let (queue, running, most) = (queue.clone(), running.clone(), most.clone());
+            clients.spawn(async move {
+                let work = pin!(async move {
+                    most.fetch_max(running.fetch_add(1, Relaxed) + 1, Relaxed);
+                    Ok(EncodedResponse::Later(Box::pin(async move {
+                        sleep(time).await;
+                        running.fetch_sub(1, Relaxed);
+                        EncodedResponse::Nothing
+                    })))
+                });
+                assert!(matches!(queue.run(|| false, work).await, Ok(EncodedResponse::Nothing)));
+            });
+        }
+        while let Some(client) = clients.join_next().await {
+            client.unwrap();
+        }
+        most.load(Relaxed)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_few_are_built_at_a_time_and_stuck_ones_stop_no_other() {
+        let few = most_at_once(60, MAX_TURN / 10).await;
+        assert!(few <= 4, "{few}");
+        assert_eq!(most_at_once(600, MAX_TURN / 10).await, few);
+        assert_eq!(most_at_once(60, MAX_TURN * 100).await, 60);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn none_is_begun_while_the_memory_is_exhausted_unless_that_lasts() {
+        for (exhausted_ms, expected_ms) in [(0, 0), (3_000, 3_000), (u64::MAX, MAX_MEMORY_WAIT_MS)] {
+            let since = monotonic();
+            let work = pin!(async { Ok(EncodedResponse::Nothing) });
+            assert!(Listings::default().run(|| since.elapsed_ms() < exhausted_ms, work).await.is_ok());
+            assert!((expected_ms..expected_ms + 20).contains(&since.elapsed_ms()));
+        }
+    }
+}
