@@ -42,7 +42,9 @@ struct TroubleTest<'a> {
 
 pub fn run(harness: &Harness, dir: &Path) -> Result<String> {
     let timeout = COMMIT_TIMEOUT.as_millis().to_string();
-    let mut nodes = Nodes::new(harness.options.against, dir, &[("offsets.commit.timeout.ms", &timeout)])?;
+    // With a session timeout that is set, Ottla waits for the frozen node as long as Apache Kafka does.
+    let settings = [("offsets.commit.timeout.ms", timeout.as_str()), ("broker.session.timeout.ms", "9000")];
+    let mut nodes = Nodes::new(harness.options.against, dir, &settings)?;
     let ids = nodes.ids();
     nodes.start(&ids)?;
     let run = TestRun::new(nodes.addresses());

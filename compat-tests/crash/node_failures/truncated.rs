@@ -35,7 +35,9 @@ const CONFIGS: [(&str, &str); 2] = [("internal.segment.bytes", "49152"), ("min.i
 /// # Errors
 /// The follower has the wrong number of records at the end of a round.
 pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Dice) -> Result<()> {
-    let mut nodes = Nodes::new(plan.kind, dir, &[("offsets.topic.num.partitions", "1")])?;
+    // The paused follower must stay in the ISR for its whole session.
+    let settings = [("offsets.topic.num.partitions", "1"), ("broker.session.timeout.ms", "9000")];
+    let mut nodes = Nodes::new(plan.kind, dir, &settings)?;
     let mut disks = power::disks(&nodes, rng)?;
     nodes.start(&nodes.ids())?;
     for round in 1..=rounds {

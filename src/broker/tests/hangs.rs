@@ -16,10 +16,16 @@ fn start(controllers: &[i32]) -> Lab {
 }
 
 fn active_controller(lab: &Lab) -> i32 {
+    leader_and_epoch_of_quorum(lab).0
+}
+
+fn leader_and_epoch_of_quorum(lab: &Lab) -> (i32, i32) {
     let topic = describe_quorum_request::TopicData::default()
         .with_topic_name(client::protocol::topic_name(model::CLUSTER_METADATA))
         .with_partitions(vec![Default::default()]);
-    lab.call(2, 2, &DescribeQuorumRequest::default().with_topics(vec![topic])).topics[0].partitions[0].leader_id.0
+    let response = lab.call(2, 2, &DescribeQuorumRequest::default().with_topics(vec![topic]));
+    let partition = &response.topics[0].partitions[0];
+    (partition.leader_id.0, partition.leader_epoch)
 }
 
 /// Broker 1 has just stopped responding.
@@ -85,13 +91,17 @@ fn the_word_of_one_controller_is_not_enough() {
 }
 
 #[test]
-fn a_pause_of_all_nodes_is_no_silence() {
+fn a_pause_of_all_nodes_causes_no_fencing_and_no_election() {
     let lab = start(&CONTROLLERS);
-    (1..=6).for_each(|id| lab.node(id).pause());
-    lab.world.run_for(30 * SECOND);
-    CONTROLLERS.iter().for_each(|id| lab.node(*id).resume());
-    lab.world.run_for(SECOND / 2);
-    (1..=3).for_each(|id| lab.node(id).resume());
-    lab.world.run_for(5 * SECOND);
-    assert_undisturbed(&lab);
+    let before = leader_and_epoch_of_quorum(&lab);
+    for seconds in [3, 5, 7, 30] {
+        (1..=6).for_each(|id| lab.node(id).pause());
+        lab.world.run_for(seconds * SECOND);
+        CONTROLLERS.iter().for_each(|id| lab.node(*id).resume());
+        lab.world.run_for(SECOND / 2);
+        (1..=3).for_each(|id| lab.node(id).resume());
+        lab.world.run_for(5 * SECOND);
+        assert_undisturbed(&lab);
+        assert_eq!(leader_and_epoch_of_quorum(&lab), before, "after {seconds} s");
+    }
 }

@@ -109,6 +109,8 @@ impl Heartbeats {
                 let Ok(committed) = raft.with_raft_state(|state| state.committed).await else { return };
                 while beats.try_join_next().is_some() {}
                 let now = clock::monotonic();
+                // While this node was paused, it has asked nobody. Falling silent for that would cause an election.
+                had_majority_at = had_majority_at.plus_ms(now.ms_since(next)).min(now);
                 if self.peers.majority_within(now, self.peers.majority_ms()) {
                     had_majority_at = now;
                 }
