@@ -165,10 +165,10 @@ impl Running {
         let controllers = || Controllers::new(config.node_id, local_node.clone(), metadata.watch(), request_timeout);
         let controller = match &metadata {
             Metadata::Observer(_) => None,
-            Metadata::Voter(quorum) => Some(
-                on_control_plane(async {
-                    // Serve the controller listener now, so that the other voters can reach this node: the steps below need
-                    // a working quorum.
+            Metadata::Voter(quorum) => {
+                // Serve the controller listener now, so that the other voters can reach this node: the steps below need
+                // a working quorum.
+                let starting = async {
                     let server = ControllerService::serve(local_node.clone(), bound_controller.listen()?);
                     let liveness_monitor =
                         BrokerLivenessMonitor::start(quorum.clone(), cluster_id.clone(), config.node_id, &tasks);
@@ -185,9 +185,9 @@ impl Running {
                         registration,
                         config_publisher,
                     })
-                })
-                .await?,
-            ),
+                };
+                Some(on_control_plane(starting).await?)
+            }
         };
 
         let directories = logs.dirs().map(|dir| dir.path().display().to_string()).collect();

@@ -40,7 +40,7 @@ pub struct ControllerNode {
     /// `None` on a broker-only node, which never becomes the active controller.
     quorum: Option<Arc<Quorum>>,
     /// The metadata that this node has applied.
-    pub(crate) images: watch::Receiver<AppliedImage>,
+    images: watch::Receiver<AppliedImage>,
     status: watch::Receiver<Status>,
     pub(crate) config: Arc<NodeConfig>,
     pub(crate) addresses: Arc<Addresses>,
@@ -145,6 +145,14 @@ impl ControllerNode {
     /// `node.id`.
     pub(crate) fn id(&self) -> NodeId {
         self.config.node_id
+    }
+
+    /// Returns the node ids of the voters, as far as this node knows them.
+    pub(crate) fn voter_ids(&self) -> Vec<NodeId> {
+        match &self.quorum {
+            Some(quorum) => quorum.voter_ids(),
+            None => self.addresses.voter_ids(),
+        }
     }
 
     /// Returns the builder of connections to the controllers of this cluster.

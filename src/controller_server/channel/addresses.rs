@@ -23,6 +23,8 @@ pub struct Addresses {
     moved: Mutex<BTreeSet<NodeId>>,
     /// The addresses in the latest VotersRecord.
     recorded: Mutex<Vec<(String, u16)>>,
+    /// The node ids in that record.
+    recorded_ids: Mutex<Vec<NodeId>>,
     /// The leader that a controller has named last in response to a ping, with its address.
     announced: watch::Sender<(NodeId, LeaderEpoch, (String, u16))>,
     /// The first of `controller.listener.names`.
@@ -49,6 +51,7 @@ impl Addresses {
             learned: Mutex::default(),
             moved: Mutex::default(),
             recorded: Mutex::default(),
+            recorded_ids: Mutex::default(),
             announced: watch::Sender::new((NodeId::NONE, LeaderEpoch::NONE, Default::default())),
             listener: config.listeners.controller_names.first().cloned().unwrap_or_default(),
             channel: channels::controller_channel(shared_config)?,
@@ -94,6 +97,13 @@ impl Addresses {
     pub fn set_voters(&self, voters: &[Voter]) {
         let endpoints = voters.iter().flat_map(|voter| &voter.endpoints).filter(|it| it.listener == self.listener);
         *self.recorded.lock() = endpoints.map(|it| (it.host.clone(), it.port)).collect();
+        *self.recorded_ids.lock() = voters.iter().map(|voter| voter.id).collect();
+    }
+
+    /// Returns the recorded voters, or else the configured ones.
+    pub(crate) fn voter_ids(&self) -> Vec<NodeId> {
+        let recorded = self.recorded_ids.lock().clone();
+        if recorded.is_empty() { self.configured.keys().copied().collect() } else { recorded }
     }
 
     /// Returns the builder of connections to the controllers' listener.

@@ -1,4 +1,4 @@
-//! A broker's pings to all controllers, by which they notice that it hangs (`controller/silence.rs`).
+//! A broker's pings to all voters, by which they notice that it hangs (`controller/silence.rs`).
 //!
 //! A ping is an ApiVersions request with a tagged field. Unlike a heartbeat, it does not wait for the controller's queue.
 
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use client::{Address, Pool};
 use host::clock::monotonic;
-use host::task::{JoinSet, sleep_until};
+use host::task::{JoinSet, sleep, sleep_until};
 use model::{BrokerEpoch, NodeId};
 use wire::messages::api_versions::ApiVersionsRequest;
 use wire::own_fields::{self, Ping, Pong};
@@ -21,6 +21,8 @@ const INTERVAL_MS: u64 = 200;
 const FAILING_INTERVAL_MS: u64 = 1_000;
 /// The interval for a controller that ignores pings. It may be upgraded.
 const IGNORED_INTERVAL_MS: u64 = 30_000;
+/// A new voter is pinged within this time.
+const VOTERS_CHECK: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Sends pings over connections of its own.
@@ -48,15 +50,13 @@ impl Pinger {
         Ok(own_fields::get_tag(&response.unknown_tags))
     }
 
-    /// Pings the controllers of other nodes for this incarnation of the broker, until the future is dropped.
+    /// Pings the voters on other nodes for this incarnation of the broker, until the future is dropped.
     pub(crate) async fn run(self: Arc<Self>, broker_epoch: BrokerEpoch) {
         let ping = Ping { broker_id: self.node.id(), broker_epoch, ..Default::default() };
-        let mut images = self.node.images.clone();
         // Dropping a set ends its task.
         let mut tasks: BTreeMap<NodeId, JoinSet<()>> = BTreeMap::new();
         loop {
-            let mut controllers: BTreeSet<_> = images.borrow_and_update().image.controllers.keys().copied().collect();
-            controllers.extend(self.node.addresses.voters().map(|(id, _)| id));
+            let mut controllers = BTreeSet::from_iter(self.node.voter_ids());
             controllers.remove(&self.node.id());
             if controllers.len() < 2 || self.node.config.broker_silence_timeout_ms().is_none() {
                 controllers.clear();
@@ -68,9 +68,7 @@ impl Pinger {
                     task.spawn(self.clone().keep_pinging(id, ping.clone()));
                 }
             }
-            if images.changed().await.is_err() {
-                return std::future::pending().await;
-            }
+            sleep(VOTERS_CHECK).await;
         }
     }
 
