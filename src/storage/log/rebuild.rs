@@ -81,8 +81,10 @@ impl LogLoader<'_> {
         let end = derived.position;
         // A power cut can leave a zero in the place of the magic byte of a batch that was not synced.
         let was_synced = self.options.clean || base < self.options.recovery_point;
+        // So can damage to one that was. A replica that stayed offline for that could hold up an election for good.
+        let is_only_copy = !self.options.config.is_replicated;
         if let (0, Some(BatchError::Magic(magic @ 0..=1))) = (end, problem)
-            && (magic != 0 || was_synced || starts_with_old_message(segment)?)
+            && ((is_only_copy && (magic != 0 || was_synced)) || starts_with_old_message(segment)?)
         {
             return Err(OpenError::Format(segment.path(LOG), magic));
         }

@@ -163,6 +163,16 @@ fn a_segment_in_an_old_format_expires() {
 }
 
 #[test]
+fn a_replica_does_not_take_a_zeroed_last_segment_for_an_old_format() {
+    let root = tempfile::tempdir().unwrap();
+    drop(nine_records(root.path()));
+    edit(root.path(), 6, |bytes| bytes[12..].fill(0));
+    let log = open(OpenOptions { recovery_point: Offset(9), ..killed_at(root.path(), 9) });
+    assert_eq!((log.end_offset(), log.lost_end()), (Offset(6), Some(Offset(9))));
+    assert_eq!(log.files_set_aside().len(), 1);
+}
+
+#[test]
 fn the_only_copy_says_which_of_its_first_records_are_gone() {
     for clean in [true, false] {
         let root = tempfile::tempdir().unwrap();
