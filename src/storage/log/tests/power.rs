@@ -279,7 +279,12 @@ impl World {
         let logs = self.logs.as_ref().unwrap();
         for (partition, (id, expected)) in &mut self.topics {
             match logs.get(partition) {
-                Some(log) => expected.check(&log, is_clean, survival_rule),
+                Some(log) => {
+                    if self.is_replicated && survival_rule == Names::Posix {
+                        pass_over_lost_first_segments(&log);
+                    }
+                    expected.check(&log, is_clean, survival_rule);
+                }
                 None => expected.check_missing(),
             }
             let log = logs
@@ -289,6 +294,15 @@ impl World {
             log.restore_producers(&Default::default(), None, self.now).unwrap();
             expected.found(&log);
         }
+    }
+}
+
+/// Without a journal, a first segment can be lost while later ones stay. A replica keeps a hole there for its repair.
+/// Here it starts behind the hole as the only copy does, which the check allows only if nothing was synced.
+fn pass_over_lost_first_segments(log: &Log) {
+    if let Some(hole) = log.holes().first().filter(|hole| hole.offsets.start == log.start_offset()) {
+        log.follow(hole.offsets.end, hole.offsets.end).unwrap();
+        log.store_head().unwrap();
     }
 }
 
