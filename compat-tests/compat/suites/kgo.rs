@@ -12,6 +12,7 @@ use checks::Need;
 use super::{CheckRun, Outcome, Suite, login_port};
 use crate::kit::cache::{cached, run};
 use crate::kit::{Layout, go};
+use crate::raw::{Connection, admin};
 
 const MODULE: &str = include_str!("kgo/go.mod");
 const SUMS: &str = include_str!("kgo/go.sum");
@@ -26,6 +27,9 @@ const TWICE: &[&str] = &["TestGroupSimple"];
 
 /// Tests that authenticate with SASL. They use a separate listener.
 const LOGINS: &[&str] = &["TestSCRAMAuth", "TestSCRAMAuthBadCredentials", "TestOAuthAuth"];
+
+/// Tests that fail on COORDINATOR_LOAD_IN_PROGRESS, which the first group request to a new cluster can get.
+const NEED_COORDINATORS: &[&str] = &["TestShareGroupOffsetsAdmin"];
 
 pub struct Kgo;
 
@@ -77,6 +81,9 @@ impl Suite for Kgo {
     }
 
     fn run(&self, check_run: &CheckRun<'_>) -> Result<BTreeMap<String, Outcome>> {
+        if NEED_COORDINATORS.contains(&check_run.check) {
+            admin::wait_for_all_coordinators(&mut Connection::open(check_run.address)?)?;
+        }
         let mut command = Command::new(program()?);
         // Let Go's own timeout expire first, because it prints stack traces that show where the test hangs.
         let timeout_secs = check_run.limit.saturating_sub(Duration::from_secs(1)).as_secs().max(1);
