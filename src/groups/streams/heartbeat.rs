@@ -86,6 +86,11 @@ impl Groups {
         }
         let tasks_changed = has_moved && member.assigned != before.assigned;
         let transient = self.streams.entry(&id);
+        if transient.checked.is_none() {
+            // An earlier coordinator may have put off repeating an assignment until the member's next epoch.
+            let rebalancing = was.members().filter(|other| other.epoch < was.epoch);
+            transient.behind.extend(rebalancing.map(|other| other.id.clone()));
+        }
         (transient.checked, transient.delayed_until) = (Some(checked), delayed_until);
         if was.is_empty() {
             transient.shutdown_by = None;

@@ -158,6 +158,64 @@ fn of_slot(slot: u8, request: StreamsGroupHeartbeat) -> StreamsGroupHeartbeat {
     StreamsGroupHeartbeat { instance, process: Some(format!("p{}", slot / 2)), ..request }
 }
 
+#[test]
+fn a_new_coordinator_repeats_an_assignment_that_the_old_one_has_put_off() {
+    use Step::{Crash, Follow, Heartbeat, Leave, Pass, RejectAppend, Reload};
+    let mut world = World { kit: Kit::new(), clients: BTreeMap::new(), started: 0, standbys: 0 };
+    world.kit.create(&[("b", 3), ("d", 3)]);
+    world.kit.change(|cluster| cluster.streams.assignment_interval_ms = 1_000);
+    let steps = [
+        Reload(false),
+        Heartbeat(3, 1, true),
+        Heartbeat(2, 1, false),
+        Heartbeat(2, 1, false),
+        Heartbeat(2, 1, false),
+        Heartbeat(0, 1, false),
+        Heartbeat(2, 1, false),
+        Heartbeat(2, 1, false),
+        Heartbeat(2, 1, false),
+        Heartbeat(2, 1, false),
+        Crash(0),
+        Heartbeat(0, 1, false),
+        Heartbeat(0, 1, false),
+        Heartbeat(0, 1, false),
+        Crash(0),
+        Pass(1000),
+        Heartbeat(0, 1, false),
+        Heartbeat(0, 1, false),
+        Heartbeat(0, 1, false),
+        Heartbeat(2, 1, true),
+        Heartbeat(3, 1, false),
+        Heartbeat(4, 2, false),
+        Follow(0),
+        Follow(4),
+        Pass(11550),
+        Heartbeat(5, 2, false),
+        Heartbeat(2, 2, false),
+        Heartbeat(3, 1, true),
+        Heartbeat(0, 1, true),
+        Crash(3),
+        Heartbeat(2, 1, false),
+        Heartbeat(1, 2, true),
+        RejectAppend,
+        Follow(4),
+        Heartbeat(5, 2, true),
+        Heartbeat(4, 2, true),
+        Heartbeat(2, 1, true),
+        RejectAppend,
+        Follow(1),
+        Heartbeat(0, 1, false),
+        Heartbeat(5, 1, true),
+        Heartbeat(3, 2, false),
+        RejectAppend,
+        Leave(5),
+        Reload(false),
+    ];
+    steps.iter().for_each(|step| world.run(step));
+    world.settle();
+    assert_eq!(world.clients.values().map(|client| client.running.len()).sum::<usize>(), 5);
+}
+
 proptest! {
     #![proptest_config(seed::cases(64))]
 
