@@ -93,7 +93,7 @@ impl Turn<'_> {
         if self.memo.compatible.contains(&(old.guid, is_backward)) {
             return Ok(Vec::new());
         }
-        let (stored, new) = (self.parse_stored(old)?, &new.parsed.schema);
+        let (stored, new) = (self.parse_stored(old)?, &*new.schema);
         let (what, problems) = if is_backward {
             (format!("the new schema cannot read version {number}"), new.problems_reading(&stored)?)
         } else {

@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 
 use crate::{Code, Object, Result, Subject};
 
+/// The property that Confluent's registry gives a version that was registered with a number.
+pub(crate) const VERSION_PROPERTY: &str = "confluent:version";
+
 /// The lists of a rule set.
 const RULE_LISTS: [&str; 3] = ["migrationRules", "domainRules", "encodingRules"];
 
@@ -122,11 +125,25 @@ impl Content {
         self.metadata.as_ref()?.get("properties")?.get(name)?.as_str()
     }
 
-    /// Returns true if all but the text is the same.
-    pub(crate) fn has_frame_of(&self, other: &Self) -> bool {
-        (&self.format, &self.references, &self.metadata, &self.rules)
-            == (&other.format, &other.references, &other.metadata, &other.rules)
+    /// Sets or removes the property that ties the content to one version number.
+    pub(crate) fn set_version_property(&mut self, number: Option<i32>) {
+        if let Some(number) = number {
+            let property = json!({"properties": {VERSION_PROPERTY: number.to_string()}});
+            self.metadata = merged(self.metadata.take(), property.as_object().cloned());
+        } else if self.property(VERSION_PROPERTY).is_some() {
+            self.metadata = Some(without_version(self.metadata.as_ref())).filter(|rest| !rest.is_empty());
+        }
     }
+}
+
+/// Returns metadata without [`VERSION_PROPERTY`].
+pub(crate) fn without_version(metadata: Option<&Object>) -> Object {
+    let mut metadata = metadata.cloned().unwrap_or_default();
+    if let Some(Value::Object(properties)) = metadata.get_mut("properties") {
+        properties.remove(VERSION_PROPERTY);
+    }
+    metadata.retain(|_, part| !is_blank(part));
+    metadata
 }
 
 fn digest(md5: &mut Md5, value: &Value) {
@@ -260,14 +277,14 @@ pub struct Version {
     pub(crate) timestamp: i64,
     /// The members of the record that this release does not know.
     pub(crate) unknown: Object,
-    /// A digest that all spellings of the schema share; computed on first use.
-    pub(crate) likeness: OnceLock<Guid>,
+    /// The digests of [`schemas::Schema::stored_forms`]; computed on first use.
+    pub(crate) forms: OnceLock<Vec<Guid>>,
 }
 
 impl Version {
     pub(crate) fn new(subject: Subject, number: i32, id: i32, content: Content) -> Self {
-        let (guid, unknown, likeness) = (content.guid(), Object::new(), OnceLock::new());
-        Self { subject, number, id, guid, content, is_deleted: false, timestamp: 0, unknown, likeness }
+        let (guid, unknown, forms) = (content.guid(), Object::new(), OnceLock::new());
+        Self { subject, number, id, guid, content, is_deleted: false, timestamp: 0, unknown, forms }
     }
 
     /// Returns the members of a record or an answer, except those named.

@@ -10,6 +10,7 @@ mod content;
 mod deletes;
 mod error;
 mod index;
+mod matching;
 mod parsing;
 mod reads;
 mod record;

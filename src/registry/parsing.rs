@@ -18,20 +18,17 @@ const MAX_DEPTH: usize = 100;
 #[derive(Default)]
 pub struct Memo {
     /// The request's schema, by the guids of its content and its dependencies, and whether it was read leniently.
-    parsed: Option<(Vec<Guid>, bool, Arc<Parsed>)>,
+    parsed: Option<(Vec<Guid>, bool, Arc<Schema>)>,
     /// The versions that it can read (true), or that can read it (false).
     pub(crate) compatible: BTreeSet<(Guid, bool)>,
-}
-
-pub(crate) struct Parsed {
-    pub(crate) schema: Schema,
-    likeness: Guid,
 }
 
 /// The schema of a request, in the form in which it would be stored.
 pub(crate) struct Candidate {
     pub(crate) content: Content,
-    pub(crate) parsed: Arc<Parsed>,
+    pub(crate) schema: Arc<Schema>,
+    /// True if `content` is the normal form.
+    pub(crate) is_normalized: bool,
 }
 
 #[derive(Default)]
@@ -78,15 +75,6 @@ fn format(content: &Content) -> Result<Format> {
     Format::from_name(&content.format).ok_or_else(unknown)
 }
 
-/// An Avro schema is found with and without `normalize`; the others only in the spelling that was registered.
-fn likeness(schema: &Schema) -> Result<Guid> {
-    Ok(if schema.format() == Format::Avro {
-        Guid::of_text(&schema.normalized()?)
-    } else {
-        Guid::of_text(schema.text())
-    })
-}
-
 impl State {
     /// Parses a stored version with its references.
     ///
@@ -99,7 +87,7 @@ impl State {
 }
 
 impl<'a> Turn<'a> {
-    fn check_time(&self) -> Result<()> {
+    pub(crate) fn check_time(&self) -> Result<()> {
         if self.caller.has_time() {
             Ok(())
         } else {
@@ -130,47 +118,24 @@ impl<'a> Turn<'a> {
         }
         let Dependencies { in_order, mut guids, .. } = Dependencies::of(self.state, subject, &content)?;
         guids.push(content.guid());
-        let parsed = match &self.memo.parsed {
+        let schema = match &self.memo.parsed {
             // What is valid as a new schema is also valid as a stored one.
             Some((known, was_lenient, parsed)) if *known == guids && (is_lenient || !was_lenient) => parsed.clone(),
             _ => {
                 let parse = if is_lenient { Schema::parse_stored } else { Schema::parse };
-                let schema = parse(format(&content)?, &content.text, &in_order)?;
-                let parsed = Arc::new(Parsed { likeness: likeness(&schema)?, schema });
-                *self.memo = Memo { parsed: Some((guids, is_lenient, parsed.clone())), ..Memo::default() };
-                parsed
+                let schema = Arc::new(parse(format(&content)?, &content.text, &in_order)?);
+                *self.memo = Memo { parsed: Some((guids, is_lenient, schema.clone())), ..Memo::default() };
+                schema
             }
         };
-        if self.request.flag("normalize") || self.state.config(subject).normalizes() {
-            content.text = parsed.schema.normalized()?;
+        let is_normalized = self.request.flag("normalize") || self.state.config(subject).normalizes();
+        if is_normalized {
+            content.text = schema.normalized()?;
             content.references.sort();
             content.references.dedup();
         } else {
-            content.text = parsed.schema.text().to_owned();
+            content.text = schema.text().to_owned();
         }
-        Ok(Candidate { content, parsed })
-    }
-
-    /// Returns the latest of `versions` that is the candidate, or else another spelling of it.
-    pub(crate) fn matching_version(
-        &self,
-        versions: &[&'a Version],
-        candidate: &Candidate,
-    ) -> Result<Option<&'a Version>> {
-        let Candidate { content, parsed } = candidate;
-        let guid = content.guid();
-        if let Some(same) = versions.iter().rfind(|version| version.guid == guid && version.content == *content) {
-            return Ok(Some(same));
-        }
-        let wanted =
-            if parsed.schema.format() == Format::Avro { parsed.likeness } else { Guid::of_text(&content.text) };
-        for version in versions.iter().rev().filter(|version| version.content.has_frame_of(content)) {
-            self.check_time()?;
-            let compute = || self.state.parse(version).and_then(|schema| likeness(&schema)).unwrap_or(version.guid);
-            if *version.likeness.get_or_init(compute) == wanted {
-                return Ok(Some(version));
-            }
-        }
-        Ok(None)
+        Ok(Candidate { content, schema, is_normalized })
     }
 }

@@ -1,11 +1,13 @@
 //! Registers, imports and looks up schemas.
 
+use schemas::Format;
 use serde_json::{Value, json};
 
-use crate::content::{check_size, int, merged, metadata, rule_set};
+use crate::content::{VERSION_PROPERTY, check_size, int, merged, metadata, rule_set};
+use crate::parsing::Candidate;
 use crate::reads::no_subject;
 use crate::record::Key;
-use crate::request::Turn;
+use crate::request::{Turn, outside_strings};
 use crate::settings::IMPORT;
 use crate::{Access, Code, Content, Error, Object, Result, Subject, Version};
 
@@ -17,6 +19,8 @@ const MAX_CONTEXTS: usize = 1_000;
 struct Asked {
     id: Option<i32>,
     number: Option<i32>,
+    /// True for the version -1: the schema is to be the latest, even if an earlier version has it.
+    is_latest: bool,
 }
 
 impl Asked {
@@ -30,7 +34,8 @@ impl Asked {
             Some(None) => Err(Code::BadRequest.with(format!("{name} must be a number of 32 bits"))),
             number => Ok(number.flatten().filter(|number| *number > 0)),
         };
-        Ok(Self { id: positive("id")?, number: positive("version")? })
+        let is_latest = body.get("version").and_then(int) == Some(-1);
+        Ok(Self { id: positive("id")?, number: positive("version")?, is_latest })
     }
 
     fn fits(self, version: &Version) -> bool {
@@ -41,14 +46,17 @@ impl Asked {
 impl Turn<'_> {
     pub(crate) fn look_up(&mut self, subject: &Subject) -> Result<Value> {
         self.require(Access::Describe, subject)?;
-        let (content, mut failure) = (Content::take(&mut self.request.body()?)?, no_subject(subject));
+        let mut content = Content::take(&mut self.request.body()?)?;
+        content.metadata.take_if(|metadata| metadata.is_empty());
+        content.rules.take_if(|rules| rules.is_empty());
+        let mut failure = no_subject(subject);
         for namesake in self.namesakes(subject) {
             let versions = self.listed(&namesake);
             if versions.is_empty() {
                 continue;
             }
             let error = match self.candidate(&namesake, content.clone(), true) {
-                Ok(candidate) => match self.matching_version(&versions, &candidate)? {
+                Ok(candidate) => match self.matching_version(&namesake, &versions, &candidate, true)? {
                     Some(same) if same.content == candidate.content => return self.show(same, &["ts", "deleted"]),
                     Some(alike) => return self.show(alike, &[]),
                     None => Code::NoSchema.with("Schema not found"),
@@ -69,7 +77,8 @@ impl Turn<'_> {
         let mut body = self.request.body()?;
         let (mut content, asked) = (Content::take(&mut body)?, Asked::read(&body)?);
         if let Some(latest) = self.state.live(subject).next_back().filter(|_| content.text.trim().is_empty()) {
-            let latest = latest.content.clone();
+            let mut latest = latest.content.clone();
+            latest.set_version_property(None);
             content = Content {
                 metadata: content.metadata.or(latest.metadata),
                 rules: content.rules.or(latest.rules),
@@ -86,18 +95,15 @@ impl Turn<'_> {
     /// Returns the version that has this schema, which is a new one if there is none.
     fn evolve(&mut self, subject: &Subject, content: Content, asked: Asked) -> Result<Version> {
         let live = Vec::from_iter(self.state.live(subject));
-        let fitting = Vec::from_iter(live.iter().copied().filter(|version| asked.fits(version)));
+        let first = if asked.is_latest { live.len().saturating_sub(1) } else { 0 };
+        let fitting = Vec::from_iter(live[first..].iter().copied().filter(|version| asked.fits(version)));
         // A producer must still find a version that only an older registry would have taken.
         let (mut candidate, validity) = match self.candidate(subject, content.clone(), false) {
             Ok(candidate) => (candidate, Ok(())),
             Err(error) if live.is_empty() || error.code != Code::InvalidSchema => return Err(error),
             Err(error) => (self.candidate(subject, content, true)?, Err(error)),
         };
-        if let Some(version) = self.matching_version(&fitting, &candidate)? {
-            return Ok(version.clone());
-        }
-        self.inherit(subject, &mut candidate.content)?;
-        if let Some(version) = self.matching_version(&fitting, &candidate)? {
+        if let Some(version) = self.matching_version(subject, &fitting, &candidate, false)? {
             return Ok(version.clone());
         }
         validity?;
@@ -112,6 +118,13 @@ impl Turn<'_> {
         let number = self.next_number(subject)?;
         if asked.number.is_some_and(|asked| asked != number) {
             return Err(Code::InvalidSchema.with(format!("{subject}: the next version is {number}")));
+        }
+        self.inherit(subject, &mut candidate.content)?;
+        // The number gives a schema that returns an id of its own, as in Confluent's registry.
+        let follows_numbered = live.last().is_some_and(|latest| latest.content.property(VERSION_PROPERTY).is_some());
+        let is_numbered = asked.is_latest || asked.number.is_some() || follows_numbered;
+        if is_numbered && candidate.content.property(VERSION_PROPERTY).is_none() {
+            candidate.content.set_version_property(Some(number));
         }
         let problems = self.problems(subject, &live, &candidate)?;
         if !problems.is_empty() {
@@ -128,10 +141,17 @@ impl Turn<'_> {
 
     fn import(&mut self, subject: &Subject, content: Content, id: i32, asked: Asked) -> Result<Version> {
         self.require(Access::AlterConfigs, &subject.context())?;
-        let candidate = self.candidate(subject, content, true)?;
+        let mut candidate = self.candidate(subject, content.clone(), true)?;
+        if self.keeps_text(&content, &candidate) {
+            candidate.is_normalized = false;
+            candidate.content.text = content.text;
+            if content.references.iter().all(|reference| reference.version != -1) {
+                candidate.content.references = content.references;
+            }
+        }
         let content = match self.state.with_id(&subject.context(), id).next() {
             None => candidate.content,
-            Some(holder) if self.matching_version(&[holder], &candidate)?.is_some() => holder.content.clone(),
+            Some(holder) if self.is_same(holder, &candidate)? => holder.content.clone(),
             Some(_) => return Err(Code::NotPermitted.with(format!("the id {id} belongs to another schema"))),
         };
         if let Some(version) = self.state.live(subject).rfind(|version| asked.fits(version)) {
@@ -145,16 +165,50 @@ impl Turn<'_> {
         self.add(Version::new(subject.clone(), number, id, content))
     }
 
+    /// Returns true if an import stores the text as it was sent, so that its guid stays the same. That is for what
+    /// another registry has printed; JSON with white space comes from a person, unless the request says otherwise.
+    fn keeps_text(&self, sent: &Content, candidate: &Candidate) -> bool {
+        if self.request.flag("verbatim") {
+            return true;
+        }
+        if self.request.flag("normalize") || candidate.schema.is_descriptor() {
+            return false;
+        }
+        match candidate.schema.format() {
+            Format::Protobuf => sent.text.ends_with('\n'),
+            Format::Avro | Format::Json => outside_strings(sent.text.as_bytes()).all(|it| !it.is_ascii_whitespace()),
+        }
+    }
+
     /// Gives a schema the metadata and rules of the latest version if it has none, and those of the config.
     pub(crate) fn inherit(&self, subject: &Subject, content: &mut Content) -> Result<()> {
-        let (config, latest) = (self.state.config(subject), self.state.live(subject).next_back());
-        let own = content.metadata.take().or_else(|| latest?.content.metadata.clone());
+        let config = self.state.config(subject);
+        if let Some(latest) = self.state.live(subject).next_back() {
+            if content.metadata.is_none() {
+                content.metadata.clone_from(&latest.content.metadata);
+                content.set_version_property(None);
+            }
+            if content.rules.is_none() {
+                content.rules.clone_from(&latest.content.rules);
+            }
+        }
         let (below, above) = (metadata(config.get("defaultMetadata"))?, metadata(config.get("overrideMetadata"))?);
-        content.metadata = merged(merged(below, own), above);
-        let own = content.rules.take().or_else(|| latest?.content.rules.clone());
+        content.metadata = merged(merged(below, content.metadata.take()), above);
         let (below, above) = (rule_set(config.get("defaultRuleSet"))?, rule_set(config.get("overrideRuleSet"))?);
-        content.rules = merged(merged(below, own), above);
+        content.rules = merged(merged(below, content.rules.take()), above);
+        // An empty rule set only ends the inheritance.
+        content.rules.take_if(|rules| rules.is_empty());
         Ok(())
+    }
+
+    /// Returns true if the overrides in the subject's config would not change a version.
+    pub(crate) fn has_overrides(&self, subject: &Subject, version: &Version) -> Result<bool> {
+        let config = self.state.config(subject);
+        let has = |own: &Option<Object>, above: Option<Object>| {
+            above.is_none() || merged(own.clone(), above).unwrap_or_default() == own.clone().unwrap_or_default()
+        };
+        let has_metadata = has(&version.content.metadata, metadata(config.get("overrideMetadata"))?);
+        Ok(has_metadata && has(&version.content.rules, rule_set(config.get("overrideRuleSet"))?))
     }
 
     fn next_number(&self, subject: &Subject) -> Result<i32> {

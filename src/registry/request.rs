@@ -162,3 +162,21 @@ impl Request {
             .map_err(|error| Code::BadRequest.with(format!("the body is no JSON object: {error}")))
     }
 }
+
+/// Returns the bytes of JSON that are not part of a string.
+pub(crate) fn outside_strings(json: &[u8]) -> impl Iterator<Item = u8> {
+    let mut is_in_string = false;
+    let mut is_escaped = false;
+    json.iter().copied().filter(move |byte| {
+        if is_escaped {
+            is_escaped = false;
+        } else if *byte == b'"' {
+            is_in_string = !is_in_string;
+        } else if is_in_string {
+            is_escaped = *byte == b'\\';
+        } else {
+            return true;
+        }
+        false
+    })
+}

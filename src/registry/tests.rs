@@ -1,5 +1,6 @@
 //! Tests of the registry as a whole.
 
+mod matching;
 mod recorded;
 mod rights;
 mod stored;
@@ -65,6 +66,17 @@ impl Registry {
 
     fn register(&mut self, subject: &str, name: &str) -> Value {
         self.call("POST", &format!("/subjects/{subject}/versions"), &fixed(name)).1
+    }
+
+    /// Stores a version as another registry has written it.
+    fn plant_version(&mut self, subject: &str, id: i32, mut value: Value) {
+        let key = json!({"keytype": "SCHEMA", "subject": subject, "version": 1, "magic": 1});
+        value["id"] = id.into();
+        self.plant(&key.to_string(), Some(&value.to_string()));
+    }
+
+    fn post(&mut self, target: &str, body: &Value) -> Value {
+        self.call("POST", target, body).1
     }
 
     fn purge(&mut self, subject: &str) {

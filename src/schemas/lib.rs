@@ -1,11 +1,12 @@
 //! Parses, prints, normalizes and compares the schemas of a schema registry: Avro, Protobuf and JSON Schema.
 //!
-//! [`Schema::parse`] takes what a client sent. [`Schema::text`] is what Confluent Schema Registry stores for it, and so
-//! decides whether two schemas are the same. [`Schema::problems_reading`] is one direction of a compatibility check.
-//! Every call is bounded in work, memory and stack, and nothing is downloaded.
+//! [`Schema::parse`] takes what a client sent. [`Schema::text`] is what Confluent Schema Registry stores for it.
+//! [`Schema::sought_forms`] says which stored schemas are the same. [`Schema::problems_reading`] is one direction of a
+//! compatibility check. Every call is bounded in work, memory and stack, and nothing is downloaded.
 
 mod avro;
 mod comparison;
+mod forms;
 mod json;
 mod json_schema;
 mod limits;
@@ -13,6 +14,7 @@ mod protobuf;
 #[cfg(test)]
 mod tests;
 
+pub use forms::Search;
 use limits::{Budget, check_size};
 pub use limits::{MAX_DEPTH, MAX_PROBLEMS, MAX_PROTOBUF_DEPTH, MAX_STEPS, MAX_TEXT_BYTES, MAX_TOTAL_BYTES};
 
@@ -91,6 +93,8 @@ enum Origin {
 pub struct Schema {
     text: String,
     parsed: Parsed,
+    /// True for Protobuf that was sent as a `FileDescriptorProto`.
+    is_descriptor: bool,
 }
 
 #[derive(Debug)]
@@ -108,7 +112,12 @@ impl Schema {
         let schema = Self::read(format, text, dependencies, Origin::New)?;
         check_size("the printed schema", schema.text.len(), MAX_TEXT_BYTES)?;
         // Printing can move a definition to a deeper place. No text is stored that cannot be read again.
-        if schema.text == text { Ok(schema) } else { Self::parse_stored(format, &schema.text, dependencies) }
+        if schema.text == text {
+            return Ok(schema);
+        }
+        let Self { text, is_descriptor, .. } = schema;
+        drop(schema.parsed);
+        Ok(Self { is_descriptor, ..Self::parse_stored(format, &text, dependencies)? })
     }
 
     /// Parses a registered schema. Avro's names and defaults are not checked, and a `$ref` or a Protobuf type that
@@ -120,6 +129,7 @@ impl Schema {
     fn read(format: Format, text: &str, dependencies: &[Dependency<'_>], origin: Origin) -> Result<Self> {
         check_total(text, dependencies)?;
         let budget = &Budget::default();
+        let is_descriptor = format == Format::Protobuf && protobuf::descriptor(text).is_some();
         let (text, parsed) = match format {
             Format::Avro => {
                 let schema = avro::parse(text, dependencies, origin, budget)?;
@@ -134,7 +144,7 @@ impl Schema {
                 (schema.text()?, Parsed::Protobuf(schema))
             }
         };
-        Ok(Self { text, parsed })
+        Ok(Self { text, parsed, is_descriptor })
     }
 
     /// Returns the schema's language.
@@ -156,6 +166,11 @@ impl Schema {
         }
     }
 
+    /// Returns true for Protobuf that was sent as a `FileDescriptorProto`.
+    pub fn is_descriptor(&self) -> bool {
+        self.is_descriptor
+    }
+
     /// Returns the text that a registry stores.
     pub fn text(&self) -> &str {
         &self.text
@@ -168,8 +183,14 @@ impl Schema {
             Parsed::Json(_) => {
                 Ok(json::parse(&self.text, json::Dialect::JsonSchema, &Budget::default())?.sorted().to_text())
             }
-            Parsed::Protobuf(schema) => schema.normalized(),
+            Parsed::Protobuf(schema) => schema.normalized(self.normal_entries()),
         }
+    }
+
+    /// Serializers that send descriptors always count map entries in their message indexes. Java's sends text, and
+    /// leaves them out if it normalizes.
+    fn normal_entries(&self) -> protobuf::Entries {
+        if self.is_descriptor { protobuf::Entries::Counted } else { protobuf::Entries::NotCounted }
     }
 
     /// Returns the text for `format=serialized` (Protobuf) or `format=resolved` (Avro); `None` for any other word.

@@ -7,6 +7,7 @@ mod builtin;
 mod compatibility;
 mod decode;
 mod encode;
+mod form;
 mod index;
 mod lexer;
 mod link;
@@ -27,7 +28,9 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use crate::limits::{Budget, check_size};
 use crate::{Dependency, MAX_TEXT_BYTES, Origin, Result, malformed};
 pub use compatibility::compare;
+pub use form::Options;
 use index::Index;
+pub use maps::Entries;
 use tree::File;
 
 #[derive(Debug)]
@@ -64,14 +67,23 @@ impl Schema {
     }
 
     pub fn text(&self) -> Result<String> {
-        printer::print(&maps::restored(&self.file))
+        printer::print(&maps::restored(&self.file, Entries::Counted))
     }
 
-    pub fn normalized(&self) -> Result<String> {
-        let text = printer::print(&normalize::file(maps::restored(&self.file)))?;
+    pub fn normalized(&self, entries: Entries) -> Result<String> {
+        let text = printer::print(&normalize::file(maps::restored(&self.file, entries)))?;
         // Full names make the text longer, and it is stored as it is.
         check_size("the normalized schema", text.len(), MAX_TEXT_BYTES)?;
         Ok(text)
+    }
+
+    /// Returns a text for comparisons, which is the same whichever registry has printed the file.
+    pub fn form(&self, normalizes: bool, entries: Entries, options: Options) -> Result<String> {
+        let mut file = maps::restored(&self.file, entries);
+        if normalizes {
+            file = normalize::file(file);
+        }
+        form::print(file, options)
     }
 
     pub fn serialized(&self) -> Result<String> {
@@ -80,7 +92,7 @@ impl Schema {
 }
 
 /// No text is valid base64: every statement has a `;` or a `{`.
-fn descriptor(text: &str) -> Option<Vec<u8>> {
+pub fn descriptor(text: &str) -> Option<Vec<u8>> {
     STANDARD_NO_PAD.decode(text.trim().trim_end_matches('=')).ok().filter(|bytes| !bytes.is_empty())
 }
 

@@ -12,11 +12,23 @@ pub enum Style {
     Normalized,
     /// The types of dependencies are defined in the text.
     Resolved,
+    /// Both normalized and resolved, and without empty docs.
+    Compared,
+}
+
+impl Style {
+    fn sorts(self) -> bool {
+        matches!(self, Self::Normalized | Self::Compared)
+    }
+
+    fn resolves(self) -> bool {
+        matches!(self, Self::Resolved | Self::Compared)
+    }
 }
 
 pub fn print(schema: &Schema, style: Style) -> Result<String> {
     let definitions = &schema.definitions;
-    let is_known = definitions.iter().map(|definition| definition.is_imported && style != Style::Resolved).collect();
+    let is_known = definitions.iter().map(|definition| definition.is_imported && !style.resolves()).collect();
     let mut printer = Printer { definitions, is_known, style, out: Writer::default() };
     printer.any_type(&schema.root, "", 0)?;
     Ok(printer.out.text)
@@ -70,7 +82,7 @@ impl Printer<'_> {
         if namespace != enclosing {
             self.out.key("namespace").string(namespace);
         }
-        self.optional("doc", definition.doc.as_deref());
+        self.doc(definition.doc.as_deref());
         match &definition.body {
             Body::Record { fields, .. } => {
                 self.out.key("fields").begin("[");
@@ -98,7 +110,7 @@ impl Printer<'_> {
         self.out.key("name").string(name);
         self.out.key("type");
         self.any_type(&field.of, namespace, depth)?;
-        self.optional("doc", field.doc.as_deref());
+        self.doc(field.doc.as_deref());
         if let Some(default) = &field.default {
             self.member("default", default);
         }
@@ -109,6 +121,12 @@ impl Printer<'_> {
         Ok(())
     }
 
+    fn doc(&mut self, doc: Option<&str>) {
+        if self.style != Style::Compared || doc != Some("") {
+            self.optional("doc", doc);
+        }
+    }
+
     fn optional(&mut self, key: &str, text: Option<&str>) {
         if let Some(text) = text {
             self.out.key(key).string(text);
@@ -116,7 +134,7 @@ impl Printer<'_> {
     }
 
     fn member(&mut self, key: &str, value: &Json) {
-        if self.style == Style::Normalized {
+        if self.style.sorts() {
             self.out.key(key).value(&value.clone().sorted());
         } else {
             self.out.key(key).value(value);
@@ -125,7 +143,7 @@ impl Printer<'_> {
 
     fn properties(&mut self, properties: &Properties) {
         let mut properties: Vec<_> = properties.iter().collect();
-        if self.style == Style::Normalized {
+        if self.style.sorts() {
             properties.sort_by(|(a, _), (b, _)| a.encode_utf16().cmp(b.encode_utf16()));
         }
         for (key, value) in properties {
@@ -138,7 +156,7 @@ impl Printer<'_> {
         if aliases.is_empty() {
             return;
         }
-        if self.style == Style::Normalized {
+        if self.style.sorts() {
             aliases.sort_unstable();
         }
         self.out.key("aliases").begin("[");

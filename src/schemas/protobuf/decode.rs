@@ -3,7 +3,7 @@
 use prost_reflect::prost::encoding::WireType;
 
 use super::Index;
-use super::lexer::{is_identifier, literal};
+use super::lexer::{is_identifier, is_package_part, literal};
 use super::options::Options;
 use super::tree::{
     Argument, Enum, EnumValue, Extend, Field, File, Import, Label, Message, Method, Oneof, Range, Reserved, SCALARS,
@@ -169,7 +169,7 @@ fn name(record: &Record) -> Result<String> {
 
 fn dotted_name<'a>(record: &Record<'a>, number: i32) -> Result<&'a str> {
     let name = record.string(number)?.unwrap_or_default();
-    let is_valid = name.split('.').all(|part| part.is_empty() || is_identifier(part));
+    let is_valid = name.chars().all(|c| c == '.' || is_package_part(c));
     if is_valid { Ok(name) } else { Err(malformed!("'{name}' is not a valid name")) }
 }
 

@@ -18,6 +18,11 @@ pub fn is_identifier(word: &str) -> bool {
     word.starts_with(|c: char| !c.is_ascii_digit()) && word.chars().all(is_word_part)
 }
 
+/// Kafka Connect derives packages such as `my-db.2024_sales` from the names in a database.
+pub fn is_package_part(character: char) -> bool {
+    is_word_part(character) || character == '-'
+}
+
 impl<'a> Lexer<'a> {
     pub fn new(text: &'a str, budget: &'a Budget) -> Self {
         let mut lexer = Self { text, rest: text.trim_start_matches('\u{feff}'), budget };
@@ -64,7 +69,7 @@ impl<'a> Lexer<'a> {
 
     /// Takes a word, unless it starts a dotted name such as `message.Body`.
     pub fn keyword(&mut self, word: &str) -> bool {
-        self.rest.strip_prefix(word).is_some_and(|rest| !rest.starts_with('.')) && self.take(word)
+        self.rest.strip_prefix(word).is_some_and(|rest| !rest.starts_with(['.', '-'])) && self.take(word)
     }
 
     pub fn expect(&mut self, token: &str) -> Result<()> {
@@ -84,12 +89,15 @@ impl<'a> Lexer<'a> {
 
     pub fn identifier(&mut self) -> Result<String> {
         self.budget.node()?;
-        self.name_part().map(str::to_owned)
+        let word = self.peek();
+        if is_identifier(word) { Ok(self.advance(word.len()).to_owned()) } else { Err(self.expected("a name")) }
     }
 
     fn name_part(&mut self) -> Result<&'a str> {
-        let word = self.peek();
-        if is_identifier(word) { Ok(self.advance(word.len())) } else { Err(self.expected("a name")) }
+        match self.rest.find(|c| !is_package_part(c)).unwrap_or(self.rest.len()) {
+            0 => Err(self.expected("a name")),
+            length => Ok(self.advance(length)),
+        }
     }
 
     /// A full name costs no more than a short one, so that a normal form can be read again.

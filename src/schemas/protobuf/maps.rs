@@ -7,21 +7,28 @@ use super::tree::{File, Kind, Label, Message, Type};
 /// How often each type is named.
 type Uses<'a> = BTreeMap<&'a str, usize>;
 
-pub fn restored(file: &File) -> File {
+/// Whether the sender of a file counts map entries in the message indexes of its records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Entries {
+    /// An entry stays a message if a nested message follows it.
+    Counted,
+    NotCounted,
+}
+
+pub fn restored(file: &File, entries: Entries) -> File {
     let mut uses = Uses::new();
     for of in file.types() {
         *uses.entry(&of.full_name).or_default() += 1;
     }
     let mut file = file.clone();
-    file.scope.messages.iter_mut().for_each(|message| restore(message, &uses));
+    file.scope.messages.iter_mut().for_each(|message| restore(message, &uses, entries));
     file
 }
 
-/// An entry stays if a nested message follows it, because the sender counts it in the message indexes of its records.
-fn restore(message: &mut Message, uses: &Uses) {
+fn restore(message: &mut Message, uses: &Uses, entries: Entries) {
     let lists = message.fields.iter_mut().filter(|field| field.label == Some(Label::Repeated) && field.group.is_none());
     let mut lists: BTreeMap<_, _> = lists.map(|field| (field.of.full_name.clone(), field)).collect();
-    message.scope.messages.iter_mut().for_each(|inner| restore(inner, uses));
+    message.scope.messages.iter_mut().for_each(|inner| restore(inner, uses, entries));
     for inner in message.scope.messages.iter_mut().rev().filter(|inner| !inner.is_implied) {
         if let Some((key @ Type { kind: Kind::Scalar(_), .. }, value)) = inner.as_map_entry()
             && inner.scope.messages.is_empty()
@@ -33,7 +40,7 @@ fn restore(message: &mut Message, uses: &Uses) {
         {
             (field.label, field.map_key, field.of) = (None, Some(Box::new(key.clone())), value.clone());
             inner.is_implied = true;
-        } else {
+        } else if entries == Entries::Counted {
             break;
         }
     }

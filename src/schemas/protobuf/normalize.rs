@@ -33,16 +33,21 @@ fn scope(scope: &mut Scope) {
         enumeration.values.sort_by_key(|value| value.number.cast_unsigned());
         enumeration.values.iter_mut().for_each(|value| options(&mut value.options));
     }
+    extends(&mut scope.extends);
+    for extend in &mut scope.extends {
+        qualify(&mut extend.message);
+        fields(&mut extend.fields);
+    }
+}
+
+/// Joins the statements that extend the same message.
+pub fn extends(statements: &mut Vec<Extend>) {
     let mut extends = indexmap::IndexMap::new();
-    for Extend { message, fields } in take(&mut scope.extends) {
+    for Extend { message, fields } in take(statements) {
         let merged = extends.entry(message.full_name.clone()).or_insert(Extend { message, fields: Vec::new() });
         merged.fields.extend(fields);
     }
-    for mut extend in extends.into_values() {
-        qualify(&mut extend.message);
-        fields(&mut extend.fields);
-        scope.extends.push(extend);
-    }
+    statements.extend(extends.into_values());
 }
 
 fn message(message: &mut Message) {
@@ -67,7 +72,7 @@ fn fields(fields: &mut [Field]) {
     }
 }
 
-fn reserved(statements: &mut Vec<Reserved>) {
+pub fn reserved(statements: &mut Vec<Reserved>) {
     for statement in take(statements) {
         match statement {
             Reserved::Numbers(all) => statements.extend(all.into_iter().map(|range| Reserved::Numbers(vec![range]))),
@@ -77,7 +82,7 @@ fn reserved(statements: &mut Vec<Reserved>) {
     statements.sort();
 }
 
-fn options(options: &mut [Setting]) {
+pub fn options(options: &mut [Setting]) {
     options.sort_by_cached_key(|option| option.path.join(".").replace(['(', ')'], ""));
     options.iter_mut().for_each(|option| sort_members(&mut option.value));
 }

@@ -223,6 +223,19 @@ impl Field {
         Some(Message { name: self.entry_name(), fields, options: vec![Setting::map_entry()], ..Message::default() })
     }
 
+    /// Returns the name in Protobuf's JSON, unless the option `json_name` gives another.
+    pub fn camel_case_name(&self) -> String {
+        let mut name = String::new();
+        let mut starts_word = false;
+        for letter in self.name.chars() {
+            if letter != '_' {
+                name.push(if starts_word { letter.to_ascii_uppercase() } else { letter });
+            }
+            starts_word = letter == '_';
+        }
+        name
+    }
+
     /// Unlike `protoc`, the registry does not capitalize a name of one word.
     pub fn entry_name(&self) -> String {
         let mut name = String::new();

@@ -39,7 +39,10 @@ fn entries_become_maps_unless_that_changes_the_index_of_a_message() {
     let entry = "message AEntry { option map_entry = true; bool key = 1; bool value = 2; }";
     let schema = parse(Protobuf, &proto3(&format!("message M {{ repeated AEntry a = 1; {entry} message In {{}} }}")));
     assert!(schema.text().contains("message AEntry"));
-    assert!(schema.normalized().unwrap().contains("message AEntry"));
+    // With `normalize`, only those who send descriptors count the entry.
+    assert!(!schema.normalized().unwrap().contains("message AEntry"));
+    let descriptor = parse(Protobuf, &schema.formatted("serialized").unwrap().unwrap());
+    assert!(descriptor.normalized().unwrap().contains("message AEntry"));
 }
 
 #[test]

@@ -80,7 +80,9 @@ async fn apply(registry: &RegistryClient, step: &Step<'_>) -> Result<(), ToolErr
         Step::Add(version) => {
             let mut body = version.content();
             (body["id"], body["version"]) = (version.id.into(), version.version.into());
-            let answer: serde_json::Value = registry.post(&(path(&version.subject) + "/versions"), &body).await?;
+            // The text decides the guid. Other registries ignore the parameter.
+            let target = path(&version.subject) + "/versions?verbatim=true";
+            let answer: serde_json::Value = registry.post(&target, &body).await?;
             if answer["id"] != version.id {
                 return Err(ToolError::Connection(format!(
                     "the registry gave it the id {}, not {}",

@@ -1,0 +1,127 @@
+//! Finds the version that a request means. Registrations, look-ups and imports share this definition.
+//!
+//! A version has the request's schema if their forms match (see [`schemas::Schema::sought_forms`]), and so do their
+//! references. Among those, metadata and rules choose.
+
+use std::collections::BTreeSet;
+
+use schemas::Search;
+
+use crate::content::{VERSION_PROPERTY, without_version};
+use crate::parsing::Candidate;
+use crate::request::Turn;
+use crate::{Content, Guid, Object, Result, Subject, Version};
+
+impl<'a> Turn<'a> {
+    /// Returns the one of `versions` that a registration of the candidate stands for.
+    pub(crate) fn matching_version(
+        &self,
+        subject: &Subject,
+        versions: &[&'a Version],
+        candidate: &Candidate,
+        is_look_up: bool,
+    ) -> Result<Option<&'a Version>> {
+        let sent = &candidate.content;
+        // Most requests repeat the latest version, which then needs no parsing.
+        if let Some(latest) = versions.last()
+            && latest.content == *sent
+            && self.has_overrides(subject, latest)?
+        {
+            return Ok(Some(latest));
+        }
+        let mut inherited = sent.clone();
+        self.inherit(subject, &mut inherited)?;
+        let same = self.with_schema(versions, candidate, is_look_up)?;
+        let mut current = Vec::new();
+        for version in &same {
+            if self.has_overrides(subject, version)? {
+                current.push(*version);
+            }
+        }
+        let found = choose(&current, sent, &inherited);
+        // A new override must not stop the producers that cannot register.
+        if found.is_none() && is_look_up {
+            return Ok(choose(&same, sent, &inherited));
+        }
+        Ok(found)
+    }
+
+    /// Returns true if a version has the candidate's schema, metadata and rules.
+    pub(crate) fn is_same(&self, version: &'a Version, candidate: &Candidate) -> Result<bool> {
+        Ok(has_attachments(version, &candidate.content) && !self.with_schema(&[version], candidate, false)?.is_empty())
+    }
+
+    /// Returns the versions with the candidate's schema: the closest spelling first, and of equals the latest.
+    fn with_schema(
+        &self,
+        versions: &[&'a Version],
+        candidate: &Candidate,
+        is_look_up: bool,
+    ) -> Result<Vec<&'a Version>> {
+        let Candidate { content, schema, is_normalized } = candidate;
+        let search = Search { normalizes: *is_normalized, is_look_up };
+        // A schema whose forms exceed a limit is still found by its text.
+        let sought = digests(schema.sought_forms(search).unwrap_or_default());
+        let mut found = Vec::new();
+        for version in versions.iter().rev() {
+            if version.content.format != content.format || !has_references(&version.content, content) {
+                continue;
+            }
+            if version.content.text == content.text && version.content.references == content.references {
+                found.push((0, *version));
+                continue;
+            }
+            let stored = self.forms(version)?;
+            if let Some(rank) = sought.iter().position(|form| stored.contains(form)) {
+                found.push((1 + rank, *version));
+            }
+        }
+        found.sort_by_key(|(rank, _)| *rank);
+        Ok(found.into_iter().map(|(_, version)| version).collect())
+    }
+
+    fn forms(&self, version: &'a Version) -> Result<&'a [Guid]> {
+        if let Some(forms) = version.forms.get() {
+            return Ok(forms);
+        }
+        self.check_time()?;
+        // This is not remembered, because an import may yet bring a reference that is missing.
+        let Ok(schema) = self.state.parse(version) else { return Ok(&[]) };
+        Ok(version.forms.get_or_init(|| digests(schema.stored_forms().unwrap_or_default())))
+    }
+}
+
+fn digests(forms: Vec<String>) -> Vec<Guid> {
+    forms.iter().map(|form| Guid::of_text(form)).collect()
+}
+
+fn has_references(stored: &Content, sent: &Content) -> bool {
+    // A generated Java class has its Avro schema with the referenced types in place.
+    let may_be_inlined = sent.format == "AVRO" && sent.references.is_empty();
+    may_be_inlined || BTreeSet::from_iter(&stored.references) == BTreeSet::from_iter(&sent.references)
+}
+
+/// Prefers the metadata and rules that were sent to those that a new version would get. Serializers send neither.
+fn choose<'a>(versions: &[&'a Version], sent: &Content, inherited: &Content) -> Option<&'a Version> {
+    let find = |wanted| versions.iter().copied().find(|version| has_attachments(version, wanted));
+    find(sent).or_else(|| find(inherited))
+}
+
+fn has_attachments(version: &Version, wanted: &Content) -> bool {
+    has_metadata(version, wanted) && has_rules(version, wanted)
+}
+
+fn has_metadata(version: &Version, wanted: &Content) -> bool {
+    if let Some(number) = wanted.property(VERSION_PROPERTY)
+        && version.content.property(VERSION_PROPERTY) != Some(number)
+        && version.number.to_string() != number
+    {
+        return false;
+    }
+    without_version(version.content.metadata.as_ref()) == without_version(wanted.metadata.as_ref())
+}
+
+fn has_rules(version: &Version, wanted: &Content) -> bool {
+    let none = Object::new();
+    version.content.rules.as_ref().unwrap_or(&none) == wanted.rules.as_ref().unwrap_or(&none)
+}

@@ -1,0 +1,150 @@
+//! Removes from a file what registries print differently for the same descriptor or the same normal form: the syntax
+//! `proto2`, the spelling of options, and the order of most statements.
+//!
+//! The order of messages and fields and the spelling of types stay, because they tell versions apart.
+
+use indexmap::IndexMap;
+
+use super::lexer::integer;
+use super::tree::{Enum, Field, File, Message, Scope, Setting, Value};
+use super::{normalize, printer};
+use crate::Result;
+
+/// The options that count.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Options {
+    All,
+    /// Protobuf's and Confluent's own. Confluent's registry drops the others from a descriptor.
+    BuiltIn,
+}
+
+pub fn print(mut file: File, kept: Options) -> Result<String> {
+    let tidier = Tidier { kept, is_proto3: file.is_proto3() };
+    if !tidier.is_proto3 {
+        file.syntax = None;
+    }
+    file.imports.sort();
+    file.imports.dedup();
+    tidier.options(&mut file.options);
+    tidier.scope(&mut file.scope);
+    for service in &mut file.services {
+        tidier.options(&mut service.options);
+        for method in &mut service.methods {
+            tidier.options(&mut method.options);
+        }
+    }
+    // No printed file starts with a comment, so this is never taken for one.
+    Ok(format!("//\n{}", printer::print(&file)?))
+}
+
+struct Tidier {
+    kept: Options,
+    is_proto3: bool,
+}
+
+impl Tidier {
+    fn scope(&self, scope: &mut Scope) {
+        for message in &mut scope.messages {
+            self.message(message);
+        }
+        for enumeration in &mut scope.enums {
+            self.enumeration(enumeration);
+        }
+        scope.enums.sort_by(|one, other| one.name.cmp(&other.name));
+        normalize::extends(&mut scope.extends);
+        scope.extends.sort_by(|one, other| one.message.full_name.cmp(&other.message.full_name));
+        for extend in &mut scope.extends {
+            self.fields(&mut extend.fields);
+        }
+    }
+
+    fn message(&self, message: &mut Message) {
+        normalize::reserved(&mut message.reserved);
+        self.options(&mut message.options);
+        self.fields(&mut message.fields);
+        message.oneofs.sort_by(|one, other| one.name.cmp(&other.name));
+        for oneof in &mut message.oneofs {
+            self.options(&mut oneof.options);
+            self.fields(&mut oneof.fields);
+        }
+        message.extensions = vec![message.extensions.concat()];
+        message.extensions[0].sort_unstable();
+        self.scope(&mut message.scope);
+    }
+
+    fn enumeration(&self, enumeration: &mut Enum) {
+        normalize::reserved(&mut enumeration.reserved);
+        self.options(&mut enumeration.options);
+        for value in &mut enumeration.values {
+            self.options(&mut value.options);
+        }
+        // In proto2, the first value is the default.
+        if let Some(values) = enumeration.values.get_mut(usize::from(!self.is_proto3)..) {
+            values.sort_by(|one, other| (one.number, &one.name).cmp(&(other.number, &other.name)));
+        }
+    }
+
+    fn fields(&self, fields: &mut [Field]) {
+        for field in fields {
+            let implied = Setting::new("json_name", Value::Bytes(field.camel_case_name().into()));
+            field.options.retain(|option| *option != implied);
+            self.options(&mut field.options);
+        }
+    }
+
+    /// Writes `(a).b = 1` as `(a) = { b: 1 }`, and gives each option one statement.
+    fn options(&self, options: &mut Vec<Setting>) {
+        let mut members = IndexMap::new();
+        for Setting { path, mut value } in std::mem::take(options) {
+            let Some((name, inner)) = path.split_first() else { continue };
+            let name = name.replace("(.", "(");
+            let is_custom = name.starts_with('(') && !name.starts_with("(confluent.");
+            if is_custom && self.kept == Options::BuiltIn {
+                continue;
+            }
+            for part in inner.iter().rev() {
+                let part = part.replace('(', "[").replace(')', "]");
+                value = Value::Message(Box::new(IndexMap::from([(part, value)])));
+            }
+            merge(&mut members, name, value, inner.len());
+        }
+        for (name, value) in members {
+            options.push(Setting::new(&name, plain(value)));
+        }
+        normalize::options(options);
+    }
+}
+
+/// Adds a member. Its outer `levels` come from a dotted name, and join those of earlier statements.
+fn merge(members: &mut IndexMap<String, Value>, name: String, value: Value, levels: usize) {
+    match (members.get_mut(&name), value) {
+        (None, value) => _ = members.insert(name, value),
+        (Some(Value::Message(earlier)), Value::Message(inner)) if levels > 0 => {
+            for (name, value) in *inner {
+                merge(earlier, name, value, levels - 1);
+            }
+        }
+        (Some(earlier), value) => {
+            let mut items = std::mem::replace(earlier, Value::List(Vec::new())).into_items();
+            items.extend(value.into_items());
+            *earlier = Value::List(items);
+        }
+    }
+}
+
+/// Gives numbers one spelling, and writes a list of one item as that item.
+fn plain(value: Value) -> Value {
+    match value {
+        Value::Word(word) => match (integer(&word), word.parse::<f64>()) {
+            (Some(number), _) => Value::Word(number.to_string()),
+            (None, Ok(number)) if number.is_finite() => Value::Word(number.to_string()),
+            _ => Value::Word(word),
+        },
+        Value::List(mut items) if items.len() == 1 => plain(items.remove(0)),
+        Value::List(items) => Value::List(items.into_iter().map(plain).collect()),
+        Value::Message(members) => {
+            Value::Message(Box::new(members.into_iter().map(|(name, value)| (name, plain(value))).collect()))
+        }
+        Value::Bytes(_) => value,
+    }
+}
