@@ -91,7 +91,7 @@ impl SchemaRegistry {
 
     /// Answers a client. Waits through a change of the leader.
     async fn answer(&self, call: RegistryCall) -> Result<RegistryAnswer, Failure> {
-        let job = Job::new(call, &self.security, self.deciding.clone())?;
+        let job = Job::new(call, self)?;
         if let Some(answer) = self.copy.loaded().and_then(|view| job.settled_answer(&view.state)) {
             return Ok(answer);
         }
@@ -132,7 +132,7 @@ impl SchemaRegistry {
     /// Answers another broker, which takes this one for the leader.
     pub fn answer_forwarded(&self, call: RegistryCall) -> BoxFuture<'_, RegistryAnswer> {
         Box::pin(async move {
-            let answered = async { self.attempt(&Job::new(call, &self.security, self.deciding.clone())?, true).await };
+            let answered = async { self.attempt(&Job::new(call, self)?, true).await };
             answered.await.unwrap_or_else(|failure| failure.0)
         })
     }

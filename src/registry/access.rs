@@ -32,6 +32,9 @@ pub trait Caller {
 
     /// Returns false once the request has used up its time.
     fn has_time(&self) -> bool;
+
+    /// Returns the id of the cluster that the caller has reached.
+    fn cluster_id(&self) -> String;
 }
 
 fn resource(subject: &Subject) -> Resource<'_> {

@@ -27,7 +27,7 @@ impl Level {
             "NONE" if direction.is_none() => (false, false),
             _ => {
                 return Err(Code::InvalidLevel.with(format!(
-                    "the compatibility level {name} is not NONE, BACKWARD, FORWARD, FULL, BACKWARD_TRANSITIVE, \
+                    "Invalid compatibility level: {name} is not NONE, BACKWARD, FORWARD, FULL, BACKWARD_TRANSITIVE, \
                      FORWARD_TRANSITIVE or FULL_TRANSITIVE"
                 )));
             }
@@ -46,7 +46,12 @@ impl Turn<'_> {
             Some(Wanted::Latest) => Vec::from_iter(self.state.live(subject).next_back()),
             Some(wanted) => vec![self.find(subject, wanted, false).ok_or_else(|| wanted.not_found())?],
         };
-        let mut candidate = self.candidate(subject, content, false)?;
+        let mut candidate = match self.candidate(subject, content, false) {
+            Err(error) if error.code == Code::InvalidSchema && self.request.flag("verbose") => {
+                return Ok(json!({"is_compatible": false, "messages": [error.message]}));
+            }
+            candidate => candidate?,
+        };
         self.inherit(subject, &mut candidate.content)?;
         let problems = self.problems(subject, &versions, &candidate)?;
         let mut answer = json!({"is_compatible": problems.is_empty()});

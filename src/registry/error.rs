@@ -1,4 +1,4 @@
-//! The errors of the REST API.
+//! The errors of the REST API. Programs match the first words of some messages, so those are Confluent's.
 
 use serde_json::json;
 

@@ -17,10 +17,18 @@ const MAX_DEPTH: usize = 100;
 /// The costly results of a request's earlier decisions.
 #[derive(Default)]
 pub struct Memo {
-    /// The request's schema, by the guids of its content and its dependencies, and whether it was read leniently.
-    parsed: Option<(Vec<Guid>, bool, Arc<Schema>)>,
+    /// The request's schema, by the guids of its content and its dependencies, and the checks that it has passed.
+    parsed: Option<(Vec<Guid>, Checks, Arc<Schema>)>,
     /// The versions that it can read (true), or that can read it (false).
     pub(crate) compatible: BTreeSet<(Guid, bool)>,
+}
+
+/// How a schema is checked. What passes one level also passes those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Checks {
+    Stored,
+    Unvalidated,
+    All,
 }
 
 /// The schema of a request, in the form in which it would be stored.
@@ -118,13 +126,23 @@ impl<'a> Turn<'a> {
         }
         let Dependencies { in_order, mut guids, .. } = Dependencies::of(self.state, subject, &content)?;
         guids.push(content.guid());
+        let checks = if is_lenient {
+            Checks::Stored
+        } else if self.state.config(subject).validates() {
+            Checks::All
+        } else {
+            Checks::Unvalidated
+        };
         let schema = match &self.memo.parsed {
-            // What is valid as a new schema is also valid as a stored one.
-            Some((known, was_lenient, parsed)) if *known == guids && (is_lenient || !was_lenient) => parsed.clone(),
+            Some((known, passed, schema)) if *known == guids && *passed >= checks => schema.clone(),
             _ => {
-                let parse = if is_lenient { Schema::parse_stored } else { Schema::parse };
+                let parse = match checks {
+                    Checks::Stored => Schema::parse_stored,
+                    Checks::Unvalidated => Schema::parse_unvalidated,
+                    Checks::All => Schema::parse,
+                };
                 let schema = Arc::new(parse(format(&content)?, &content.text, &in_order)?);
-                *self.memo = Memo { parsed: Some((guids, is_lenient, schema.clone())), ..Memo::default() };
+                *self.memo = Memo { parsed: Some((guids, checks, schema.clone())), ..Memo::default() };
                 schema
             }
         };

@@ -19,9 +19,9 @@ impl Wanted {
         match text.parse() {
             Ok(number @ 1..) => Ok(Self::Number(number)),
             _ if text == "-1" || text.eq_ignore_ascii_case("latest") => Ok(Self::Latest),
-            _ => {
-                Err(Code::InvalidVersion.with(format!("the version '{text}' is neither a number from 1 on nor latest")))
-            }
+            _ => Err(Code::InvalidVersion.with(format!(
+                "The specified version '{text}' is not a valid version id: use a number from 1 on, or latest"
+            ))),
         }
     }
 

@@ -129,9 +129,10 @@ impl Turn<'_> {
         let problems = self.problems(subject, &live, &candidate)?;
         if !problems.is_empty() {
             let (level, problems) = (self.state.config(subject).level(), problems.join("; "));
-            return Err(
-                Code::Incompatible.with(format!("{subject} is {level}, and the schema is incompatible: {problems}"))
-            );
+            return Err(Code::Incompatible.with(format!(
+                "Schema being registered is incompatible with an earlier schema for subject \"{}\" ({level}): {problems}",
+                subject.as_str()
+            )));
         }
         let id = self.id_for(subject, &candidate.content)?;
         let is_replaced = |old: &&Version| old.is_deleted && old.id == id && self.state.referrers(old).next().is_none();

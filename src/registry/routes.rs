@@ -24,6 +24,12 @@ impl Turn<'_> {
         let version = |subject, number| self.shown_version(self.target(subject), Wanted::parse(number)?);
         let answer = match *path {
             [] => json!({}),
+            ["v1", "metadata", "id"] => {
+                let clusters =
+                    json!({"kafka-cluster": self.caller.cluster_id(), "schema-registry-cluster": "schema-registry"});
+                json!({"id": "", "scope": {"path": [], "clusters": clusters}})
+            }
+            ["v1", "metadata", "version"] => json!({"version": env!("CARGO_PKG_VERSION"), "commitId": "unknown"}),
             ["contexts"] => return self.list_contexts(),
             ["subjects"] => return self.list_subjects(),
             ["subjects", subject, "versions"] => return self.list_versions(&self.target(subject)),

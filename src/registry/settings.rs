@@ -37,6 +37,10 @@ impl<'a> Config<'a> {
         self.get("normalize") == true
     }
 
+    pub(crate) fn validates(self) -> bool {
+        self.get("validateNewSchemas") != false
+    }
+
     /// Refuses a config of another registry that asks for checks which are not made here.
     pub(crate) fn check_supported(self) -> Result<()> {
         match ["validateFields", "validateRules"].into_iter().find(|name| self.get(name) == true) {
@@ -77,14 +81,13 @@ fn config_member(name: &str, value: &Value) -> Result<Option<Value>> {
             Some(level.into())
         }
         "alias" | "compatibilityGroup" => Some(value.as_str().ok_or_else(|| invalid("a string"))?.into()),
-        "normalize" if value == "true" || value == "false" => Some((value == "true").into()),
-        "normalize" => Some(value.as_bool().ok_or_else(|| invalid("true or false"))?.into()),
+        "normalize" | "validateNewSchemas" if value == "true" || value == "false" => Some((value == "true").into()),
+        "normalize" | "validateNewSchemas" => Some(value.as_bool().ok_or_else(|| invalid("true or false"))?.into()),
         "defaultMetadata" | "overrideMetadata" => metadata(value)?.map(Value::from),
         "defaultRuleSet" | "overrideRuleSet" => rule_set(value)?.map(Value::from),
         "validateFields" | "validateRules" if value == false => Some(value.clone()),
-        "validateNewSchemas" if value == true => Some(value.clone()),
         "compatibilityPolicy" if value == "STRICT" => Some(value.clone()),
-        "validateFields" | "validateRules" | "validateNewSchemas" | "compatibilityPolicy" | "aliasForDeks" => {
+        "validateFields" | "validateRules" | "compatibilityPolicy" | "aliasForDeks" => {
             return Err(Error::unsupported(&format!("{name}={value}")));
         }
         _ => None,

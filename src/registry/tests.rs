@@ -22,6 +22,10 @@ impl Caller for User {
     fn has_time(&self) -> bool {
         true
     }
+
+    fn cluster_id(&self) -> String {
+        "the-cluster".to_owned()
+    }
 }
 
 #[derive(Default)]
@@ -107,4 +111,34 @@ fn what_is_left_out_is_refused_by_name() {
         let answer = Registry::default().get(target);
         assert!(answer["error_code"] == code && answer["message"].as_str().unwrap().ends_with(name), "{answer}");
     }
+}
+
+#[test]
+fn the_messages_that_programs_match_have_confluents_words() {
+    let mut registry = Registry::default();
+    registry.register("s", "A");
+    for (answer, start) in [
+        (registry.register("s", "B"), "Schema being registered is incompatible with an earlier schema"),
+        (registry.get("/subjects/s/versions/a"), "The specified version 'a' is not a valid version id"),
+        (registry.call("PUT", "/config", &json!({"compatibility": "X"})).1, "Invalid compatibility level"),
+    ] {
+        assert!(answer["message"].as_str().unwrap().starts_with(start), "{answer}");
+    }
+}
+
+#[test]
+fn invalid_avro_names_are_incompatible_until_validation_is_turned_off() {
+    let (mut registry, check) = (Registry::default(), "/compatibility/subjects/s/versions?verbose=true");
+    let answer = registry.post(check, &fixed("my-db.F"));
+    assert!(answer["is_compatible"] == false && answer["messages"].to_string().contains("my-db"), "{answer}");
+    assert_eq!(registry.register("s", "my-db.F")["error_code"], 42201);
+    registry.call("PUT", "/config/s", &json!({"validateNewSchemas": false}));
+    assert_eq!(registry.post(check, &fixed("my-db.F"))["is_compatible"], true);
+    assert_eq!(registry.register("s", "my-db.F")["version"], 1);
+    assert_eq!(registry.register("other", "my-db.F")["error_code"], 42201);
+}
+
+#[test]
+fn the_metadata_names_the_cluster() {
+    assert_eq!(Registry::default().get("/v1/metadata/id")["scope"]["clusters"]["kafka-cluster"], "the-cluster");
 }

@@ -108,8 +108,18 @@ impl Schema {
     /// Parses a new schema. Protobuf may also be a `FileDescriptorProto` in base64. `dependencies` has all transitive
     /// references, each after those that it refers to.
     pub fn parse(format: Format, text: &str, dependencies: &[Dependency<'_>]) -> Result<Self> {
+        Self::read_new(format, text, dependencies, Origin::New)
+    }
+
+    /// Parses a new schema without checking Avro's names and defaults (`validateNewSchemas=false`).
+    pub fn parse_unvalidated(format: Format, text: &str, dependencies: &[Dependency<'_>]) -> Result<Self> {
+        let origin = if format == Format::Avro { Origin::Stored } else { Origin::New };
+        Self::read_new(format, text, dependencies, origin)
+    }
+
+    fn read_new(format: Format, text: &str, dependencies: &[Dependency<'_>], origin: Origin) -> Result<Self> {
         check_size("the schema", text.len(), MAX_TEXT_BYTES)?;
-        let schema = Self::read(format, text, dependencies, Origin::New)?;
+        let schema = Self::read(format, text, dependencies, origin)?;
         check_size("the printed schema", schema.text.len(), MAX_TEXT_BYTES)?;
         // Printing can move a definition to a deeper place. No text is stored that cannot be read again.
         if schema.text == text {

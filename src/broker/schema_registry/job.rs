@@ -14,8 +14,7 @@ use wire::Session;
 use wire::own_fields::{RegistryAnswer, RegistryCall};
 
 use super::copy::View;
-use super::{PATIENCE, TIMEOUT, TOPIC};
-use crate::security::Security;
+use super::{PATIENCE, SchemaRegistry, TIMEOUT, TOPIC};
 
 /// The answer to a request that has failed.
 pub struct Failure(pub RegistryAnswer);
@@ -57,17 +56,20 @@ pub struct Job {
     deciding_since: Mutex<Instant>,
     memo: Mutex<Memo>,
     deciding: Arc<Semaphore>,
+    cluster_id: String,
 }
 
 impl Job {
-    pub fn new(call: RegistryCall, security: &Security, deciding: Arc<Semaphore>) -> Result<Arc<Self>, Error> {
+    pub fn new(call: RegistryCall, registry: &SchemaRegistry) -> Result<Arc<Self>, Error> {
         let request = Request::parse(&call.method, &call.target, &call.body)?;
         let address = call.address.parse().map_err(|_| Code::BadRequest.with("the client has no IP address"))?;
         let mut session = Session::new(address, "".into(), SecurityProtocol::Plaintext);
         session.principal.name.clone_from(&call.user);
-        let (rights, arrived_at) = (security.registry_authorization(&session), monotonic());
+        let (rights, arrived_at) = (registry.security.registry_authorization(&session), monotonic());
         let (deciding_since, memo) = (Mutex::new(arrived_at), Mutex::default());
-        Ok(Arc::new(Self { call, request, rights, arrived_at, deciding_since, memo, deciding }))
+        let deciding = registry.deciding.clone();
+        let cluster_id = registry.connector.metadata.cluster_id().to_owned();
+        Ok(Arc::new(Self { call, request, rights, arrived_at, deciding_since, memo, deciding, cluster_id }))
     }
 
     /// A second delete of `latest` would hit another version.
@@ -123,5 +125,9 @@ impl Caller for Job {
 
     fn has_time(&self) -> bool {
         monotonic() < self.deciding_since.lock().plus(TIMEOUT)
+    }
+
+    fn cluster_id(&self) -> String {
+        self.cluster_id.clone()
     }
 }

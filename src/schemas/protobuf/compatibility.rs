@@ -18,9 +18,9 @@ pub fn compare(reader: &Schema, writer: &Schema) -> Result<Problems> {
     let (seen, waiting, budget) = Default::default();
     let mut comparison = Comparison { reader: Index::new(reader), writer: Index::new(writer), seen, waiting, budget };
     let mut problems = comparison.scopes(&reader.file.scope, &writer.file.scope);
-    while let Some(name) = comparison.waiting.pop_front() {
+    while let Some((name, written)) = comparison.waiting.pop_front() {
         if let (Some(reader), Some(writer)) =
-            (comparison.reader.messages.get(name), comparison.writer.messages.get(name))
+            (comparison.reader.messages.get(name), comparison.writer.messages.get(written))
         {
             problems.add_under(name.trim_start_matches('.'), comparison.messages(reader, writer)?);
         }
@@ -31,9 +31,9 @@ pub fn compare(reader: &Schema, writer: &Schema) -> Result<Problems> {
 struct Comparison<'a> {
     reader: Index<'a>,
     writer: Index<'a>,
-    seen: BTreeSet<&'a str>,
-    /// The full names of the messages to compare: the file's own, and the imported ones that they use.
-    waiting: VecDeque<&'a str>,
+    seen: BTreeSet<(&'a str, &'a str)>,
+    /// The full names of the reader's and the writer's messages to compare: their own, and the imported ones in use.
+    waiting: VecDeque<(&'a str, &'a str)>,
     budget: Budget,
 }
 
@@ -42,10 +42,16 @@ fn by_number<'a>(fields: impl IntoIterator<Item = &'a Field>) -> BTreeMap<i32, &
 }
 
 impl<'a> Comparison<'a> {
-    fn visit(&mut self, message: &'a str) {
-        if self.seen.insert(message) {
-            self.waiting.push_back(message);
+    fn visit(&mut self, reader: &'a str, writer: &'a str) {
+        if self.seen.insert((reader, writer)) {
+            self.waiting.push_back((reader, writer));
         }
+    }
+
+    /// Returns true if both types are imported messages whose names differ at most in their packages.
+    fn has_moved(&self, reader: &Type, writer: &Type) -> bool {
+        let name = self.reader.imported_names.get(reader.full_name.as_str());
+        name.is_some() && name == self.writer.imported_names.get(writer.full_name.as_str())
     }
 
     fn scopes(&mut self, reader: &'a Scope, writer: &'a Scope) -> Problems {
@@ -58,7 +64,7 @@ impl<'a> Comparison<'a> {
                 _ if written.as_map_entry().is_some() => {}
                 None => problems.report(&name[1..], "the reader lacks this message"),
                 Some(message) => {
-                    self.visit(name);
+                    self.visit(name, name);
                     problems.add(self.scopes(&message.scope, &written.scope));
                 }
             }
@@ -67,6 +73,7 @@ impl<'a> Comparison<'a> {
     }
 
     fn messages(&mut self, reader: &'a Message, writer: &'a Message) -> Result<Problems> {
+        self.budget.spend(reader.all_fields().count() + writer.all_fields().count())?;
         let mut problems = self.oneofs(reader, writer)?;
         let (fields, written) = (by_number(&reader.fields), by_number(&writer.fields));
         for (number, field) in &fields {
@@ -124,19 +131,21 @@ impl<'a> Comparison<'a> {
         for part in [key, Some(of), written_key, Some(written)].into_iter().flatten() {
             self.budget.text(&part.full_name)?;
         }
-        if key.map(encoding) != written_key.map(encoding) || encoding(of) != encoding(written) {
+        let is_same_type = encoding(of) == encoding(written) || self.has_moved(of, written);
+        if key.map(encoding) != written_key.map(encoding) || !is_same_type {
             return Ok(Problems::mismatch(&describe(key, of), &describe(written_key, written)));
         }
         if reader.group.is_some() != writer.group.is_some() {
             return Ok(Problems::of("a group and a message are encoded differently"));
         }
         if of.kind == Kind::Message {
-            self.visit(&of.full_name);
+            self.visit(&of.full_name, &written.full_name);
         }
         // Labels count only if both are spelled out.
         let (Some(label), Some(written)) = (reader.label, writer.label) else { return Ok(Problems::default()) };
         let changes_packing = of.is_numeric() && reader.is_repeated() != writer.is_repeated();
-        if changes_packing || (label == Label::Required && written != label) {
+        let changes_requirement = (label == Label::Required) != (written == Label::Required);
+        if changes_packing || changes_requirement {
             let [reader, writer] = [label, written].map(|label| format!("{} field", label.keyword()));
             return Ok(Problems::mismatch(&reader, &writer));
         }

@@ -9,6 +9,8 @@ use super::{Schema, builtin};
 pub struct Index<'a> {
     pub messages: BTreeMap<&'a str, &'a Message>,
     pub enums: BTreeMap<&'a str, &'a Enum>,
+    /// The names of the imported messages without their packages.
+    pub imported_names: BTreeMap<&'a str, &'a str>,
     /// By the message that they extend.
     pub extensions: BTreeMap<&'a str, BTreeMap<String, &'a Field>>,
 }
@@ -19,7 +21,18 @@ impl<'a> Index<'a> {
         for file in builtin::DESCRIPTOR.iter().chain(&schema.imported).chain([&schema.file]) {
             index.add(&file.scope);
         }
+        for file in &schema.imported {
+            index.add_imported_names(&file.scope, file.scope.full_name.len());
+        }
         index
+    }
+
+    fn add_imported_names(&mut self, scope: &'a Scope, package_bytes: usize) {
+        for message in &scope.messages {
+            let name = &message.scope.full_name;
+            self.imported_names.insert(name, &name[package_bytes..]);
+            self.add_imported_names(&message.scope, package_bytes);
+        }
     }
 
     fn add(&mut self, scope: &'a Scope) {

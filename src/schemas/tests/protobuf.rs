@@ -104,3 +104,23 @@ fn the_maps_of_a_descriptor_are_served_with_their_type() {
         fields.filter(|field| field.type_name().ends_with("Entry")).map(|field| field.r#type().as_str_name()).collect();
     assert_eq!(maps, ["TYPE_MESSAGE"; 2]);
 }
+
+#[test]
+fn an_imported_message_may_move_to_another_package() {
+    let schema = |package: &str, name: &str, field: &str| {
+        let imported = proto3(&format!("package {package}; message {name} {{ {field} a = 1; }}"));
+        let text = proto3(&format!("import 'd.proto'; message M {{ {package}.{name} d = 1; }}"));
+        parse_with(Protobuf, &text, &[("d.proto", &imported)])
+    };
+    let problems = |reader: Schema| reader.problems_reading(&schema("old", "D", "int32")).unwrap().len();
+    assert_eq!(problems(schema("new.v2", "D", "int64")), 0);
+    assert_eq!(problems(schema("new.v2", "D", "string")), 1);
+    assert_eq!(problems(schema("old", "E", "int32")), 1);
+}
+
+#[test]
+fn a_field_neither_becomes_required_nor_ceases_to_be() {
+    let [required, optional] = ["required", "optional"].map(|label| format!("message M {{ {label} int32 a = 1; }}"));
+    assert_eq!(problems(Protobuf, &required, &optional).len(), 1);
+    assert_eq!(problems(Protobuf, &optional, &required).len(), 1);
+}
