@@ -92,8 +92,8 @@ impl SchemaRegistry {
     /// Answers a client. Waits through a change of the leader.
     async fn answer(&self, call: RegistryCall) -> Result<RegistryAnswer, Failure> {
         let job = Job::new(call, self)?;
-        if let Some(answer) = self.copy.loaded().and_then(|view| job.settled_answer(&view.state)) {
-            return Ok(answer);
+        if let Some(answer) = job.quick_answer(self.copy.loaded()) {
+            return Ok(success(answer?));
         }
         let retried = async {
             let _permit = self.trying.acquire().await;
@@ -108,7 +108,14 @@ impl SchemaRegistry {
         };
         let stale = async {
             host::task::sleep(STALE_AFTER).await;
-            let decision = job.decide(self.copy.loaded().filter(|view| job.may_be_stale(view))?.state).await.ok()?;
+            let view = loop {
+                match self.copy.loaded() {
+                    Some(view) if job.may_be_stale(&view, self.copy.is_leaderless()) => break view,
+                    // The controller may yet find the leader dead.
+                    _ => host::task::sleep(FOLLOW_INTERVAL).await,
+                }
+            };
+            let decision = job.decide(view.state).await.ok()?;
             decision.records.is_empty().then(|| success(decision.answer))
         };
         tokio::select! {

@@ -1,7 +1,9 @@
 //! Which of Kafka's ACLs a subject or a context needs. Apache Kafka could not read ACLs with a new resource type.
 
+use std::collections::BTreeSet;
+
 use crate::request::Turn;
-use crate::{Code, Result, Subject};
+use crate::{Code, Result, Subject, Version};
 
 /// An operation of Kafka's ACLs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +50,33 @@ fn resource(subject: &Subject) -> Resource<'_> {
 impl Turn<'_> {
     pub(crate) fn sees(&self, subject: &Subject) -> bool {
         self.caller.may(Access::Describe, resource(subject), false)
+    }
+
+    /// Returns true if the caller sees the version's subject, or that of a version which uses it, directly or not. A
+    /// deserializer needs all references of a schema.
+    pub(crate) fn may_read(&self, version: &Version) -> bool {
+        if self.sees(&version.subject) {
+            return true;
+        }
+        if self.is_hurried {
+            return false;
+        }
+        let mut seen = BTreeSet::new();
+        let mut waiting = vec![version];
+        while let Some(used) = waiting.pop()
+            && self.caller.has_time()
+        {
+            for referrer in self.state.referrers(used) {
+                if !seen.insert((&referrer.subject, referrer.number)) {
+                    continue;
+                }
+                if self.sees(&referrer.subject) {
+                    return true;
+                }
+                waiting.push(referrer);
+            }
+        }
+        false
     }
 
     pub(crate) fn require(&self, access: Access, subject: &Subject) -> Result<()> {

@@ -119,10 +119,12 @@ impl<'a> Turn<'a> {
         }
         for reference in &mut content.references {
             let target = subject.sibling(&reference.subject);
-            self.require(Access::Describe, &target)?;
             let wanted = if reference.version == -1 { Wanted::Latest } else { Wanted::Number(reference.version) };
-            reference.version =
-                self.find(&target, wanted, is_lenient).ok_or_else(|| dangling(&target, reference.version))?.number;
+            let version = self.find(&target, wanted, is_lenient);
+            if !version.is_some_and(|version| self.may_read(version)) {
+                self.require(Access::Describe, &target)?;
+            }
+            reference.version = version.ok_or_else(|| dangling(&target, reference.version))?.number;
         }
         let Dependencies { in_order, mut guids, .. } = Dependencies::of(self.state, subject, &content)?;
         guids.push(content.guid());

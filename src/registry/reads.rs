@@ -45,11 +45,11 @@ impl<'a> Turn<'a> {
         self.state.versions(subject).filter(|version| self.is_listed(version.is_deleted)).collect()
     }
 
-    /// Returns `subject`, and if it names no context, its visible namesakes in the others.
+    /// Returns `subject`, and if it names no context, its namesakes in the others.
     pub(crate) fn namesakes(&self, subject: &Subject) -> Vec<Subject> {
         let contexts = self.state.contexts.iter().take_while(|_| subject.is_in_default_context());
         let others = contexts.map(|context| context.sibling(subject.name()));
-        let others = others.filter(|other| self.state.versions(other).next().is_some() && self.sees(other));
+        let others = others.filter(|other| self.state.versions(other).next().is_some());
         std::iter::once(subject.clone()).chain(others).collect()
     }
 
@@ -67,10 +67,18 @@ impl<'a> Turn<'a> {
     }
 
     pub(crate) fn shown_version(&self, subject: Subject, wanted: Wanted) -> Result<&'a Version> {
-        self.require(Access::Describe, &subject)?;
         let with_deleted = self.request.flag("deleted");
-        let found = self.namesakes(&subject).iter().find_map(|subject| self.find(subject, wanted, with_deleted));
-        found.ok_or_else(|| self.missing(&subject, wanted, with_deleted))
+        for namesake in self.namesakes(&subject) {
+            if let Some(version) = self.find(&namesake, wanted, with_deleted) {
+                if self.may_read(version) {
+                    return Ok(version);
+                }
+                // A namesake must not stand in for a version that exists.
+                self.require(Access::Describe, &subject)?;
+            }
+        }
+        self.require(Access::Describe, &subject)?;
+        Err(self.missing(&subject, wanted, with_deleted))
     }
 
     pub(crate) fn show(&self, version: &Version, without: &[&str]) -> Result<Value> {
@@ -97,11 +105,16 @@ impl<'a> Turn<'a> {
 
     pub(crate) fn by_id(&self, id: i32) -> Result<&'a Version> {
         let subject = self.target(self.request.parameter("subject").unwrap_or_default());
-        let in_subject = |subject: &Subject| self.state.versions(subject).rfind(|version| version.id == id);
-        match self.namesakes(&subject).iter().find_map(in_subject) {
-            Some(version) if self.sees(&version.subject) => Ok(version),
-            _ => self.first_visible(self.state.with_id(&subject.context(), id), &id.to_string()),
+        for namesake in self.namesakes(&subject) {
+            let Some(version) = self.state.versions(&namesake).rfind(|version| version.id == id) else { continue };
+            if self.may_read(version) {
+                return Ok(version);
+            }
+            if namesake == subject {
+                break;
+            }
         }
+        self.first_visible(self.state.with_id(&subject.context(), id), &id.to_string())
     }
 
     pub(crate) fn by_guid(&self, text: &str) -> Result<&'a Version> {
@@ -109,11 +122,19 @@ impl<'a> Turn<'a> {
     }
 
     fn first_visible(&self, versions: impl Iterator<Item = &'a Version>, name: &str) -> Result<&'a Version> {
-        let mut versions = versions.peekable();
-        versions.peek().ok_or_else(|| Code::NoSchema.with(format!("Schema {name} not found")))?;
+        let mut hidden = Vec::new();
+        for version in versions {
+            if self.sees(&version.subject) {
+                return Ok(version);
+            }
+            hidden.push(version);
+        }
+        if hidden.is_empty() {
+            return Err(Code::NoSchema.with(format!("Schema {name} not found")));
+        }
         let denied =
             || Code::Denied.with(format!("Schema {name}: this needs the right Describe on one of its subjects"));
-        versions.find(|version| self.sees(&version.subject)).ok_or_else(denied)
+        hidden.into_iter().find(|version| self.may_read(version)).ok_or_else(denied)
     }
 
     pub(crate) fn show_by_id(&self, id: i32) -> Result<Value> {

@@ -45,13 +45,19 @@ impl Asked {
 
 impl Turn<'_> {
     pub(crate) fn look_up(&mut self, subject: &Subject) -> Result<Value> {
-        self.require(Access::Describe, subject)?;
+        // A Protobuf serializer also looks up the files that its own imports.
+        if !self.sees(subject) && !self.state.versions(subject).any(|version| self.may_read(version)) {
+            self.require(Access::Describe, subject)?;
+        }
         let mut content = Content::take(&mut self.request.body()?)?;
         content.metadata.take_if(|metadata| metadata.is_empty());
         content.rules.take_if(|rules| rules.is_empty());
         let mut failure = no_subject(subject);
         for namesake in self.namesakes(subject) {
-            let versions = self.listed(&namesake);
+            let mut versions = self.listed(&namesake);
+            if !self.sees(&namesake) {
+                versions.retain(|version| self.may_read(version));
+            }
             if versions.is_empty() {
                 continue;
             }

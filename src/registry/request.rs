@@ -3,6 +3,7 @@
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
+use crate::routes::LEFT_OUT;
 use crate::{Caller, Code, Error, Memo, Object, Record, Result, State, Subject};
 
 /// Query parameters of Confluent's registry that would change an answer, and are left out.
@@ -38,6 +39,8 @@ pub(crate) struct Turn<'a> {
     pub(crate) caller: &'a dyn Caller,
     pub(crate) memo: &'a mut Memo,
     pub(crate) records: Vec<Record>,
+    /// True if the decision must be quick, and a refusal is decided on again.
+    pub(crate) is_hurried: bool,
 }
 
 impl Request {
@@ -85,17 +88,41 @@ impl Request {
     }
 
     /// Returns true if a success from `state` is better than none, even if it is behind: serializers wait for these.
-    pub fn may_be_stale(&self, state: &State) -> bool {
+    /// `is_leaderless` says that the topic has no leader, so that no other broker takes changes either.
+    pub fn may_be_stale(&self, state: &State, is_leaderless: bool) -> bool {
         let path = Vec::from_iter(self.path.iter().map(String::as_str));
         match (self.method.as_str(), &path[..]) {
-            ("POST", ["subjects", ..]) | ("GET", ["subjects", _, "versions", _] | ["subjects", _, "metadata"]) => true,
+            ("POST", ["subjects", ..]) | ("GET", ["subjects", _, "versions", _, ..] | ["subjects", _, "metadata"]) => {
+                true
+            }
+            // Without other contexts, an id has one schema.
+            ("GET", ["schemas", "ids" | "guids", ..]) if is_leaderless || state.contexts.is_empty() => true,
             _ => self.names_one_schema(state),
         }
     }
 
-    /// Returns true if a schema that `state` has for this request is also that of all later states, and costs little.
-    pub fn is_settled_in(&self, state: &State) -> bool {
-        self.names_one_schema(state) && self.parameter("format").is_none() && !self.flag("fetchMaxId")
+    /// Returns the answer if it is the same in every state. Deserializers ask for associations before anything else.
+    pub fn constant_answer(&self, caller: &dyn Caller) -> Option<Result<String>> {
+        let path = Vec::from_iter(self.path.iter().map(String::as_str));
+        let is_constant = match path[..] {
+            ["schemas", "types"] | ["v1", ..] => true,
+            [first, ..] => LEFT_OUT.contains(&first),
+            [] => false,
+        };
+        is_constant.then(|| self.answer_at_once(&State::default(), caller))
+    }
+
+    /// Returns the schema that `state` has for this request, if that is also the one of all later states and costs
+    /// little.
+    pub fn settled_answer(&self, state: &State, caller: &dyn Caller) -> Option<String> {
+        if !self.names_one_schema(state) || self.parameter("format").is_some() || self.flag("fetchMaxId") {
+            return None;
+        }
+        self.answer_at_once(state, caller).ok()
+    }
+
+    fn answer_at_once(&self, state: &State, caller: &dyn Caller) -> Result<String> {
+        Turn { state, request: self, caller, memo: &mut Memo::default(), records: Vec::new(), is_hurried: true }.route()
     }
 
     /// Decides on the request. Pass the same `memo` to decide again on a later state, so that schemas are not parsed
@@ -104,7 +131,7 @@ impl Request {
     /// # Errors
     /// The request is refused, and nothing is to be written.
     pub fn decide(&self, state: &State, caller: &dyn Caller, memo: &mut Memo) -> Result<Decision> {
-        let mut turn = Turn { state, request: self, caller, memo, records: Vec::new() };
+        let mut turn = Turn { state, request: self, caller, memo, records: Vec::new(), is_hurried: false };
         let (answer, mut records) = (turn.route()?, turn.records);
         if records.iter().any(|record| record.value.is_none()) {
             let mut after = state.clone();

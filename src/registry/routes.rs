@@ -7,7 +7,7 @@ use crate::request::Turn;
 use crate::{Code, Error, Result, Subject};
 
 /// Parts of Confluent's API that are left out. They are 404, which is how clients find out.
-const LEFT_OUT: [&str; 5] = ["associations", "catalog", "dek-registry", "exporters", "tags"];
+pub(crate) const LEFT_OUT: [&str; 5] = ["associations", "catalog", "dek-registry", "exporters", "tags"];
 
 impl Turn<'_> {
     pub(crate) fn route(&mut self) -> Result<String> {

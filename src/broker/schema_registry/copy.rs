@@ -7,7 +7,7 @@ use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
 use metadata::{ConfigResource, Image};
 use model::batch::{BatchError, Batches, payload};
-use model::{InternalTopic, Offset, PartitionIndex};
+use model::{InternalTopic, NodeId, Offset, PartitionIndex};
 use registry::{Code, Error, State};
 use replicas::Partitions;
 use replicas::remote::{Bound, MetadataReader, Position, Read, Source};
@@ -84,6 +84,11 @@ impl SchemasCopy {
     /// Returns a view that may be behind.
     pub fn loaded(&self) -> Option<View> {
         self.loaded.lock().clone()
+    }
+
+    /// Returns true if the topic has no leader, as far as this broker knows.
+    pub fn is_leaderless(&self) -> bool {
+        matches!(self.connector.metadata.with_image(source), Ok(Some(source)) if source.leader == NodeId::NONE)
     }
 
     /// Returns a view with all that the leader had acknowledged before the call.

@@ -78,9 +78,9 @@ impl Job {
     }
 
     /// Returns true if a success from a copy that may be behind is better than none.
-    pub fn may_be_stale(&self, view: &View) -> bool {
+    pub fn may_be_stale(&self, view: &View, is_leaderless: bool) -> bool {
         // A producer must not be given ids for ever that may have been deleted since.
-        self.request.may_be_stale(&view.state) && !(self.call.method == "POST" && view.is_outdated())
+        self.request.may_be_stale(&view.state, is_leaderless) && !(self.call.method == "POST" && view.is_outdated())
     }
 
     /// Leaves the last attempt the time to fail for its own reason.
@@ -89,11 +89,8 @@ impl Job {
     }
 
     /// Returns the answer if it needs neither the leader nor a thread.
-    pub fn settled_answer(&self, state: &State) -> Option<RegistryAnswer> {
-        if !self.request.is_settled_in(state) {
-            return None;
-        }
-        Some(success(self.request.decide(state, self, &mut Memo::default()).ok()?.answer))
+    pub fn quick_answer(&self, view: Option<View>) -> Option<Result<String, Error>> {
+        self.request.constant_answer(self).or_else(|| self.request.settled_answer(&view?.state, self).map(Ok))
     }
 
     pub async fn decide(self: &Arc<Self>, state: State) -> Result<Decision, Error> {

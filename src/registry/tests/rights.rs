@@ -40,3 +40,29 @@ fn a_user_reaches_only_the_subjects_of_their_topics() {
         assert_eq!(registry.call(method, target, &body).1["error_code"], 40301, "{method} {target}");
     }
 }
+
+#[test]
+fn who_may_read_a_version_may_read_its_references() {
+    let mut registry = Registry::default();
+    let user_of = |name: &str, own: &str| {
+        let schema = json!({"type": "record", "name": own, "fields": [{"name": "a", "type": name}]});
+        json!({"schema": schema.to_string(), "references": [{"name": name, "subject": name, "version": 1}]})
+    };
+    registry.call("PUT", "/config", &json!({"compatibility": "NONE"}));
+    registry.register("City", "City");
+    registry.register("City", "Secret");
+    registry.post("/subjects/Person/versions", &user_of("City", "Person"));
+    registry.post("/subjects/orders-value/versions", &user_of("Person", "Order"));
+    registry.user = User(Some(vec![(Describe, Topic("orders"))]));
+    for target in ["/subjects/Person/versions/1?deleted=true", "/subjects/City/versions/1", "/schemas/ids/1"] {
+        assert_eq!(registry.get(target)["version"], 1, "{target}");
+    }
+    assert_eq!(registry.post("/subjects/orders-value", &user_of("Person", "Order"))["id"], 4);
+    assert_eq!(registry.post("/subjects/City", &fixed("City"))["id"], 1);
+    assert_eq!(registry.post("/subjects/City", &fixed("Secret"))["error_code"], 40403);
+    for target in
+        ["/subjects/City/versions/2", "/subjects/City/versions/3", "/subjects/City/versions", "/schemas/ids/2"]
+    {
+        assert_eq!(registry.get(target)["error_code"], 40301, "{target}");
+    }
+}

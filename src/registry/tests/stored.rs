@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Registry, fixed};
+use crate::Request;
 
 const OLD_KEY: &str = r#"{"subject":"old","version":1,"magic":0,"keytype":"SCHEMA"}"#;
 const NEW_KEY: &str = r#"{"keytype":"SCHEMA","subject":"old","version":1,"magic":1}"#;
@@ -102,10 +103,21 @@ fn what_later_versions_inherit_is_limited() {
 fn a_copy_that_is_behind_does_not_guess_the_context_of_an_id() {
     let mut registry = Registry::default();
     registry.register("known", "F");
+    let request = |subject| Request::parse("GET", &format!("/schemas/ids/1?subject={subject}"), &[]).unwrap();
+    assert!(request("new").may_be_stale(&registry.state, false));
+    registry.register(":.east:other", "G");
     for (subject, is_sure) in [("known", true), ("new", false)] {
-        let request = crate::Request::parse("GET", &format!("/schemas/ids/1?subject={subject}"), &[]).unwrap();
-        assert_eq!([request.is_settled_in(&registry.state), request.may_be_stale(&registry.state)], [is_sure; 2]);
+        assert_eq!(request(subject).settled_answer(&registry.state, &registry.user).is_some(), is_sure);
+        assert_eq!(request(subject).may_be_stale(&registry.state, false), is_sure);
+        assert!(request(subject).may_be_stale(&registry.state, true));
     }
+}
+
+#[test]
+fn associations_are_denied_without_any_state() {
+    let answer = |target| Request::parse("GET", target, &[]).unwrap().constant_answer(&super::User::default());
+    assert_eq!(answer("/associations/resources/-/t?resourceType=topic").unwrap().unwrap_err().status(), 404);
+    assert_eq!(answer("/subjects/associations/versions/1"), None);
 }
 
 #[test]
