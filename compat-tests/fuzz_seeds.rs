@@ -1,6 +1,7 @@
 //! `judge seeds`: writes the first inputs of the fuzz targets. Each target in `fuzz/targets` describes its format.
 
 mod logins;
+mod schemas;
 mod stores;
 
 use std::path::Path;
@@ -20,12 +21,15 @@ pub fn write(dir: &Path) -> Result<bool> {
     let frames = hostile::seeds::frames()?.into_iter().map(|(name, frame)| (name, frame[4..].to_vec()));
     // The first byte selects the rules of validation. 7 means `compression.type=producer`.
     let batches = hostile::batches::seeds()?.into_iter().map(|(name, batch)| (name.to_string(), selected(7, &batch)));
-    let targets: [(&str, Seeds); 7] = [
+    let targets: [(&str, Seeds); 10] = [
+        ("avro", schemas::avro()),
         ("batch", batches.collect()),
         ("certificates", stores::chains()?),
         ("frame", frames.collect()),
         ("http", logins::http_requests()),
+        ("json_schema", schemas::json_schema()),
         ("key_store", stores::key_stores()?),
+        ("protobuf", schemas::protobuf()),
         ("sasl", logins::sasl_exchanges()),
         ("token", logins::tokens()?),
     ];

@@ -25,7 +25,7 @@ use targets::frame::node;
 
 type Check = fn(&[u8]) -> bool;
 
-targets!(batch, certificates, frame, http, key_store, sasl, token);
+targets!(avro, batch, certificates, frame, http, json_schema, key_store, protobuf, sasl, token);
 
 #[cfg(not(test))]
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {

@@ -1,11 +1,15 @@
 //! The fuzz targets. `judge seeds` writes their first inputs.
 
+pub mod avro;
 pub mod batch;
 pub mod certificates;
 pub mod frame;
 pub mod http;
+pub mod json_schema;
 pub mod key_store;
+pub mod protobuf;
 pub mod sasl;
+mod schema;
 pub mod token;
 
 /// Splits an input into parts, each of which follows its length in two bytes. The last one may be cut short.

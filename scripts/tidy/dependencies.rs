@@ -154,7 +154,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 
 /// Dependencies that are permitted only in tests and examples. The tests of any crate may also use `seed`.
 const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
-    ("compat-tests", &["tls", "web"]),
+    ("compat-tests", &["schemas", "tls", "web"]),
     ("ottla", &["telemetry"]),
     ("console", &["broker"]),
     ("controller", &["replication"]),

@@ -4,6 +4,7 @@
 mod copy;
 mod http;
 mod job;
+mod memory;
 mod metrics;
 mod validation;
 mod writer;
@@ -26,6 +27,7 @@ use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 use self::copy::SchemasCopy;
 pub use self::http::RegistryListener;
 use self::job::{Failure, Job, success};
+use self::memory::Budgets;
 use self::metrics::RegistryMetrics;
 use self::validation::Admitted;
 pub use self::validation::check_schemas;
@@ -64,6 +66,7 @@ pub struct SchemaRegistry {
     leaders: Pool,
     deciding: Arc<Semaphore>,
     trying: Semaphore,
+    memory: Budgets,
     admitted: Admitted,
     metrics: RegistryMetrics,
 }
@@ -84,6 +87,7 @@ impl SchemaRegistry {
             leaders: connector.pool("schema-registry"),
             deciding: Arc::new(Semaphore::new(MAX_DECIDING)),
             trying: Semaphore::new(MAX_TRYING),
+            memory: Budgets::new(),
             admitted: Admitted::default(),
             metrics: RegistryMetrics::default(),
         })
@@ -130,8 +134,15 @@ impl SchemaRegistry {
     pub fn answer_tool(&self, call: RegistryCall, session: &wire::Session) -> BoxFuture<'_, RegistryAnswer> {
         let call = RegistryCall { user: session.principal.name.clone(), address: session.peer.to_string(), ..call };
         Box::pin(async move {
-            let is_large = call.target.len() + call.body.len() > MAX_BODY_BYTES;
-            let answered = if is_large { Err(too_large().into()) } else { self.answer(call).await };
+            let bytes = call.target.len() + call.body.len();
+            let mut share = self.memory.bodies.share();
+            let answered = if bytes > MAX_BODY_BYTES {
+                Err(too_large().into())
+            } else if share.grow_to(bytes) {
+                self.answer(call).await
+            } else {
+                Err(Error::busy().into())
+            };
             self.metrics.counted(answered.unwrap_or_else(|failure| failure.0))
         })
     }

@@ -35,6 +35,9 @@ pub trait Caller {
     /// Returns false once the request has used up its time.
     fn has_time(&self) -> bool;
 
+    /// Returns true if the request may use this much memory in all, until it ends.
+    fn has_room(&self, bytes: usize) -> bool;
+
     /// Returns the id of the cluster that the caller has reached.
     fn cluster_id(&self) -> String;
 }

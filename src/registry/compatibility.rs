@@ -40,7 +40,7 @@ impl Turn<'_> {
     /// Answers whether a schema is compatible with one version, or with those that a registration would look at.
     pub(crate) fn check(&mut self, subject: &Subject, wanted: Option<Wanted>) -> Result<Value> {
         self.require(Access::Describe, subject)?;
-        let content = Content::take(&mut self.request.body()?)?;
+        let content = Content::take(&mut self.body()?)?;
         let versions = match wanted {
             None => self.state.live(subject).collect(),
             Some(Wanted::Latest) => Vec::from_iter(self.state.live(subject).next_back()),

@@ -73,6 +73,11 @@ impl Error {
         body["message"].as_str().unwrap_or_default().to_owned()
     }
 
+    /// Returns the refusal of a request for which there is no memory at the moment.
+    pub fn busy() -> Self {
+        Code::Timeout.with("the registry is busy with large requests or answers; try again")
+    }
+
     pub(crate) fn unsupported(what: &str) -> Self {
         Code::Unprocessable.with(format!("Ottla's schema registry does not support {what}"))
     }

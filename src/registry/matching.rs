@@ -84,7 +84,7 @@ impl<'a> Turn<'a> {
         if let Some(forms) = version.forms.get() {
             return Ok(forms);
         }
-        self.check_time()?;
+        self.prepare_parsing(version)?;
         // This is not remembered, because an import may yet bring a reference that is missing.
         let Ok(schema) = self.state.parse(version) else { return Ok(&[]) };
         Ok(version.forms.get_or_init(|| digests(schema.stored_forms().unwrap_or_default())))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use schemas::{Dependency, Format, Schema};
 
+use crate::memory::parsed_bytes;
 use crate::reads::Wanted;
 use crate::request::Turn;
 use crate::{Access, Code, Content, Guid, Result, State, Subject, Version};
@@ -19,6 +20,8 @@ const MAX_DEPTH: usize = 100;
 pub struct Memo {
     /// The request's schema, by the guids of its content and its dependencies, and the checks that it has passed.
     parsed: Option<(Vec<Guid>, Checks, Arc<Schema>)>,
+    /// About how much memory that schema takes.
+    parsed_bytes: usize,
     /// The versions that it can read (true), or that can read it (false).
     pub(crate) compatible: BTreeSet<(Guid, bool)>,
 }
@@ -51,6 +54,11 @@ impl<'a> Dependencies<'a> {
         let mut found = Self::default();
         found.add(state, subject, content, 0)?;
         Ok(found)
+    }
+
+    /// Returns the memory for parsing a schema with these.
+    fn parsed_bytes(&self, content: &Content) -> usize {
+        parsed_bytes(content.text.len() + self.in_order.iter().map(|it| it.text.len()).sum::<usize>())
     }
 
     fn add(&mut self, state: &'a State, subject: &Subject, content: &'a Content, depth: usize) -> Result<()> {
@@ -95,7 +103,7 @@ impl State {
 }
 
 impl<'a> Turn<'a> {
-    pub(crate) fn check_time(&self) -> Result<()> {
+    fn check_time(&self) -> Result<()> {
         if self.caller.has_time() {
             Ok(())
         } else {
@@ -103,8 +111,17 @@ impl<'a> Turn<'a> {
         }
     }
 
-    pub(crate) fn parse_stored(&self, version: &Version) -> Result<Schema> {
+    /// Checks that there is time and memory to parse a version beside the request's schema.
+    pub(crate) fn prepare_parsing(&self, version: &Version) -> Result<()> {
         self.check_time()?;
+        match Dependencies::of(self.state, &version.subject, &version.content) {
+            Ok(dependencies) => self.reserve(self.memo.parsed_bytes + dependencies.parsed_bytes(&version.content)),
+            Err(_) => Ok(()),
+        }
+    }
+
+    pub(crate) fn parse_stored(&self, version: &Version) -> Result<Schema> {
+        self.prepare_parsing(version)?;
         let Version { subject, number, .. } = version;
         self.state
             .parse(version)
@@ -126,7 +143,10 @@ impl<'a> Turn<'a> {
             }
             reference.version = version.ok_or_else(|| dangling(&target, reference.version))?.number;
         }
-        let Dependencies { in_order, mut guids, .. } = Dependencies::of(self.state, subject, &content)?;
+        let dependencies = Dependencies::of(self.state, subject, &content)?;
+        let parsed_bytes = dependencies.parsed_bytes(&content);
+        self.reserve(parsed_bytes)?;
+        let Dependencies { in_order, mut guids, .. } = dependencies;
         guids.push(content.guid());
         let checks = if is_lenient {
             Checks::Stored
@@ -143,8 +163,9 @@ impl<'a> Turn<'a> {
                     Checks::Unvalidated => Schema::parse_unvalidated,
                     Checks::All => Schema::parse,
                 };
+                *self.memo = Memo::default();
                 let schema = Arc::new(parse(format(&content)?, &content.text, &in_order)?);
-                *self.memo = Memo { parsed: Some((guids, checks, schema.clone())), ..Memo::default() };
+                *self.memo = Memo { parsed: Some((guids, checks, schema.clone())), parsed_bytes, ..Memo::default() };
                 schema
             }
         };

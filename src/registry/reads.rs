@@ -152,23 +152,23 @@ impl<'a> Turn<'a> {
     }
 
     pub(crate) fn list_subjects_of(&self, id: i32) -> Result<String> {
-        self.request.page(BTreeSet::from_iter(self.users_of(id)?.map(|version| version.subject.as_str())), Value::from)
+        self.page(BTreeSet::from_iter(self.users_of(id)?.map(|version| version.subject.as_str())), Value::from)
     }
 
     pub(crate) fn list_versions_of(&self, id: i32) -> Result<String> {
-        self.request.page(self.users_of(id)?, |it| json!({"subject": it.subject.as_str(), "version": it.number}))
+        self.page(self.users_of(id)?, |it| json!({"subject": it.subject.as_str(), "version": it.number}))
     }
 
     pub(crate) fn list_ids_of(&self, guid: &str) -> Result<String> {
         let visible = self.state.with_guid(self.by_guid(guid)?.guid).filter(|version| self.sees(&version.subject));
         let ids = BTreeSet::from_iter(visible.map(|version| (version.subject.context_name(), version.id)));
-        self.request.page(ids, |(context, id)| json!({"context": context, "id": id}))
+        self.page(ids, |(context, id)| json!({"context": context, "id": id}))
     }
 
     pub(crate) fn list_contexts(&self) -> Result<String> {
         let prefix = self.request.parameter("contextPrefix").unwrap_or_default();
         let names = std::iter::once(".").chain(self.state.contexts.iter().map(Subject::context_name));
-        self.request.page(names.filter(|name| name.starts_with(prefix)), Value::from)
+        self.page(names.filter(|name| name.starts_with(prefix)), Value::from)
     }
 
     /// Returns the visible subjects that match `subjectPrefix`, in which `:*:` stands for any context.
@@ -186,7 +186,7 @@ impl<'a> Turn<'a> {
 
     pub(crate) fn list_subjects(&self) -> Result<String> {
         let listed = self.matching(":*:").filter(|subject| self.is_listed(self.state.live(subject).next().is_none()));
-        self.request.page(listed.map(Subject::as_str), Value::from)
+        self.page(listed.map(Subject::as_str), Value::from)
     }
 
     pub(crate) fn list_schemas(&self) -> Result<String> {
@@ -194,7 +194,7 @@ impl<'a> Turn<'a> {
             let mut listed = self.listed(subject);
             if self.request.flag("latestOnly") { Vec::from_iter(listed.pop()) } else { listed }
         });
-        self.request.page(versions, |version| version.members(&[]).into())
+        self.page(versions, |version| version.members(&[]).into())
     }
 
     pub(crate) fn list_versions(&self, subject: &Subject) -> Result<String> {
@@ -204,14 +204,14 @@ impl<'a> Turn<'a> {
             return Err(no_subject(subject));
         }
         let negates = self.request.flag("deletedAsNegative");
-        self.request.page(listed, |it| (i64::from(it.number) * if it.is_deleted && negates { -1 } else { 1 }).into())
+        self.page(listed, |it| (i64::from(it.number) * if it.is_deleted && negates { -1 } else { 1 }).into())
     }
 
     pub(crate) fn list_referrers(&self, subject: &Subject, wanted: Wanted) -> Result<String> {
         self.require(Access::Describe, subject)?;
         let version = self.find(subject, wanted, true).ok_or_else(|| self.missing(subject, wanted, true))?;
         let listed = self.state.referrers(version).filter(|referrer| self.is_listed(referrer.is_deleted));
-        self.request.page(BTreeSet::from_iter(listed.map(|referrer| referrer.id)), Value::from)
+        self.page(BTreeSet::from_iter(listed.map(|referrer| referrer.id)), Value::from)
     }
 
     pub(crate) fn latest_with_metadata(&self, subject: &Subject) -> Result<Value> {

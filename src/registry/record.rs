@@ -17,6 +17,12 @@ pub struct Record {
     pub value: Option<Vec<u8>>,
 }
 
+impl Record {
+    pub(crate) fn is_of_version(&self) -> bool {
+        matches!(Key::decode(&self.key), Some(Key::Schema(..)))
+    }
+}
+
 /// What a key means, however it is spelled.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Key {

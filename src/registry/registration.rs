@@ -49,7 +49,7 @@ impl Turn<'_> {
         if !self.sees(subject) && !self.state.versions(subject).any(|version| self.may_read(version)) {
             self.require(Access::Describe, subject)?;
         }
-        let mut content = Content::take(&mut self.request.body()?)?;
+        let mut content = Content::take(&mut self.body()?)?;
         content.metadata.take_if(|metadata| metadata.is_empty());
         content.rules.take_if(|rules| rules.is_empty());
         let mut failure = no_subject(subject);
@@ -80,7 +80,7 @@ impl Turn<'_> {
     pub(crate) fn register(&mut self, subject: &Subject) -> Result<Value> {
         subject.check()?;
         self.require(Access::Write, subject)?;
-        let mut body = self.request.body()?;
+        let mut body = self.body()?;
         let (mut content, asked) = (Content::take(&mut body)?, Asked::read(&body)?);
         if let Some(latest) = self.state.live(subject).next_back().filter(|_| content.text.trim().is_empty()) {
             let mut latest = latest.content.clone();

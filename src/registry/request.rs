@@ -3,6 +3,7 @@
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
+use crate::memory::check_growth;
 use crate::routes::LEFT_OUT;
 use crate::{Caller, Code, Error, Memo, Object, Record, Result, State, Subject};
 
@@ -10,6 +11,12 @@ use crate::{Caller, Code, Error, Memo, Object, Record, Result, State, Subject};
 const UNSUPPORTED: [&str; 5] = ["findTags", "ruleType", "resourceType", "associationType", "lifecycle"];
 
 const MAX_LIST_BYTES: usize = 32 << 20;
+/// A list up to this size needs no memory reserved.
+const SHORT_LIST_BYTES: usize = 1 << 20;
+/// The number of values in a body. A schema is one string, and each of its references has four values.
+const MAX_BODY_VALUES: usize = 30_000;
+/// The most that a value of a body takes, with the copies that merging metadata and rules makes.
+const BODY_VALUE_BYTES: usize = 4 << 10;
 
 /// A request to the REST API.
 #[derive(Debug)]
@@ -133,11 +140,12 @@ impl Request {
     pub fn decide(&self, state: &State, caller: &dyn Caller, memo: &mut Memo) -> Result<Decision> {
         let mut turn = Turn { state, request: self, caller, memo, records: Vec::new(), is_hurried: false };
         let (answer, mut records) = (turn.route()?, turn.records);
+        let mut after = state.clone();
+        for record in &records {
+            after.replay(&record.key, record.value.as_deref(), 0);
+        }
+        check_growth(state, &after, &records)?;
         if records.iter().any(|record| record.value.is_none()) {
-            let mut after = state.clone();
-            for record in &records {
-                after.replay(&record.key, record.value.as_deref(), 0);
-            }
             records.extend(after.upkeep());
         }
         Ok(Decision { records, answer })
@@ -158,10 +166,12 @@ impl Request {
     pub(crate) fn flag(&self, name: &'static str) -> bool {
         self.parameter(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
+}
 
+impl Turn<'_> {
     /// Returns the part of a list that `offset` and `limit` select.
     pub(crate) fn page<T>(&self, items: impl IntoIterator<Item = T>, show: impl Fn(T) -> Value) -> Result<String> {
-        let number = |name| match self.parameter(name).map(str::parse::<i64>) {
+        let number = |name| match self.request.parameter(name).map(str::parse::<i64>) {
             None => Ok(None),
             Some(Ok(number)) => Ok(usize::try_from(number).ok().filter(|number| *number > 0)),
             Some(Err(_)) => Err(Code::BadRequest.with(format!("{name} must be a number"))),
@@ -176,15 +186,27 @@ impl Request {
                     Code::TooLarge.with(format!("the list exceeds {MAX_LIST_BYTES} bytes; use offset and limit"))
                 );
             }
+            if list.len() > SHORT_LIST_BYTES {
+                // A string that grows is copied to one of twice its size.
+                self.reserve(3 * MAX_LIST_BYTES)?;
+            }
         }
-        Ok(list + "]")
+        list.push(']');
+        list.shrink_to_fit();
+        Ok(list)
     }
 
     pub(crate) fn body(&self) -> Result<Object> {
-        let body = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body);
+        let body = &self.request.body;
+        let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
         if body.trim_ascii().is_empty() {
             return Err(Code::Unprocessable.with("the request needs a JSON object as its body"));
         }
+        let values = outside_strings(body).filter(|byte| matches!(byte, b'{' | b'[' | b',')).count();
+        if values > MAX_BODY_VALUES {
+            return Err(Code::TooLarge.with(format!("the body may have {MAX_BODY_VALUES} JSON values")));
+        }
+        self.reserve(4 * body.len() + values * BODY_VALUE_BYTES)?;
         serde_json::from_slice(body)
             .map_err(|error| Code::BadRequest.with(format!("the body is no JSON object: {error}")))
     }

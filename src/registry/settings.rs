@@ -121,7 +121,7 @@ impl Turn<'_> {
         scope.check_scope()?;
         self.require(Access::AlterConfigs, &scope)?;
         let mut config = self.state.configs.get(&scope).cloned().unwrap_or_default();
-        for (name, value) in self.request.body()?.iter().filter(|(_, value)| !value.is_null()) {
+        for (name, value) in self.body()?.iter().filter(|(_, value)| !value.is_null()) {
             if let Some(value) = config_member(name, value)? {
                 config.insert(if name == "compatibility" { LEVEL } else { name }.to_owned(), value);
             }
@@ -158,7 +158,7 @@ impl Turn<'_> {
     pub(crate) fn put_mode(&mut self, scope: Subject) -> Result<Value> {
         scope.check_scope()?;
         self.require(Access::AlterConfigs, &scope)?;
-        let mode = self.request.body()?.get("mode").and_then(Value::as_str).unwrap_or_default().to_ascii_uppercase();
+        let mode = self.body()?.get("mode").and_then(Value::as_str).unwrap_or_default().to_ascii_uppercase();
         if !MODES.contains(&mode.as_str()) {
             return Err(Code::InvalidMode.with(format!("the mode '{mode}' is none of {}", MODES.join(", "))));
         }

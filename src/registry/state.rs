@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::content::int;
 use crate::index::{Index, Map};
+use crate::memory::{setting_bytes, version_bytes};
 use crate::record::{Key, salvage_id};
 use crate::upkeep::Upkeep;
 use crate::{Guid, Object, Subject, Version};
@@ -27,6 +28,8 @@ pub struct State {
     /// The highest version of each subject whose record cannot be read. A new version must not replace that record.
     pub(crate) unreadable: Map<Subject, i32>,
     pub(crate) upkeep: Upkeep,
+    /// About how much memory the versions and the settings take.
+    pub(crate) bytes: usize,
 }
 
 impl State {
@@ -60,10 +63,15 @@ impl State {
             Key::Config(scope) => {
                 members
                     .retain(|name, member| !["subject", "offset", "ts"].contains(&name.as_str()) && !member.is_null());
+                self.remove(key);
+                self.bytes += setting_bytes(scope, Some(&members));
                 self.configs.insert_mut(scope.clone(), members);
             }
             Key::Mode(scope) => {
-                self.modes.insert_mut(scope.clone(), members.get("mode").and_then(Value::as_str)?.into())
+                let mode = members.get("mode").and_then(Value::as_str)?;
+                self.remove(key);
+                self.bytes += setting_bytes(scope, None);
+                self.modes.insert_mut(scope.clone(), mode.into());
             }
             Key::Context(context) => self.add_context(context),
             Key::DeleteSubject(subject) => {
@@ -88,11 +96,21 @@ impl State {
         match key {
             Key::Schema(subject, number) => {
                 if let Some(version) = self.by_subject.get(subject, number).cloned() {
+                    self.bytes -= version_bytes(&version);
                     self.index(&version, None);
                 }
             }
-            Key::Config(scope) => _ = self.configs.remove_mut(scope),
-            Key::Mode(scope) => _ = self.modes.remove_mut(scope),
+            Key::Config(scope) => {
+                if let Some(config) = self.configs.get(scope) {
+                    self.bytes -= setting_bytes(scope, Some(config));
+                    self.configs.remove_mut(scope);
+                }
+            }
+            Key::Mode(scope) => {
+                if self.modes.remove_mut(scope) {
+                    self.bytes -= setting_bytes(scope, None);
+                }
+            }
             Key::Context(context) => _ = self.contexts.remove_mut(context),
             Key::HighestIds => self.upkeep.forget_stored_ids(),
             Key::DeleteSubject(_) | Key::ClearSubject(_) | Key::Other => {}
@@ -104,6 +122,7 @@ impl State {
         self.remove(&version.key());
         self.add_context(&context);
         self.upkeep.note_id(&context, version.id);
+        self.bytes += version_bytes(&version);
         self.index(&version, Some(&version));
     }
 

@@ -1,6 +1,7 @@
 //! Tests of the registry as a whole.
 
 mod matching;
+mod memory;
 mod recorded;
 mod rights;
 mod stored;
@@ -20,6 +21,10 @@ impl Caller for User {
     }
 
     fn has_time(&self) -> bool {
+        true
+    }
+
+    fn has_room(&self, _: usize) -> bool {
         true
     }
 

@@ -1,13 +1,16 @@
 //! An HTTP server for programs: any method, JSON bodies, and connections that stay open.
 
+mod connections;
+
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use host::net::{Listener, Stream};
 use host::task::BoxFuture;
 use http_body_util::{BodyExt as _, Full};
-use hyper::body::{Body as _, Incoming};
+use hyper::body::Incoming;
 use hyper::header::{
     AUTHORIZATION, CONNECTION, CONTENT_TYPE, HeaderName, HeaderValue, ORIGIN, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
 };
@@ -16,17 +19,20 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::{CONNECTION_TIMEOUT, Credentials, HEAD_TIMEOUT, Page, StatusCode};
+use crate::{ACCEPT_PAUSE, CONNECTION_TIMEOUT, Credentials, HEAD_TIMEOUT, Page, StatusCode};
+use connections::Connections;
+pub use connections::Slot;
 
-/// The maximum number of open connections in all, and from one address.
-const MAX_CONNECTIONS: [usize; 2] = [4_096, 1_024];
+/// The maximum number of open connections. Each buffers up to [`MAX_HEAD_BYTES`], which makes 64 MB.
+const MAX_CONNECTIONS: usize = 2_048;
+const MAX_CONNECTIONS_PER_ADDRESS: usize = 1_024;
 /// The time after which a connection without a request is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 /// The limit for a request's line and headers.
 const MAX_HEAD_BYTES: usize = 32_000;
 
 /// Serves a connection that was accepted.
-pub type ServeConnection<'a> = dyn Fn(Stream) -> BoxFuture<'static, ()> + Sync + 'a;
+pub type ServeConnection<'a> = dyn Fn(Stream, Arc<Slot>) -> BoxFuture<'static, ()> + Sync + 'a;
 
 /// A connection, encrypted or not.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -46,6 +52,8 @@ pub struct Request(hyper::Request<Incoming>);
 pub enum BodyError {
     /// It exceeds the limit.
     TooLarge,
+    /// There is no memory for it at the moment.
+    NoRoom,
     /// It does not arrive in time, or the connection breaks.
     Incomplete,
 }
@@ -82,25 +90,32 @@ impl Request {
         self.method() == "POST" && self.header(ORIGIN).is_some() && !media_type.trim().ends_with("json")
     }
 
-    /// Returns the length of the body, if it is declared.
-    pub fn length(&self) -> Option<u64> {
-        self.0.body().size_hint().exact()
-    }
-
-    /// Reads the body.
+    /// Reads the body. `has_room` is asked with the size so far, so a length that is only declared reserves nothing.
     ///
     /// # Errors
     /// See [`BodyError`].
-    pub async fn body(self, max_bytes: usize) -> Result<Bytes, BodyError> {
-        let (mut incoming, mut body) = (self.0.into_body(), Vec::new());
+    pub async fn body(
+        self,
+        max_bytes: usize,
+        has_room: &mut (dyn FnMut(usize) -> bool + Send),
+    ) -> Result<Bytes, BodyError> {
+        let mut incoming = self.0.into_body();
         let read = async move {
+            let mut length = 0;
+            let mut body = Some(Vec::new());
             while let Some(frame) = incoming.frame().await {
-                body.extend_from_slice(&frame.map_err(|_| BodyError::Incomplete)?.into_data().unwrap_or_default());
-                if body.len() > max_bytes {
+                let data = frame.map_err(|_| BodyError::Incomplete)?.into_data().unwrap_or_default();
+                length += data.len();
+                if length > max_bytes {
                     return Err(BodyError::TooLarge);
                 }
+                // The rest of a refused body is still read: a client that is cut off would not see the answer.
+                match &mut body {
+                    Some(body) if has_room(length) => body.extend_from_slice(&data),
+                    _ => body = None,
+                }
             }
-            Ok(body.into())
+            body.map(Bytes::from).ok_or(BodyError::NoRoom)
         };
         host::task::timeout(HEAD_TIMEOUT, read).await.unwrap_or(Err(BodyError::Incomplete))
     }
@@ -108,15 +123,38 @@ impl Request {
 
 /// Accepts connections until the future is dropped.
 pub async fn accept(listener: &Listener, serve: &ServeConnection<'_>) {
-    crate::accept(listener, MAX_CONNECTIONS, false, serve).await;
+    let mut open = Connections::new(MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS);
+    let mut tasks = host::task::JoinSet::new();
+    loop {
+        while tasks.try_join_next().is_some() {}
+        let stream = match listener.accept().await {
+            Ok(stream) => stream,
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept an HTTP connection");
+                host::task::sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        let Some(slot) = open.admit(stream.peer_addr().ip()) else { continue };
+        let served = host::task::timeout(CONNECTION_TIMEOUT, serve(stream, slot.clone()));
+        tasks.spawn(async move {
+            tokio::select! {
+                biased;
+                _ = served => {}
+                () = slot.evicted() => {}
+            }
+        });
+    }
 }
 
 /// Answers requests until the connection ends.
-pub fn answer(connection: Box<dyn Io>, api: &dyn Api) -> BoxFuture<'_, ()> {
+pub fn answer<'a>(connection: Box<dyn Io>, slot: &'a Slot, api: &'a dyn Api) -> BoxFuture<'a, ()> {
     // Have the client close the connection, well before its time limit could cut a request off.
     let last_request = host::clock::monotonic().plus(CONNECTION_TIMEOUT / 2);
     let service = service_fn(move |request| async move {
+        slot.set_busy(true);
         let page = api.respond(Request(request)).await;
+        slot.set_busy(false);
         let mut response = hyper::Response::new(Full::new(page.body));
         *response.status_mut() = page.status;
         let headers = [

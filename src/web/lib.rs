@@ -22,7 +22,6 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use host::limits::Reserved;
 use host::net::{Listener, Stream};
-use host::task::BoxFuture;
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{
@@ -205,29 +204,14 @@ fn credentials(header: &str) -> Option<Credentials> {
 
 /// Accepts connections and answers their requests, until the future is dropped.
 pub async fn serve(listener: Arc<Listener>, pages: Arc<dyn Pages>) {
-    let serve = |stream| -> BoxFuture<'static, ()> { Box::pin(serve_connection(stream, pages.clone())) };
-    accept(&listener, [MAX_CONNECTIONS, MAX_CONNECTIONS_PER_ADDRESS], true, &serve).await;
-}
-
-/// A listener that `has_probes` may use the descriptors that are reserved for them.
-async fn accept(
-    listener: &Listener,
-    [in_all, per_address]: [usize; 2],
-    has_probes: bool,
-    serve: &api::ServeConnection<'_>,
-) {
-    let slots = Arc::new(Semaphore::new(in_all));
+    let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let mut connections = host::task::JoinSet::new();
     let mut addresses = BTreeMap::<IpAddr, Weak<()>>::new();
     loop {
         // Wait for a free connection slot. This cannot fail, because the semaphore is never closed.
         let Ok(slot) = slots.clone().acquire_owned().await else { return };
         while connections.try_join_next().is_some() {}
-        let accepted = match has_probes {
-            true => listener.accept_any().await,
-            false => listener.accept().await.map(|stream| (stream, Reserved::No)),
-        };
-        match accepted {
+        match listener.accept_any().await {
             Ok((stream, reserved)) => {
                 let time_limit = match reserved {
                     Reserved::No => CONNECTION_TIMEOUT,
@@ -236,12 +220,12 @@ async fn accept(
                 };
                 addresses.retain(|_, open| open.strong_count() > 0);
                 let open = addresses.entry(stream.peer_addr().ip()).or_default();
-                if open.strong_count() >= per_address {
+                if open.strong_count() >= MAX_CONNECTIONS_PER_ADDRESS {
                     continue;
                 }
                 let address_slot = open.upgrade().unwrap_or_default();
                 *open = Arc::downgrade(&address_slot);
-                let served = serve(stream);
+                let served = serve_connection(stream, pages.clone());
                 connections.spawn(async move {
                     let _ = host::task::timeout(time_limit, served).await;
                     drop((slot, address_slot));

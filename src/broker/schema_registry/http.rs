@@ -14,21 +14,18 @@ use host::sync::Mutex;
 use host::task::{BoxFuture, Worker};
 use registry::{Code, Error};
 use tls::ServerTls;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use web::api::{Api, BodyError, Io, Request};
+use web::api::{Api, BodyError, Io, Request, Slot};
 use web::{Credentials, Page, StatusCode};
 use wire::own_fields::{RegistryAnswer, RegistryCall};
 
 use super::job::Failure;
-use super::{MAX_BODY_BYTES, SchemaRegistry, TIMEOUT, too_large};
+use super::memory::Share;
+use super::{MAX_BODY_BYTES, SchemaRegistry, too_large};
 
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Bodies above this size, or of an unknown one, are in memory only [`MAX_LARGE_BODIES`] at a time.
-const LARGE_BODY_BYTES: u64 = 32 << 10;
-const MAX_LARGE_BODIES: usize = 16;
-/// The limit for all large answers that clients have not read yet.
-const MAX_UNSENT_BYTES: usize = 256 << 20;
+/// An answer up to this size is always sent, so that a change is not reported as refused.
+const SHORT_ANSWER_BYTES: usize = 4 << 10;
 /// The time for which a connection's password is not checked again. SCRAM takes milliseconds.
 const LOGIN_MS: u64 = 5_000;
 
@@ -36,24 +33,18 @@ pub struct RegistryListener {
     registry: Arc<SchemaRegistry>,
     socket: Listener,
     tls: Option<ServerTls>,
-    large_bodies: Semaphore,
-    unsent_bytes: Arc<Semaphore>,
 }
 
-/// An answer that counts against [`MAX_UNSENT_BYTES`].
+/// An answer that counts against the budget until it is sent.
 struct Unsent {
     body: Bytes,
-    _permit: OwnedSemaphorePermit,
+    _share: Share,
 }
 
 impl AsRef<[u8]> for Unsent {
     fn as_ref(&self) -> &[u8] {
         &self.body
     }
-}
-
-fn busy() -> Error {
-    Code::Timeout.with("the registry is busy with large requests or answers; try again")
 }
 
 impl RegistryListener {
@@ -68,24 +59,18 @@ impl RegistryListener {
         let tls = protocol.has_tls().then(|| ServerTls::new(shared, listener)).transpose()?;
         let scheme = if tls.is_some() { "https" } else { "http" };
         tracing::info!("the schema registry is served on {scheme}://{}", socket.local_addr()?);
-        Ok(Self {
-            registry,
-            socket,
-            tls,
-            large_bodies: Semaphore::new(MAX_LARGE_BODIES),
-            unsent_bytes: Arc::new(Semaphore::new(MAX_UNSENT_BYTES)),
-        })
+        Ok(Self { registry, socket, tls })
     }
 
     fn charged(&self, answer: RegistryAnswer) -> RegistryAnswer {
-        let bytes = u32::try_from(answer.body.len()).unwrap_or(u32::MAX);
-        if u64::from(bytes) <= LARGE_BODY_BYTES {
+        if answer.body.len() <= SHORT_ANSWER_BYTES {
             return answer;
         }
-        match self.unsent_bytes.clone().try_acquire_many_owned(bytes) {
-            Ok(_permit) => RegistryAnswer { body: Bytes::from_owner(Unsent { body: answer.body, _permit }), ..answer },
-            Err(_) => Failure::from(busy()).0,
+        let mut share = self.registry.memory.answers.share();
+        if !share.grow_to(answer.body.len()) {
+            return Failure::from(Error::busy()).0;
         }
+        RegistryAnswer { body: Bytes::from_owner(Unsent { body: answer.body, _share: share }), ..answer }
     }
 
     pub fn start(self) -> Worker {
@@ -97,10 +82,10 @@ impl RegistryListener {
         // A task of its own, because a write to a stalled disk holds up its whole task.
         let (mut following, registry) = (host::task::JoinSet::new(), self.registry.clone());
         following.spawn(async move { host::task::restart_on_panic("schema registry", || registry.follow()).await });
-        web::api::accept(&self.socket, &|stream| Box::pin(self.clone().serve(stream))).await;
+        web::api::accept(&self.socket, &|stream, slot| Box::pin(self.clone().serve(stream, slot))).await;
     }
 
-    async fn serve(self: Arc<Self>, stream: Stream) {
+    async fn serve(self: Arc<Self>, stream: Stream, slot: Arc<Slot>) {
         let address = stream.peer_addr().ip();
         let (io, certificate): (Box<dyn Io>, _) = match &self.tls {
             None => (Box::new(stream.into_io()), None),
@@ -110,7 +95,8 @@ impl RegistryListener {
                 Err(_) => return,
             },
         };
-        web::api::answer(io, &Connection { listener: self, address, certificate, login: Mutex::default() }).await;
+        web::api::answer(io, &slot, &Connection { listener: self, address, certificate, login: Mutex::default() })
+            .await;
     }
 }
 
@@ -141,16 +127,15 @@ impl Connection {
                 .with(format!("a browser must send the Content-Type {CONTENT_TYPE}"))
                 .into());
         }
-        let _permit = match request.length() {
-            Some(..=LARGE_BODY_BYTES) => None,
-            _ => Some(host::task::timeout(TIMEOUT, self.listener.large_bodies.acquire()).await.map_err(|_| busy())?),
-        };
+        let mut share = self.listener.registry.memory.bodies.share();
         let (method, target, address) =
             (request.method().to_owned(), request.target().to_owned(), self.address.to_string());
-        let body = request.body(MAX_BODY_BYTES).await.map_err(|error| match error {
-            BodyError::TooLarge => too_large(),
-            BodyError::Incomplete => Code::BadRequest.with("the body has not arrived in time"),
-        })?;
+        let body =
+            request.body(MAX_BODY_BYTES, &mut |bytes| share.grow_to(bytes)).await.map_err(|error| match error {
+                BodyError::TooLarge => too_large(),
+                BodyError::NoRoom => Error::busy(),
+                BodyError::Incomplete => Code::BadRequest.with("the body has not arrived in time"),
+            })?;
         self.listener
             .registry
             .answer(RegistryCall { method, target, body, user, address, ..RegistryCall::default() })

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
 use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
@@ -14,7 +15,11 @@ use wire::Session;
 use wire::own_fields::{RegistryAnswer, RegistryCall};
 
 use super::copy::View;
+use super::memory::{Budget, Share};
 use super::{PATIENCE, SchemaRegistry, TIMEOUT, TOPIC};
+
+/// The time for which a request waits for memory before it is refused.
+const MEMORY_WAIT: Duration = Duration::from_secs(5);
 
 /// The answer to a request that has failed.
 pub struct Failure(pub RegistryAnswer);
@@ -57,6 +62,11 @@ pub struct Job {
     memo: Mutex<Memo>,
     deciding: Arc<Semaphore>,
     cluster_id: String,
+    budget: Budget,
+    /// The memory for the decisions and for `memo`.
+    share: Mutex<Share>,
+    /// The memory that the latest decision has asked for in vain.
+    lacking: Mutex<Option<usize>>,
 }
 
 impl Job {
@@ -66,10 +76,19 @@ impl Job {
         let mut session = Session::new(address, "".into(), SecurityProtocol::Plaintext);
         session.principal.name.clone_from(&call.user);
         let (rights, arrived_at) = (registry.security.registry_authorization(&session), monotonic());
-        let (deciding_since, memo) = (Mutex::new(arrived_at), Mutex::default());
-        let deciding = registry.deciding.clone();
-        let cluster_id = registry.connector.metadata.cluster_id().to_owned();
-        Ok(Arc::new(Self { call, request, rights, arrived_at, deciding_since, memo, deciding, cluster_id }))
+        Ok(Arc::new(Self {
+            call,
+            request,
+            rights,
+            arrived_at,
+            deciding_since: Mutex::new(arrived_at),
+            memo: Mutex::default(),
+            deciding: registry.deciding.clone(),
+            cluster_id: registry.connector.metadata.cluster_id().to_owned(),
+            budget: registry.memory.work.clone(),
+            share: Mutex::new(registry.memory.work.share()),
+            lacking: Mutex::default(),
+        }))
     }
 
     /// A second delete of `latest` would hit another version.
@@ -93,13 +112,28 @@ impl Job {
         self.request.constant_answer(self).or_else(|| self.request.settled_answer(&view?.state, self).map(Ok))
     }
 
+    /// Decides on a thread. A decision that lacks memory is begun again once there is enough.
     pub async fn decide(self: &Arc<Self>, state: State) -> Result<Decision, Error> {
+        let deadline = monotonic().plus(MEMORY_WAIT);
+        loop {
+            let decided = self.decide_once(state.clone()).await;
+            let Some(bytes) = self.lacking.lock().take() else { return decided };
+            let share = host::task::timeout_at(deadline, self.budget.wait_for(bytes)).await;
+            *self.share.lock() = share.map_err(|_| Error::busy())?;
+        }
+    }
+
+    async fn decide_once(self: &Arc<Self>, state: State) -> Result<Decision, Error> {
         let (job, permit) = (self.clone(), self.deciding.clone().acquire_owned().await);
         let decided = host::task::blocking(move || {
             let _permit = permit;
             let mut memo = job.memo.lock();
             *job.deciding_since.lock() = monotonic();
-            job.request.decide(&state, &*job, &mut memo)
+            let decided = job.request.decide(&state, &*job, &mut memo);
+            if job.lacking.lock().is_some() {
+                *memo = Memo::default();
+            }
+            decided
         });
         decided.await.map_err(|error| Code::Store.with(error.to_string()))?
     }
@@ -122,6 +156,15 @@ impl Caller for Job {
 
     fn has_time(&self) -> bool {
         monotonic() < self.deciding_since.lock().plus(TIMEOUT)
+    }
+
+    fn has_room(&self, bytes: usize) -> bool {
+        let has_room = self.share.lock().grow_to(bytes);
+        if !has_room {
+            // Leave room for a stored version of the same size, so that the work is not begun a third time.
+            *self.lacking.lock() = Some((2 * bytes).min(registry::MAX_REQUEST_BYTES));
+        }
+        has_room
     }
 
     fn cluster_id(&self) -> String {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use host::sync::Mutex;
 use model::batch::{Batch, BatchError, payload};
@@ -23,12 +24,16 @@ const MAX_NAMED: usize = 1_000;
 
 /// The claims that one view bears out.
 #[derive(Default)]
-pub struct Admitted(Mutex<(View, BTreeSet<(TopicId, Claim)>)>);
+pub struct Admitted {
+    known: Mutex<(View, BTreeSet<(TopicId, Claim)>)>,
+    /// A check may parse a schema, so only one runs at a time.
+    checking: Arc<tokio::sync::Mutex<()>>,
+}
 
 impl Admitted {
     /// Removes the claims that `view` bears out.
     async fn sift(&self, view: View, partition: &Partition, claims: &mut BTreeSet<Claim>) -> Result<(), Failure> {
-        if let (known, admitted) = &*self.0.lock()
+        if let (known, admitted) = &*self.known.lock()
             && known.is_same(&view)
         {
             claims.retain(|claim| !admitted.contains(&(partition.topic_id, *claim)));
@@ -37,10 +42,14 @@ impl Admitted {
             return Ok(());
         }
         let (state, topic, open) = (view.state.clone(), partition.id.topic.clone(), claims.clone());
-        let sifted = host::task::blocking(move || open.into_iter().partition(|claim| state.admits(&topic, *claim)));
+        let turn = self.checking.clone().lock_owned().await;
+        let sifted = host::task::blocking(move || {
+            let _turn = turn;
+            open.into_iter().partition(|claim| state.admits(&topic, *claim))
+        });
         let (good, bad): (BTreeSet<_>, _) = sifted.await.map_err(Failure::unavailable)?;
         *claims = bad;
-        let mut kept = self.0.lock();
+        let mut kept = self.known.lock();
         if !kept.0.is_same(&view) || kept.1.len() > MAX_ADMITTED {
             *kept = (view, BTreeSet::new());
         }
