@@ -15,7 +15,11 @@ pub fn check_text(format: Format, text: &str, dependencies: &[Dependency<'_>]) -
     // Each of these may exceed a limit, and none may panic.
     if let Ok(stored) = Schema::parse_stored(format, text, dependencies) {
         let _ = (stored.problems_reading(&stored), stored.formatted("serialized"), stored.formatted("resolved"));
-        let _ = (stored.stored_forms(), stored.sought_forms(Search { normalizes: true, is_look_up: true }));
+        let _ = (
+            stored.layout(),
+            stored.stored_forms(),
+            stored.sought_forms(Search { normalizes: true, is_look_up: true }),
+        );
     }
     let Ok(schema) = Schema::parse(format, text, dependencies) else { return false };
     let stored = Schema::parse_stored(format, schema.text(), dependencies).expect("a stored text should be readable");

@@ -46,7 +46,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("host", &["model", "config"]),
     ("tls", &["config", "host"]),
     ("remote_storage", &["model", "config", "host", "tls"]),
-    ("decoding", &["host", "tls"]),
+    ("decoding", &["host", "schemas", "tls"]),
     ("storage", &["model", "config", "replication", "host"]),
     ("quorum", &["model", "wire", "machine", "metadata", "config", "controller", "storage", "host", "telemetry"]),
     ("telemetry", &["model", "java_regex"]),

@@ -2,16 +2,14 @@
 //!
 //! See the [specification](https://avro.apache.org/docs/1.12.0/specification/).
 
-mod schema;
-
-use apache_avro::schema::{InnerDecimalSchema, UuidSchema};
-use apache_avro::{Schema as Type, Uuid};
+use apache_avro::Uuid;
 use chrono::{DateTime, NaiveTime};
 use num_bigint::BigInt;
 use prost_reflect::prost::encoding::decode_varint;
+use schemas::avro_layout::{Layout, Logical, Type};
 
-use crate::output::{DecodeError, Output, Written, take_at_most};
-pub use schema::Schema;
+use crate::output::{DecodeError, Detail, Output, Written, take_at_most};
+use crate::types::Pointer;
 
 /// The maximum length of a decimal, whose conversion to digits takes quadratic time. This is room for 2,400 digits.
 pub const MAX_DECIMAL_BYTES: usize = 1_024;
@@ -20,54 +18,83 @@ const MAX_PLACES: i64 = 100;
 pub const DURATION_UNITS: [&str; 3] = ["months", "days", "milliseconds"];
 pub const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
-pub fn write(schema: &Schema, bytes: &[u8], out: &mut Output) -> Written {
-    let mut decoder = Decoder { schema, input: Input(bytes), out };
-    decoder.value(&schema.root)?;
+pub fn write(layout: &Layout, bytes: &[u8], out: &mut Output) -> Written {
+    let mut decoder =
+        Decoder { layout, input: Input(bytes), pointer: Pointer::new(out.detail == Detail::Branches), out };
+    let mut root = &layout.root;
+    if let Type::Union(branches) = root {
+        root = &branches[decoder.input.index(branches.len())?];
+    }
+    if matches!(layout.root, Type::Union(_) | Type::Named(_)) {
+        decoder.out.types.name = Some(layout.name(root).to_owned());
+    }
+    decoder.value(root)?;
     if decoder.input.0.is_empty() { Ok(()) } else { Err(DecodeError::Mismatch("bytes are left over")) }
 }
 
 struct Decoder<'a> {
-    schema: &'a Schema,
+    layout: &'a Layout,
     input: Input<'a>,
+    pointer: Pointer,
     out: &'a mut Output,
 }
 
 impl Decoder<'_> {
     /// Unions do not contain unions, and names stand for neither, so the recursion soon opens an object or an array,
     /// where the output counts the depth.
-    fn value(&mut self, schema: &Type) -> Written {
-        match schema {
-            Type::Ref { name } => {
-                self.value(self.schema.named(name).ok_or(DecodeError::Mismatch("a type is unknown"))?)
-            }
-            Type::Union(union) => {
-                let branch = self.input.choice(union.variants())?;
-                self.value(branch)
-            }
-            Type::Record(record) => {
+    fn value(&mut self, of: &Type) -> Written {
+        let (input, out) = (&mut self.input, &mut *self.out);
+        match of {
+            Type::Null => out.raw("null"),
+            Type::Boolean => match input.array()? {
+                [byte @ (0 | 1)] => out.plain(byte == 1),
+                _ => Err(DecodeError::Mismatch("a boolean is neither 0 nor 1")),
+            },
+            Type::Int | Type::Long => out.plain(input.long()?),
+            Type::Float => out.float(f32::from_le_bytes(input.array()?)),
+            Type::Double => out.float(f64::from_le_bytes(input.array()?)),
+            Type::String => string(input, out).map(drop),
+            Type::Bytes => binary(input.length()?, input, out),
+            Type::Fixed(size) => binary(*size as u64, input, out),
+            Type::Enum(symbols) => out.string(&symbols[input.index(symbols.len())?]),
+            Type::Logical(meaning, underlying) => logical(*meaning, underlying, input, out),
+            Type::Named(_) => self.value(self.layout.resolved(of)),
+            Type::Union(branches) => self.union(branches),
+            Type::Record(fields) => {
                 self.out.open("{")?;
-                for field in &record.fields {
-                    self.out.key(&field.name)?;
-                    self.value(&field.schema)?;
+                for (name, field) in fields.iter() {
+                    self.out.key(name)?;
+                    self.pointer.enter(name);
+                    self.value(&field.of)?;
+                    self.pointer.leave();
                 }
                 self.out.close("}")
             }
-            Type::Array(array) => {
+            Type::Array(items) => {
                 self.out.open("[")?;
-                self.blocks(&array.items, false)?;
+                self.blocks(items, false)?;
                 self.out.close("]")
             }
-            Type::Map(map) => {
+            Type::Map(values) => {
                 self.out.open("{")?;
-                self.blocks(&map.types, true)?;
+                self.blocks(values, true)?;
                 self.out.close("}")
             }
-            _ => scalar(schema, &mut self.input, self.out),
         }
+    }
+
+    fn union(&mut self, branches: &[Type]) -> Written {
+        let branch = &branches[self.input.index(branches.len())?];
+        let is_evident = matches!((branch, branches), (Type::Null, _) | (_, [_] | [Type::Null, _] | [_, Type::Null]));
+        if !is_evident && let Some(pointer) = self.pointer.get() {
+            self.out.branch(pointer, self.layout.name(branch))?;
+        }
+        self.value(branch)
     }
 
     /// Writes the items of an array or a map, which come in blocks.
     fn blocks(&mut self, items: &Type, has_keys: bool) -> Written {
+        let mut index = 0u64;
         loop {
             let count = self.input.long()?;
             if count == 0 {
@@ -80,46 +107,38 @@ impl Decoder<'_> {
             for _ in 0..count.unsigned_abs() {
                 self.out.item()?;
                 if has_keys {
-                    scalar(&Type::String, &mut self.input, self.out)?;
+                    self.pointer.enter(String::from_utf8_lossy(string(&mut self.input, self.out)?));
                     self.out.raw(":")?;
+                } else {
+                    self.pointer.enter(index);
                 }
                 self.value(items)?;
+                self.pointer.leave();
+                index += 1;
             }
         }
     }
 }
 
-fn scalar(schema: &Type, input: &mut Input<'_>, out: &mut Output) -> Written {
-    match schema {
-        Type::Null => out.raw("null"),
-        Type::Boolean => match input.array()? {
-            [byte @ (0 | 1)] => out.plain(byte == 1),
-            _ => Err(DecodeError::Mismatch("a boolean is neither 0 nor 1")),
-        },
-        Type::Int | Type::Long => out.plain(input.long()?),
-        Type::Float => out.float(f32::from_le_bytes(input.array()?)),
-        Type::Double => out.float(f64::from_le_bytes(input.array()?)),
-        Type::String | Type::Uuid(UuidSchema::String) => {
-            let length = input.length()?;
-            let (bytes, is_whole) = take_at_most(&mut input.0, length);
-            out.utf8(bytes, is_whole)
-        }
-        Type::Bytes | Type::Uuid(UuidSchema::Bytes) => binary(input.length()?, input, out),
-        Type::Fixed(fixed) => binary(fixed.size as u64, input, out),
-        Type::Enum(it) => out.string(input.choice(&it.symbols)?),
-        Type::Uuid(UuidSchema::Fixed(_)) => out.string(&Uuid::from_bytes(input.array()?).to_string()),
-        Type::Decimal(it) => {
-            let unscaled = match &it.inner {
-                InnerDecimalSchema::Bytes => input.bytes()?,
-                InnerDecimalSchema::Fixed(fixed) => input.take(fixed.size as u64)?,
-            };
-            decimal(unscaled, i64::try_from(it.scale).unwrap_or(i64::MAX), out)
-        }
-        Type::BigDecimal => {
+/// Writes a string, and returns its bytes.
+fn string<'a>(input: &mut Input<'a>, out: &mut Output) -> Result<&'a [u8], DecodeError> {
+    let length = input.length()?;
+    let (bytes, is_whole) = take_at_most(&mut input.0, length);
+    out.utf8(bytes, is_whole)?;
+    Ok(bytes)
+}
+
+fn logical(meaning: Logical, underlying: &Type, input: &mut Input<'_>, out: &mut Output) -> Written {
+    match (meaning, underlying) {
+        (Logical::Uuid, Type::String) => string(input, out).map(drop),
+        (Logical::Uuid, _) => out.string(&Uuid::from_bytes(input.array()?).to_string()),
+        (Logical::Decimal { scale, .. }, Type::Fixed(size)) => decimal(input.take(*size as u64)?, scale.into(), out),
+        (Logical::Decimal { scale, .. }, _) => decimal(input.bytes()?, scale.into(), out),
+        (Logical::BigDecimal, _) => {
             let mut inner = Input(input.bytes()?);
             decimal(inner.bytes()?, inner.long()?, out)
         }
-        Type::Duration(_) => {
+        (Logical::Duration, _) => {
             out.open("{")?;
             for unit in DURATION_UNITS {
                 out.key(unit)?;
@@ -127,7 +146,7 @@ fn scalar(schema: &Type, input: &mut Input<'_>, out: &mut Output) -> Written {
             }
             out.close("}")
         }
-        _ => time(schema, input.long()?, out),
+        _ => time(meaning, input.long()?, out),
     }
 }
 
@@ -156,21 +175,21 @@ fn decimal(unscaled: &[u8], scale: i64, out: &mut Output) -> Written {
 }
 
 /// Writes a date or time as in ISO 8601, or as its number if the calendar does not reach that far.
-fn time(schema: &Type, number: i64, out: &mut Output) -> Written {
-    let per_second = units_per_second(schema);
+fn time(meaning: Logical, number: i64, out: &mut Output) -> Written {
+    let per_second = units_per_second(meaning);
     let seconds = number.div_euclid(per_second);
     let nanos = (number.rem_euclid(per_second) * (NANOS_PER_SECOND / per_second)) as u32;
     let instant = DateTime::from_timestamp(seconds, nanos);
-    let text = match (schema, instant) {
-        (Type::Date, _) => {
+    let text = match (meaning, instant) {
+        (Logical::Date, _) => {
             DateTime::from_timestamp(number.saturating_mul(86_400), 0).map(|it| it.date_naive().to_string())
         }
-        (Type::TimeMillis | Type::TimeMicros, _) => {
+        (Logical::Time(_), _) => {
             let time =
                 u32::try_from(seconds).ok().and_then(|it| NaiveTime::from_num_seconds_from_midnight_opt(it, nanos));
             time.map(|it| it.to_string())
         }
-        (Type::TimestampMillis | Type::TimestampMicros | Type::TimestampNanos, Some(instant)) => {
+        (Logical::Timestamp(_), Some(instant)) => {
             return out.time(instant);
         }
         _ => instant.map(|it| format!("{}T{}", it.date_naive(), it.time())),
@@ -182,10 +201,9 @@ fn time(schema: &Type, number: i64, out: &mut Output) -> Written {
 }
 
 /// Returns the resolution of a time or a timestamp.
-pub fn units_per_second(schema: &Type) -> i64 {
-    match schema {
-        Type::TimeMillis | Type::TimestampMillis | Type::LocalTimestampMillis => 1_000,
-        Type::TimeMicros | Type::TimestampMicros | Type::LocalTimestampMicros => 1_000_000,
+pub fn units_per_second(meaning: Logical) -> i64 {
+    match meaning {
+        Logical::Time(units) | Logical::Timestamp(units) | Logical::LocalTimestamp(units) => units,
         _ => NANOS_PER_SECOND,
     }
 }
@@ -207,8 +225,8 @@ impl<'a> Input<'a> {
     }
 
     /// Reads the index of a union's branch or an enum's symbol.
-    fn choice<'b, T>(&mut self, choices: &'b [T]) -> Result<&'b T, DecodeError> {
-        let chosen = usize::try_from(self.long()?).ok().and_then(|index| choices.get(index));
+    fn index(&mut self, count: usize) -> Result<usize, DecodeError> {
+        let chosen = usize::try_from(self.long()?).ok().filter(|index| *index < count);
         chosen.ok_or(DecodeError::Mismatch("a union or an enum has no such index"))
     }
 

@@ -2,9 +2,9 @@
 
 use std::str::FromStr;
 
-use crate::output::{DecodeError, Output, Written};
+use crate::output::{DecodeError, Detail, Output, Written};
 use crate::registry::Lookup;
-use crate::{SchemaError, SchemaId, Stored, json, schema_id};
+use crate::{SchemaError, SchemaId, Stored, Types, json, schema_id};
 
 /// How to read keys or values. Numbers are big-endian, as Kafka's serializers write them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,6 +24,19 @@ pub enum Decoder {
     Hex,
     /// As it is stored, even if it names a schema.
     Raw,
+}
+
+/// A key or value as one line.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Decoded {
+    /// The line.
+    pub text: String,
+    /// The schema that it was read with.
+    pub schema_id: Option<SchemaId>,
+    /// The types that the schema gives it.
+    pub types: Types,
+    /// True if [`Detail::Defaults`] could give it more fields.
+    pub omits_defaults: bool,
 }
 
 /// Why a key or value was not decoded.
@@ -70,17 +83,19 @@ impl Decoder {
         self,
         stored: Stored<'_>,
         max_bytes: usize,
+        detail: Detail,
         schema: impl FnOnce(SchemaId) -> Lookup,
-    ) -> Result<Option<String>, Undecoded> {
-        let mut out = Output::new(max_bytes);
+    ) -> Result<Option<Decoded>, Undecoded> {
+        let mut out = Output::with(max_bytes, detail);
         if let Some(written) = self.write(stored.bytes, true, &mut out) {
             written.map_err(Undecoded::Unfit)?;
-            return Ok(Some(out.into_text()));
+            return Ok(Some(Decoded { text: out.into_text(), ..Decoded::default() }));
         }
         let Some((id, payload)) = stored.split().filter(|_| self == Self::Auto) else { return Ok(None) };
         let schema = schema(id).map_err(|error| Undecoded::Schema(id, error))?;
         schema.write(&payload, true, &mut out).map_err(|error| Undecoded::Payload(id, error))?;
-        Ok(Some(out.into_text()))
+        let types = std::mem::take(&mut out.types);
+        Ok(Some(Decoded { text: out.into_text(), schema_id: Some(id), types, omits_defaults: schema.is_protobuf() }))
     }
 
     /// Writes a key or value; unless `is_whole`, `bytes` may be only its start. `Auto` and `Raw` write nothing.

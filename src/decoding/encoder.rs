@@ -7,7 +7,11 @@ mod tree;
 
 use std::fmt;
 
-use crate::schema::{Reference, SchemaBudget, SchemaError};
+use schemas::{Layout, avro_layout};
+
+use crate::output::{Detail, Output};
+use crate::schema::{Reference, SchemaError, layout};
+use crate::{Decoded, Stored, Types};
 use tree::Json;
 
 /// The maximum size of a value, as JSON and once encoded.
@@ -18,15 +22,15 @@ const MAX_REASON: usize = 300;
 /// Encodes keys or values with one schema.
 #[derive(Debug)]
 pub struct Encoder {
-    /// The zero byte, the schema id, and Protobuf's message indexes.
+    /// The zero byte and the schema id.
     prefix: Vec<u8>,
     kind: Kind,
 }
 
 #[derive(Debug)]
 enum Kind {
-    Avro(Box<crate::avro::Schema>),
-    Protobuf(prost_reflect::MessageDescriptor),
+    Avro(avro_layout::Layout),
+    Protobuf(protobuf::Messages),
     Json(Box<json_schema::Validator>),
 }
 
@@ -36,6 +40,8 @@ pub struct EncodeError {
     /// The names and indexes that lead to the field, the innermost first.
     path: Vec<String>,
     reason: String,
+    /// True if the value fits several types, so that no other type is tried instead.
+    is_ambiguous: bool,
 }
 
 type Encoded<T = ()> = Result<T, EncodeError>;
@@ -49,36 +55,74 @@ impl Encoder {
         references: &[Reference],
         message: Option<&str>,
     ) -> Result<Self, SchemaError> {
-        let (mut prefix, budget) = ([&[0][..], &id.to_be_bytes()].concat(), &mut SchemaBudget::default());
-        let kind = match schema_type {
-            "PROTOBUF" => {
-                let (descriptor, indexes) = crate::protobuf::Schema::parse(text, references, budget)?.find(message)?;
-                protobuf::write_indexes(&indexes, &mut prefix);
-                Kind::Protobuf(descriptor)
-            }
-            _ if message.is_some() => {
-                return Err(SchemaError::Unsuitable(format!("it is {schema_type}, and only Protobuf has messages")));
-            }
-            "AVRO" => Kind::Avro(Box::new(crate::avro::Schema::parse(text, references, budget)?)),
-            "JSON" => Kind::Json(Box::new(json_schema::Validator::new(text, references)?)),
-            other => return Err(SchemaError::invalid(format!("schemas of type {other} are not supported"))),
+        if message.is_some() && schema_type != "PROTOBUF" {
+            return Err(SchemaError::Unsuitable(format!("it is {schema_type}, and only Protobuf has messages")));
+        }
+        let kind = match layout(schema_type, text, references)? {
+            Layout::Avro(layout) => Kind::Avro(layout),
+            Layout::Protobuf(layout) => Kind::Protobuf(protobuf::Messages::new(layout, message)?),
+            Layout::Json => Kind::Json(Box::new(json_schema::Validator::new(text, references)?)),
         };
-        Ok(Self { prefix, kind })
+        Ok(Self { prefix: [&[0][..], &id.to_be_bytes()].concat(), kind })
     }
 
     /// Returns the bytes of a key or value, with the schema id.
     ///
     /// # Errors
-    /// The text is not JSON, does not fit the schema, or exceeds a limit.
+    /// The text is not JSON, does not fit the schema, fits several of its types, or exceeds a limit.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, EncodeError> {
+        self.encode_as(text, &Types::default())
+    }
+
+    /// Encodes what was decoded from `stored`, perhaps with another schema, and may have been edited since.
+    ///
+    /// # Errors
+    /// As for [`Self::encode`]; or the schema has several types, and not the one of the value.
+    pub fn encode_copy(&self, decoded: &Decoded, stored: Option<Stored<'_>>) -> Result<Vec<u8>, EncodeError> {
+        let payload = stored.and_then(Stored::split).map(|(_, payload)| payload);
+        if let Some(payload) = &payload
+            && self.means(payload, decoded)
+        {
+            return Ok([&self.prefix[..], payload].concat());
+        }
+        if let (Kind::Protobuf(messages), Some(_), None) = (&self.kind, payload, &decoded.types.name) {
+            messages.check_evident()?;
+        }
+        self.encode_as(decoded.text.as_bytes(), &decoded.types)
+    }
+
+    /// Returns true if the schema has a type of this name, in any namespace.
+    pub fn has_type(&self, name: &str) -> bool {
+        match &self.kind {
+            Kind::Avro(layout) => avro::root_named(layout, name).is_some(),
+            Kind::Protobuf(messages) => messages.named(name).is_some(),
+            Kind::Json(_) => true,
+        }
+    }
+
+    /// Returns true if this schema reads the same value and types from the bytes. They are then kept, with all that
+    /// JSON does not show.
+    fn means(&self, payload: &[u8], decoded: &Decoded) -> bool {
+        let mut out = Output::with(MAX_BYTES, Detail::Branches);
+        let written = match &self.kind {
+            Kind::Avro(layout) => crate::avro::write(layout, payload, &mut out),
+            Kind::Protobuf(messages) if messages.allows(decoded.types.name.as_deref()) => {
+                crate::protobuf::write(&messages.layout, payload, true, &mut out)
+            }
+            Kind::Protobuf(_) | Kind::Json(_) => return false,
+        };
+        written.is_ok() && out.types == decoded.types && out.into_text() == decoded.text
+    }
+
+    fn encode_as(&self, text: &[u8], types: &Types) -> Encoded<Vec<u8>> {
         check_size(text)?;
         let text = str::from_utf8(text).map_err(|_| EncodeError::new("it is not UTF-8"))?;
         let (json, mut out) = (Json::parse(text)?, self.prefix.clone());
         // Unions try their branches, and defaults expand, so the work is not bounded by the text alone.
         let max_steps = 100_000 + 16 * text.len();
         match &self.kind {
-            Kind::Avro(schema) => avro::write(schema, &json, max_steps, &mut out)?,
-            Kind::Protobuf(descriptor) => protobuf::write(Some(descriptor), &json, &mut out)?,
+            Kind::Avro(layout) => avro::write(layout, &json, types, max_steps, &mut out)?,
+            Kind::Protobuf(messages) => messages.write(&json, types.name.as_deref(), &mut out)?,
             Kind::Json(validator) => {
                 validator.check(text, max_steps)?;
                 out.extend(crate::without_spaces(text).into_bytes());
@@ -100,7 +144,7 @@ fn write_zigzag(number: i64, out: &mut Vec<u8>) {
 
 impl EncodeError {
     fn new(reason: impl fmt::Display) -> Self {
-        Self { path: Vec::new(), reason: format!("{:.MAX_REASON$}", reason.to_string()) }
+        Self { path: Vec::new(), reason: format!("{:.MAX_REASON$}", reason.to_string()), is_ambiguous: false }
     }
 
     fn too_complex() -> Self {

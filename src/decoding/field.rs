@@ -33,6 +33,11 @@ impl FromStr for Field {
 }
 
 impl Field {
+    /// Returns true if it asks for a value, and not only for the field.
+    pub fn has_value(&self) -> bool {
+        self.value.is_some()
+    }
+
     /// Returns true if the bytes are JSON with this field.
     pub fn is_in(&self, bytes: &[u8]) -> bool {
         let Some(text) = json::checked(bytes, true) else { return false };

@@ -6,7 +6,7 @@
 //! [`Encoder`] goes the other way, for `ottla produce`.
 //!
 //! Producers choose both records and schemas, and the console runs inside a broker, so everything here is bounded.
-//! Libraries parse the schemas, after these were reduced to what decoding needs, within a `SchemaBudget`. Decoded values
+//! The crate `schemas` parses the schemas, within the limits of the registry. Decoded values
 //! are written as JSON while they are read, and never built in memory: the limit on the output then also bounds memory and
 //! time, and the start of a long value can be shown without reading the rest.
 
@@ -24,13 +24,15 @@ mod stored;
 pub mod subject;
 #[cfg(test)]
 mod tests;
+mod types;
 
-pub use decoder::{Decoder, Undecoded};
+pub use decoder::{Decoded, Decoder, Undecoded};
 pub use encoder::{EncodeError, Encoder};
 pub use field::{Field, is_value};
 pub use json::{indented, member, without_spaces};
-pub use output::DecodeError;
+pub use output::{DecodeError, Detail};
 pub use registry::{Lookup, SchemaRegistry, Schemas};
 pub use schema::{MAX_DECODED_BYTES, Schema, SchemaError};
 pub use shown::{LONG_BYTES, SHORT_BYTES, Shown, is_binary};
 pub use stored::{SchemaId, Stored, schema_id};
+pub use types::Types;

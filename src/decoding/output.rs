@@ -4,8 +4,12 @@ use std::fmt::{Display, Write as _};
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
+use crate::Types;
+
 /// The maximum nesting depth of a value, which bounds the decoders' stack. Protobuf's own parsers have the same limit.
 pub const MAX_DEPTH: usize = 100;
+/// About the memory of an entry in [`Types::branches`], without its texts.
+const ENTRY_BYTES: usize = 64;
 
 /// Why a value was not decoded to its end.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,17 +33,46 @@ pub enum DecodeError {
 
 pub type Written = Result<(), DecodeError>;
 
+/// What decoding yields beyond the stored fields and the name of their type.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Detail {
+    /// Nothing.
+    #[default]
+    Plain,
+    /// [`Types::branches`], for a copy.
+    Branches,
+    /// The Protobuf fields that are not stored because they have their default, for a search.
+    Defaults,
+}
+
 /// JSON without white space. After an error it holds the start of the value.
 #[derive(Debug)]
 pub struct Output {
     text: String,
     max_bytes: usize,
     depth: usize,
+    pub detail: Detail,
+    pub types: Types,
 }
 
 impl Output {
     pub fn new(max_bytes: usize) -> Self {
-        Self { text: String::new(), max_bytes, depth: 0 }
+        Self::with(max_bytes, Detail::Plain)
+    }
+
+    pub fn with(max_bytes: usize, detail: Detail) -> Self {
+        Self { text: String::new(), max_bytes, depth: 0, detail, types: Types::default() }
+    }
+
+    /// Notes the branch of a union, which counts against the limit.
+    pub fn branch(&mut self, pointer: &str, name: &str) -> Written {
+        let bytes = ENTRY_BYTES + pointer.len() + name.len();
+        if self.text.len() + bytes > self.max_bytes {
+            return Err(DecodeError::TooLarge);
+        }
+        self.max_bytes -= bytes;
+        self.types.branches.insert(pointer.to_owned(), name.to_owned());
+        Ok(())
     }
 
     pub fn into_text(self) -> String {

@@ -19,6 +19,8 @@ const MAX_CACHED_BYTES: usize = 64 << 20;
 const MAX_LOADS: usize = 100;
 /// The timeout for loading all schemas of one page.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// The timeout for one request to a registry at a URL.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The backoff after a lookup fails or times out, in milliseconds.
 const RETRY_MS: u64 = 60_000;
 
@@ -57,7 +59,13 @@ impl SchemaRegistry {
         let url = url.trim_end_matches('/').to_owned();
         let fetch = move |path: &str| {
             let warn = |error: &String| tracing::warn!("a request to the schema registry failed: {error}");
-            tls::https::fetch_if_exists(&format!("{url}{path}")).inspect_err(warn).map_err(SchemaError::Unavailable)
+            let document = match tls::https::call("GET", &format!("{url}{path}"), None, REQUEST_TIMEOUT) {
+                Ok((200..300, body)) => Ok(Some(String::from_utf8_lossy(&body).into_owned())),
+                Ok((404, _)) => Ok(None),
+                Ok((status, _)) => Err(format!("http status: {status}")),
+                Err(error) => Err(error),
+            };
+            document.inspect_err(warn).map_err(SchemaError::Unavailable)
         };
         Self { fetch: Arc::new(fetch), topic: None, cache: Arc::default() }
     }
@@ -169,8 +177,9 @@ impl Cache {
         if self.entries.insert(id, (lookup, monotonic())).is_none() {
             self.order.push_back(id);
         }
+        // The newest stays whatever its size, or it would be loaded again for each record.
         while self.entries.len() > MAX_SCHEMAS
-            || bytes(self.entries.values().map(|(lookup, _)| lookup)) > MAX_CACHED_BYTES
+            || (self.entries.len() > 1 && bytes(self.entries.values().map(|(lookup, _)| lookup)) > MAX_CACHED_BYTES)
         {
             let Some(oldest) = self.order.pop_front() else { break };
             self.entries.remove(&oldest);

@@ -1,11 +1,18 @@
 //! A schema of any type.
 
+use std::borrow::Cow;
+use std::sync::{Mutex, PoisonError};
+
+use schemas::{Dependency, Format, Invalid, Layout, avro_layout, protobuf_layout};
+
 use crate::output::{Output, Written};
 use crate::{avro, json, protobuf};
 
 /// The maximum size of a whole value as JSON. Nulls and field names take no space in Avro, so a few bytes can stand
 /// for any amount of text.
 pub const MAX_DECODED_BYTES: usize = 64 << 20;
+/// About how much memory a byte of a schema takes in its layout.
+const EXPANSION: usize = 16;
 
 /// A schema, with those that it refers to.
 #[derive(Debug)]
@@ -13,13 +20,15 @@ pub struct Schema {
     kind: Kind,
     /// About how much memory it takes.
     bytes: usize,
+    /// A subject and a version that have it, if the registry tells.
+    pub(crate) version: Option<(String, i32)>,
 }
 
 #[derive(Debug)]
 enum Kind {
-    Avro(Box<avro::Schema>),
-    Protobuf(protobuf::Schema),
-    /// Protobuf whose schema does not compile, and why. The fields can still be shown by number.
+    Avro(avro_layout::Layout),
+    Protobuf(protobuf_layout::Layout),
+    /// Protobuf whose schema cannot be parsed, and why. The fields can still be shown by number.
     RawProtobuf(String),
     Json,
 }
@@ -47,7 +56,7 @@ pub enum SchemaError {
     Unsuitable(String),
     /// The schema exceeds a limit.
     #[error("it is too large: {0}")]
-    TooLarge(&'static str),
+    TooLarge(Cow<'static, str>),
 }
 
 impl SchemaError {
@@ -65,48 +74,57 @@ pub struct Reference {
     pub text: String,
 }
 
-/// Counts the memory that a library will need for a schema, before the library gets it.
-#[derive(Debug, Default)]
-pub struct SchemaBudget {
-    used: usize,
-}
-
-impl SchemaBudget {
-    const MAX_BYTES: usize = 16 << 20;
-    /// About the size of a parsed type, field or symbol, without its name.
-    const PART_BYTES: usize = 512;
-
-    /// Counts `copies` of a type, field or symbol whose full name has this length.
-    pub fn charge(&mut self, copies: usize, name_bytes: usize) -> Result<(), SchemaError> {
-        self.used += copies * (Self::PART_BYTES + 2 * name_bytes);
-        if self.used > Self::MAX_BYTES {
-            Err(SchemaError::TooLarge("it has too many types and fields"))
-        } else {
-            Ok(())
-        }
+/// Parses a schema of a type as the registry names it. Each of `references` comes after those that it refers to.
+pub fn layout(schema_type: &str, text: &str, references: &[Reference]) -> Result<Layout, SchemaError> {
+    // The console runs inside a broker, and the largest schemas take a hundred megabytes while they are parsed.
+    static PARSING: Mutex<()> = Mutex::new(());
+    let format = match Format::from_name(schema_type) {
+        Some(Format::Json) => return Ok(Layout::Json),
+        Some(format) => format,
+        None => return Err(SchemaError::invalid(format!("schemas of type {schema_type} are not supported"))),
+    };
+    let dependencies = Vec::from_iter(references.iter().map(|it| Dependency { name: &it.name, text: &it.text }));
+    let _turn = PARSING.lock().unwrap_or_else(PoisonError::into_inner);
+    match schemas::Schema::parse_stored(format, text, &dependencies) {
+        Ok(schema) => Ok(schema.layout()),
+        Err(Invalid::Malformed(reason)) => Err(SchemaError::invalid(reason)),
+        Err(Invalid::TooLarge(reason)) => Err(SchemaError::TooLarge(reason.into())),
     }
 }
 
 impl Schema {
-    /// Parses a schema of a type as the registry names it. Each of `references` comes after those that it refers to.
+    /// Takes what [`layout`] does.
     pub(crate) fn parse(schema_type: &str, text: &str, references: &[Reference]) -> Result<Self, SchemaError> {
-        let mut budget = SchemaBudget::default();
-        let kind = match schema_type {
-            "AVRO" => Kind::Avro(Box::new(avro::Schema::parse(text, references, &mut budget)?)),
-            "PROTOBUF" => match protobuf::Schema::parse(text, references, &mut budget) {
-                Ok(schema) => Kind::Protobuf(schema),
-                Err(error) => return Ok(Self { kind: Kind::RawProtobuf(error.to_string()), bytes: 0 }),
-            },
-            "JSON" => Kind::Json,
-            other => return Err(SchemaError::invalid(format!("schemas of type {other} are not supported"))),
+        let text_bytes = text.len() + references.iter().map(|it| it.text.len()).sum::<usize>();
+        let (kind, name_bytes) = match layout(schema_type, text, references) {
+            Ok(Layout::Avro(layout)) => {
+                let name_bytes = layout.named.iter().map(|it| it.name.len()).sum();
+                (Kind::Avro(layout), name_bytes)
+            }
+            Ok(Layout::Protobuf(layout)) => {
+                let name_bytes = layout.messages.iter().map(|it| it.name.len()).sum();
+                (Kind::Protobuf(layout), name_bytes)
+            }
+            Ok(Layout::Json) => (Kind::Json, 0),
+            Err(error) if schema_type == "PROTOBUF" => (Kind::RawProtobuf(error.to_string()), 0),
+            Err(error) => return Err(error),
         };
-        Ok(Self { kind, bytes: budget.used })
+        let is_kept = matches!(kind, Kind::Avro(_) | Kind::Protobuf(_));
+        let bytes = if is_kept { EXPANSION * text_bytes + name_bytes } else { 0 };
+        Ok(Self { kind, bytes, version: None })
+    }
+
+    pub(crate) fn is_protobuf(&self) -> bool {
+        matches!(self.kind, Kind::Protobuf(_))
     }
 
     /// Says why fields are shown by number although the registry has a schema.
     pub fn warning(&self) -> Option<String> {
         match &self.kind {
             Kind::RawProtobuf(reason) => Some(format!("fields are shown by number, because {reason}")),
+            Kind::Protobuf(layout) => {
+                Some(format!("fields of the unknown type {:.300} are shown by number", layout.unknown_type.as_ref()?))
+            }
             _ => None,
         }
     }
@@ -115,8 +133,8 @@ impl Schema {
     pub(crate) fn write(&self, payload: &[u8], is_whole: bool, out: &mut Output) -> Written {
         match &self.kind {
             Kind::Avro(schema) => avro::write(schema, payload, out),
-            Kind::Protobuf(schema) => protobuf::write(Some(schema), payload, is_whole, out),
-            Kind::RawProtobuf(_) => protobuf::write(None, payload, is_whole, out),
+            Kind::Protobuf(schema) => protobuf::write(schema, payload, is_whole, out),
+            Kind::RawProtobuf(_) => protobuf::write(&protobuf_layout::Layout::default(), payload, is_whole, out),
             Kind::Json => json::compact(payload, is_whole, out),
         }
     }

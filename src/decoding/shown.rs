@@ -21,6 +21,10 @@ const LONG_TEXT_BYTES: usize = 1 << 20;
 pub struct Shown {
     /// The schema that the value names.
     pub schema_id: Option<SchemaId>,
+    /// A subject and a version that have this schema, if the registry tells.
+    pub version: Option<(String, i32)>,
+    /// The Avro type or the Protobuf message that it was decoded as.
+    pub type_name: Option<String>,
     /// The text, which ends with `…` if there is more.
     pub text: String,
     /// Why the value was not decoded with that schema or the chosen decoder, or not completely.
@@ -118,7 +122,7 @@ fn start(bytes: &[u8], length: usize) -> (&[u8], bool) {
 /// Decodes a value with the schema that it names, and says whether the text is all of it. The error has no text.
 fn decode(stored: Stored<'_>, is_whole: bool, schemas: &Schemas, max_bytes: usize) -> Result<(Shown, bool), Shown> {
     let (id, payload) = stored.split().ok_or_else(Shown::default)?;
-    let shown = |text, problem| Shown { schema_id: Some(id), text, problem };
+    let shown = |text, problem| Shown { schema_id: Some(id), text, problem, ..Shown::default() };
     let schema = match schemas.get(&id) {
         Some(Ok(schema)) => schema,
         Some(Err(error)) => return Err(shown(String::new(), Some(format!("schema {id} cannot be used: {error}")))),
@@ -131,7 +135,8 @@ fn decode(stored: Stored<'_>, is_whole: bool, schemas: &Schemas, max_bytes: usiz
         Err(DecodeError::Truncated) if !is_whole => false,
         Err(error) => return Err(shown(String::new(), Some(format!("not decoded, because {error}")))),
     };
-    Ok((shown(out.into_text(), schema.warning()), is_all))
+    let (version, type_name) = (schema.version.clone(), out.types.name.take());
+    Ok((Shown { version, type_name, ..shown(out.into_text(), schema.warning()) }, is_all))
 }
 
 fn marked(mut shown: Shown, is_all: bool) -> Shown {

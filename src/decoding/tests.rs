@@ -1,6 +1,7 @@
 //! Values are encoded by the libraries, or by hand from the specifications.
 
 mod avro;
+mod copies;
 mod encoder;
 mod protobuf;
 mod registry;
@@ -10,7 +11,9 @@ use std::sync::Arc;
 use crate::output::Output;
 use crate::schema::Reference;
 use crate::shown::{long, short};
-use crate::{DecodeError, Decoder, Field, LONG_BYTES, MAX_DECODED_BYTES, Schema, SchemaError, SchemaId, Schemas};
+use crate::{
+    DecodeError, Decoder, Detail, Field, LONG_BYTES, MAX_DECODED_BYTES, Schema, SchemaError, SchemaId, Schemas,
+};
 
 impl Schema {
     /// Decodes the bytes after the schema id.
@@ -86,8 +89,8 @@ fn a_chosen_decoder_gives_pages_and_commands_the_same_text_or_cause() {
         (Decoder::Json, b"{", "it is not JSON"),
     ];
     for (decoder, bytes, expected) in cases {
-        let decoded = decoder.decode(bytes.into(), 100, |_| Err(SchemaError::NoRegistry));
-        assert_eq!(decoded.map_or_else(|error| error.to_string(), Option::unwrap), expected);
+        let decoded = decoder.decode(bytes.into(), 100, Detail::Plain, |_| Err(SchemaError::NoRegistry));
+        assert_eq!(decoded.map_or_else(|error| error.to_string(), |it| it.unwrap().text), expected);
         let shown = decoder.short(bytes.into(), &Schemas::new());
         assert_eq!(shown.problem.unwrap_or(shown.text), expected);
     }

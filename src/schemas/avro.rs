@@ -2,6 +2,7 @@
 
 mod compatibility;
 mod defaults;
+pub mod layout;
 mod name;
 mod parser;
 mod printer;

@@ -14,9 +14,11 @@ mod protobuf;
 #[cfg(test)]
 mod tests;
 
+pub use avro::layout as avro_layout;
 pub use forms::Search;
 use limits::{Budget, check_size};
 pub use limits::{MAX_DEPTH, MAX_PROBLEMS, MAX_PROTOBUF_DEPTH, MAX_STEPS, MAX_TEXT_BYTES, MAX_TOTAL_BYTES};
+pub use protobuf::layout as protobuf_layout;
 
 type Result<T, E = Invalid> = std::result::Result<T, E>;
 
@@ -102,6 +104,17 @@ enum Parsed {
     Avro(avro::Schema),
     Json(json_schema::Schema),
     Protobuf(protobuf::Schema),
+}
+
+/// What reading and writing values needs of a schema.
+#[derive(Debug)]
+pub enum Layout {
+    /// Avro's binary encoding.
+    Avro(avro_layout::Layout),
+    /// JSON text.
+    Json,
+    /// Protobuf's encoding.
+    Protobuf(protobuf_layout::Layout),
 }
 
 impl Schema {
@@ -209,6 +222,15 @@ impl Schema {
             (Parsed::Avro(schema), "resolved") => avro::print(schema, avro::Style::Resolved).map(Some),
             (Parsed::Protobuf(schema), "serialized") => schema.serialized().map(Some),
             _ => Ok(None),
+        }
+    }
+
+    /// Returns how the schema's values are encoded.
+    pub fn layout(&self) -> Layout {
+        match &self.parsed {
+            Parsed::Avro(schema) => Layout::Avro(avro_layout::Layout::of(schema)),
+            Parsed::Json(_) => Layout::Json,
+            Parsed::Protobuf(schema) => Layout::Protobuf(protobuf_layout::Layout::of(schema)),
         }
     }
 

@@ -9,6 +9,7 @@ mod decode;
 mod encode;
 mod form;
 mod index;
+pub mod layout;
 mod lexer;
 mod link;
 mod maps;

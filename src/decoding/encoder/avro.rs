@@ -2,186 +2,249 @@
 
 mod logical;
 
-use apache_avro::schema::{DecimalSchema, InnerDecimalSchema, RecordSchema, SchemaKind, UuidSchema};
-use apache_avro::{Schema as Type, Uuid};
+use indexmap::IndexMap;
+use schemas::avro_layout::{Field, Layout, Type};
 
 use super::tree::Json;
 use super::{EncodeError, Encoded, check_size, write_zigzag};
-use crate::avro::Schema;
+use crate::Types;
 use crate::output::MAX_DEPTH;
+use crate::types::{Pointer, find_named};
 
 /// Reading this much text counts as one step.
 const STEP_BYTES: usize = 16;
 
-pub fn write(schema: &Schema, json: &Json<'_>, max_steps: usize, out: &mut Vec<u8>) -> Encoded {
-    let mut writer = Writer { schema, out, steps_left: max_steps, is_in_default: false };
-    let written = writer.value(&schema.root, json, 0);
+pub fn write(layout: &Layout, json: &Json<'_>, types: &Types, max_steps: usize, out: &mut Vec<u8>) -> Encoded {
+    let pointer = Pointer::new(*types != Types::default());
+    let mut writer = Writer { layout, types, pointer, out, steps_left: max_steps, is_in_default: false };
+    let written = writer.value(&layout.root, json, 0);
     if writer.steps_left == 0 { Err(EncodeError::too_complex()) } else { written }
 }
 
+/// Returns the index of the root's branch with this name. A root that is no union is its only branch.
+pub fn root_named(layout: &Layout, name: &str) -> Option<usize> {
+    let root = &layout.root;
+    branch_named(layout, if let Type::Union(branches) = root { branches } else { std::slice::from_ref(root) }, name)
+}
+
+fn branch_named(layout: &Layout, branches: &[Type], name: &str) -> Option<usize> {
+    find_named(name, branches.iter().map(|branch| layout.name(branch)).zip(0..))
+}
+
 struct Writer<'a> {
-    schema: &'a Schema,
+    layout: &'a Layout,
+    types: &'a Types,
+    pointer: Pointer,
     out: &'a mut Vec<u8>,
     steps_left: usize,
     /// A default has the form of the underlying type, not of the logical one.
     is_in_default: bool,
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
     fn spend(&mut self, steps: usize) -> Encoded {
         self.steps_left = self.steps_left.saturating_sub(steps);
         if self.steps_left == 0 { Err(EncodeError::too_complex()) } else { check_size(self.out) }
     }
 
-    fn value(&mut self, schema: &Type, json: &Json<'_>, depth: usize) -> Encoded {
+    fn value(&mut self, of: &Type, json: &Json<'_>, depth: usize) -> Encoded {
         self.spend(match json {
             _ if depth > MAX_DEPTH => usize::MAX,
             Json::String(text) => 1 + text.len() / STEP_BYTES,
             Json::Number(digits) => 1 + digits.len() / STEP_BYTES,
             _ => 1,
         })?;
-        let schema = match schema {
-            Type::Ref { name } => self.schema.named(name).ok_or_else(|| EncodeError::new("its type is unknown"))?,
-            other => other,
-        };
-        let count = match schema {
-            Type::Union(union) => return self.union(union.variants(), json, depth),
-            Type::Record(record) => return self.record(record, json, depth + 1),
-            Type::Array(array) => {
+        let count = match self.layout.resolved(of) {
+            Type::Union(branches) => return self.union(branches, json, depth),
+            Type::Record(fields) => return self.record(self.layout.name(of), fields, json, depth + 1),
+            Type::Array(of) => {
                 let items = json.array()?;
                 write_zigzag(items.len() as i64, self.out);
                 for (index, item) in items.iter().enumerate() {
-                    self.value(&array.items, item, depth + 1).map_err(|error| error.within(index))?;
+                    self.part(index, of, item, depth + 1)?;
                 }
                 items.len()
             }
-            Type::Map(map) => {
+            Type::Map(of) => {
                 let members = json.object()?;
                 write_zigzag(members.len() as i64, self.out);
                 for (name, value) in members {
                     write_bytes(name.as_bytes(), self.out);
-                    self.value(&map.types, value, depth + 1).map_err(|error| error.within(name))?;
+                    self.part(name, of, value, depth + 1)?;
                 }
                 members.len()
             }
-            _ => return scalar(schema, json, self.is_in_default, self.out),
+            Type::Logical(_, underlying) if self.is_in_default => return scalar(underlying, json, self.out),
+            Type::Logical(meaning, underlying) => return logical::write(*meaning, underlying, json, self.out),
+            other => return scalar(other, json, self.out),
         };
         // An empty block ends an array or a map.
         self.out.extend((count > 0).then_some(0));
         Ok(())
     }
 
-    fn record(&mut self, record: &RecordSchema, json: &Json<'_>, depth: usize) -> Encoded {
+    /// Writes a field, an item or the value of an entry.
+    fn part(&mut self, step: impl std::fmt::Display, of: &Type, json: &Json<'_>, depth: usize) -> Encoded {
+        self.pointer.enter(&step);
+        let written = self.value(of, json, depth);
+        self.pointer.leave();
+        written.map_err(|error| error.within(step))
+    }
+
+    fn record(&mut self, record: &str, fields: &IndexMap<String, Field>, json: &Json<'_>, depth: usize) -> Encoded {
         let members = json.object()?;
-        self.spend(members.len().min(record.fields.len()))?;
-        if let Some(name) = members.keys().find(|name| !record.lookup.contains_key(*name)) {
-            return Err(EncodeError::new(format!("{} has no such field", record.name)).within(name));
+        self.spend(members.len().min(fields.len()))?;
+        if let Some(name) = members.keys().find(|name| !fields.contains_key(*name)) {
+            return Err(EncodeError::new(format!("{record:.300} has no such field")).within(name));
         }
-        for field in &record.fields {
-            let written = match (members.get(&field.name), Schema::default_of(field)) {
-                (Some(value), _) => self.value(&field.schema, value, depth),
-                (None, Some(default)) => self.default(&field.schema, default, depth),
-                (None, None) => Err(EncodeError::new("it is missing, and has no default")),
-            };
-            written.map_err(|error| error.within(&field.name))?;
+        for (name, field) in fields {
+            match (members.get(name), &field.default) {
+                (Some(value), _) => self.part(name, &field.of, value, depth)?,
+                (None, Some(default)) => self.default(&field.of, default, depth).map_err(|error| error.within(name))?,
+                (None, None) => return Err(EncodeError::new("it is missing, and has no default").within(name)),
+            }
         }
         Ok(())
     }
 
-    fn default(&mut self, schema: &Type, text: &str, depth: usize) -> Encoded {
+    fn default(&mut self, of: &Type, text: &str, depth: usize) -> Encoded {
         self.spend(text.len() / STEP_BYTES)?;
         let json = Json::parse(text)?;
         let was_in_default = std::mem::replace(&mut self.is_in_default, true);
-        let written = self.value(schema, &json, depth);
+        let written = self.value(of, &json, depth);
         self.is_in_default = was_in_default;
         written
     }
 
-    /// Writes the first branch that takes the value. Failing that, `{"TYPE": VALUE}` names one, as in Avro's own JSON.
+    /// Returns the branch that the union at this place had when the value was decoded.
+    fn former_branch(&self) -> Option<&'a str> {
+        match self.pointer.get()? {
+            _ if self.is_in_default => None,
+            "" => self.types.name.as_deref(),
+            pointer => self.types.branches.get(pointer).map(String::as_str),
+        }
+    }
+
+    /// Writes the branch that a copy had, or else the one that takes the value. Failing that, `{"TYPE": VALUE}` names
+    /// one, as in Avro's own JSON.
     fn union(&mut self, branches: &[Type], json: &Json<'_>, depth: usize) -> Encoded {
         self.spend(branches.len())?;
-        let mut attempts = Vec::from_iter(branches.iter().enumerate().map(|(index, branch)| (index, branch, json)));
-        if !self.is_in_default {
-            // These would round a number, or take text for bytes, which another branch may keep as it is.
-            attempts.sort_by_key(|(_, branch, _)| match branch {
-                Type::Double | Type::Bytes | Type::Fixed(_) => 1,
-                Type::Float => 2,
-                _ => 0,
-            });
+        if let Some(name) = self.former_branch().filter(|_| !matches!(json, Json::Null)) {
+            let has_several_named = branches.iter().filter(|branch| matches!(branch, Type::Named(_))).count() > 1;
+            match branch_named(self.layout, branches, name) {
+                Some(index) => match self.branch(branches, index, json, depth) {
+                    // An edit may have made a number of a string, but no record becomes another unasked.
+                    Err(_) if !matches!(branches[index], Type::Named(_)) || self.wrapped(branches, json).is_some() => {}
+                    written => return written,
+                },
+                None if has_several_named
+                    && matches!(json, Json::Object(_))
+                    && self.wrapped(branches, json).is_none() =>
+                {
+                    return Err(EncodeError::new(format!("it is a {name}, which the union does not have")));
+                }
+                None => {}
+            }
         }
-        if let Json::Object(members) = json
-            && let (1, Some((name, value))) = (members.len(), members.first())
-            && let Some(index) = branches.iter().position(|branch| branch_name(branch) == *name)
-        {
-            attempts.push((index, &branches[index], value));
+        let mut errors = Vec::new();
+        if self.only_fitting_branch(branches, json, depth, &mut errors)? {
+            return Ok(());
         }
-        let (start, mut errors) = (self.out.len(), Vec::new());
-        for (index, branch, json) in attempts {
-            write_zigzag(index as i64, self.out);
-            match self.value(branch, json, depth) {
+        if let Some((index, value)) = self.wrapped(branches, json) {
+            match self.branch(branches, index, value, depth) {
                 Ok(()) => return Ok(()),
-                Err(_) if matches!(branch, Type::Null) => {}
+                Err(error) if error.is_ambiguous => return Err(error),
                 Err(error) => errors.push(error),
             }
-            self.out.truncate(start);
         }
         // The branch that got furthest is most likely the one that was meant.
         let is_only = errors.len() == 1;
         Err(match errors.into_iter().max_by_key(|error| error.path.len()) {
             Some(error) if is_only || !error.path.is_empty() => error,
-            _ => json.is_not(&Vec::from_iter(branches.iter().map(branch_name)).join(" or ")),
+            _ => json.is_not(&Vec::from_iter(branches.iter().map(|branch| self.layout.name(branch))).join(" or ")),
         })
     }
-}
 
-/// Returns the name of a named type, or else that of the underlying one.
-fn branch_name(schema: &Type) -> String {
-    if let Some(name) = schema.name() {
-        return name.fullname(None);
+    /// Writes the first branch that takes the value, and returns true if there is one. If two records, maps or enums
+    /// take it, either could change its meaning.
+    fn only_fitting_branch(
+        &mut self,
+        branches: &[Type],
+        json: &Json<'_>,
+        depth: usize,
+        errors: &mut Vec<EncodeError>,
+    ) -> Encoded<bool> {
+        let layout = self.layout;
+        let mut order = Vec::from_iter(0..branches.len());
+        if !self.is_in_default {
+            // These would round a number, or take text for bytes, which another branch may keep as it is.
+            order.sort_by_key(|index| match layout.resolved(&branches[*index]) {
+                Type::Double | Type::Bytes | Type::Fixed(_) => 1,
+                Type::Float => 2,
+                _ => 0,
+            });
+        }
+        let mut first_fitting = None;
+        for index in order {
+            let branch = &branches[index];
+            let can_rival = matches!(layout.resolved(branch), Type::Record(_) | Type::Map(_) | Type::Enum(_));
+            if first_fitting.is_some() && !can_rival {
+                continue;
+            }
+            match (self.branch(branches, index, json, depth), first_fitting) {
+                (Ok(()), Some(first)) => return Err(ambiguous(layout.name(first), layout.name(branch))),
+                (Ok(()), None) if can_rival && !self.is_in_default => first_fitting = Some(branch),
+                (Ok(()), None) => return Ok(true),
+                (Err(error), _) if error.is_ambiguous => return Err(error),
+                (Err(_), _) if matches!(branch, Type::Null) => {}
+                (Err(error), _) => errors.push(error),
+            }
+        }
+        Ok(first_fitting.is_some())
     }
-    let kind = match schema {
-        Type::Date | Type::TimeMillis => SchemaKind::Int,
-        Type::TimeMicros | Type::TimestampMillis | Type::TimestampMicros | Type::TimestampNanos => SchemaKind::Long,
-        Type::LocalTimestampMillis | Type::LocalTimestampMicros | Type::LocalTimestampNanos => SchemaKind::Long,
-        Type::Uuid(UuidSchema::String) => SchemaKind::String,
-        Type::Uuid(_) | Type::Decimal(_) | Type::BigDecimal => SchemaKind::Bytes,
-        other => other.into(),
-    };
-    format!("{kind:?}").to_lowercase()
+
+    /// Writes a branch with its index, or nothing if the value does not fit.
+    fn branch(&mut self, branches: &[Type], index: usize, json: &Json<'_>, depth: usize) -> Encoded {
+        let start = self.out.len();
+        write_zigzag(index as i64, self.out);
+        self.value(&branches[index], json, depth).inspect_err(|_| self.out.truncate(start))
+    }
+
+    /// Returns the index of the branch and the value in `{"TYPE": VALUE}`.
+    fn wrapped<'j>(&self, branches: &[Type], json: &'j Json<'j>) -> Option<(usize, &'j Json<'j>)> {
+        let Json::Object(members) = json else { return None };
+        let (name, value) = members.first().filter(|_| members.len() == 1)?;
+        Some((branches.iter().position(|branch| self.layout.name(branch) == name)?, value))
+    }
 }
 
-fn scalar(schema: &Type, json: &Json<'_>, is_default: bool, out: &mut Vec<u8>) -> Encoded {
-    let uuid = || Uuid::parse_str(json.string()?).map_err(|_| json.is_not("a UUID"));
-    match schema {
-        Type::Null if matches!(json, Json::Null) => {}
-        Type::Null => return Err(json.is_not("null")),
+fn ambiguous(one: &str, other: &str) -> EncodeError {
+    let reason = format!(r#"it fits both {one} and {other}: name the type, as in {{"{one}": ...}}"#);
+    EncodeError { is_ambiguous: true, ..EncodeError::new(reason) }
+}
+
+fn scalar(of: &Type, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+    match of {
         Type::Boolean => out.push(json.boolean()?.into()),
         Type::Int => write_zigzag(json.integer::<i32>()?.into(), out),
         Type::Long => write_zigzag(json.integer()?, out),
         Type::Float => out.extend(json.float::<f32>()?.to_le_bytes()),
         Type::Double => out.extend(json.float::<f64>()?.to_le_bytes()),
-        Type::Uuid(UuidSchema::String) if !is_default => write_bytes(uuid()?.to_string().as_bytes(), out),
-        Type::Uuid(UuidSchema::Fixed(_)) if !is_default => out.extend(uuid()?.as_bytes()),
-        Type::Decimal(decimal) if !is_default => logical::decimal(decimal, json, out)?,
-        Type::BigDecimal if !is_default => logical::big_decimal(json, out)?,
-        Type::Duration(_) if !is_default => logical::duration(json, out)?,
-        Type::String | Type::Uuid(UuidSchema::String) => write_bytes(json.string()?.as_bytes(), out),
-        Type::Fixed(fixed)
-        | Type::Duration(fixed)
-        | Type::Uuid(UuidSchema::Fixed(fixed))
-        | Type::Decimal(DecimalSchema { inner: InnerDecimalSchema::Fixed(fixed), .. }) => match binary(json)? {
-            bytes if bytes.len() == fixed.size => out.extend(bytes),
-            _ => return Err(json.is_not(&format!("{} bytes long", fixed.size))),
+        Type::String => write_bytes(json.string()?.as_bytes(), out),
+        Type::Bytes => write_bytes(&binary(json)?, out),
+        Type::Fixed(size) => match binary(json)? {
+            bytes if bytes.len() == *size => out.extend(bytes),
+            _ => return Err(json.is_not(&format!("{size} bytes long"))),
         },
-        Type::Bytes | Type::Uuid(_) | Type::Decimal(_) | Type::BigDecimal => write_bytes(&binary(json)?, out),
-        Type::Enum(definition) => {
-            let (wanted, symbols) = (json.string()?, &definition.symbols);
-            let Some(index) = symbols.iter().position(|symbol| symbol == wanted) else {
-                return Err(json.is_not(&format!("one of {}", symbols[..symbols.len().min(100)].join(", "))));
+        Type::Enum(symbols) => {
+            let Some(index) = symbols.get_index_of(json.string()?) else {
+                let first = Vec::from_iter(symbols.iter().take(100).map(String::as_str));
+                return Err(json.is_not(&format!("one of {}", first.join(", "))));
             };
             write_zigzag(index as i64, out);
         }
-        _ => write_zigzag(logical::time(schema, json)?, out),
+        _ if matches!(json, Json::Null) => {}
+        _ => return Err(json.is_not("null")),
     }
     Ok(())
 }

@@ -9,9 +9,9 @@ use crate::schema::{Reference, Schema, SchemaError};
 use crate::{Encoder, SchemaId, subject};
 
 /// The maximum number of schemas that one schema refers to, directly or not.
-const MAX_REFERENCES: usize = 100;
-/// The maximum length of the text of a schema and its references.
-const MAX_TEXT_BYTES: usize = 1 << 20;
+const MAX_REFERENCES: usize = 1_000;
+/// The maximum length of a chain of references.
+const MAX_DEPTH: usize = 100;
 /// No further reference is requested after this time.
 const TIMEOUT_MS: u64 = 30_000;
 
@@ -23,6 +23,7 @@ type Fetch<'a> = &'a dyn Fn(&str) -> Result<Option<String>, SchemaError>;
 struct Response {
     id: Option<i32>,
     subject: Option<String>,
+    version: Option<i32>,
     rule_set: Option<serde_json::Value>,
     /// Absent for Avro.
     schema_type: Option<String>,
@@ -57,9 +58,11 @@ pub fn schema(id: SchemaId, topic: Option<&str>, fetch: Fetch<'_>) -> Result<Sch
     let schema_type = root.schema_type.as_deref().unwrap_or("AVRO");
     // JSON is read without its schema.
     if schema_type != "JSON" {
-        download.follow(&root.subject.unwrap_or_default(), root.references.unwrap_or_default())?;
+        download.follow(root.subject.as_deref().unwrap_or_default(), root.references.unwrap_or_default(), 0)?;
     }
-    Schema::parse(schema_type, &root.schema, &download.references)
+    let mut schema = Schema::parse(schema_type, &root.schema, &download.references)?;
+    schema.version = root.subject.zip(root.version);
+    Ok(schema)
 }
 
 pub fn encoder(
@@ -77,7 +80,7 @@ pub fn encoder(
         return Err(SchemaError::Unsuitable("it has rules, which only a serializer can run".to_owned()));
     }
     let id = root.id.ok_or_else(|| SchemaError::Unavailable("the response has no id".to_owned()))?;
-    download.follow(root.subject.as_deref().unwrap_or(subject), root.references.unwrap_or_default())?;
+    download.follow(root.subject.as_deref().unwrap_or(subject), root.references.unwrap_or_default(), 0)?;
     Encoder::new(id, root.schema_type.as_deref().unwrap_or("AVRO"), &root.schema, &download.references, message)
 }
 
@@ -102,16 +105,16 @@ impl<'a> Download<'a> {
         }
     }
 
-    fn follow(&mut self, referrer: &str, links: Vec<Link>) -> Result<(), SchemaError> {
+    fn follow(&mut self, referrer: &str, links: Vec<Link>, depth: usize) -> Result<(), SchemaError> {
         if links.len() > MAX_REFERENCES {
-            return Err(SchemaError::TooLarge("it refers to too many other schemas"));
+            return Err(SchemaError::TooLarge("it refers to too many other schemas".into()));
         }
         for Link { name, subject, version } in links {
             if !self.names.insert(name.clone()) {
                 continue;
             }
-            if self.names.len() > MAX_REFERENCES {
-                return Err(SchemaError::TooLarge("it refers to too many other schemas"));
+            if self.names.len() > MAX_REFERENCES || depth == MAX_DEPTH {
+                return Err(SchemaError::TooLarge("it refers to too many other schemas".into()));
             }
             let subject = subject::referred(referrer, &subject);
             let missing = || SchemaError::invalid(format!("the registry has no version {version} of {subject}"));
@@ -119,7 +122,7 @@ impl<'a> Download<'a> {
             let version = if version < 0 { "latest".to_owned() } else { format!("{version}?deleted=true") };
             let path = format!("/subjects/{}/versions/{version}", subject::escaped(&subject));
             let response = self.get(&path)?.ok_or_else(missing)?;
-            self.follow(&subject, response.references.unwrap_or_default())?;
+            self.follow(&subject, response.references.unwrap_or_default(), depth + 1)?;
             self.references.push(Reference { name, text: response.schema });
         }
         Ok(())
@@ -130,11 +133,13 @@ impl<'a> Download<'a> {
             return Err(SchemaError::Unavailable("it timed out".to_owned()));
         }
         let Some(body) = (self.fetch)(path)? else { return Ok(None) };
-        self.text_bytes += body.len();
-        if self.text_bytes > MAX_TEXT_BYTES {
-            return Err(SchemaError::TooLarge("with its references, it is longer than 1 MiB"));
-        }
         let not_a_schema = |_| SchemaError::Unavailable("the response is not a schema".to_owned());
-        serde_json::from_str(&body).map(Some).map_err(not_a_schema)
+        let response: Response = serde_json::from_str(&body).map_err(not_a_schema)?;
+        self.text_bytes += response.schema.len();
+        if self.text_bytes > schemas::MAX_TOTAL_BYTES {
+            let limit = schemas::MAX_TOTAL_BYTES >> 20;
+            return Err(SchemaError::TooLarge(format!("with its references, it is longer than {limit} MiB").into()));
+        }
+        Ok(Some(response))
     }
 }

@@ -124,26 +124,20 @@ fn a_few_bytes_cannot_stand_for_unbounded_output_or_depth() {
     let text = long(&value, &schemas).text;
     assert!(text.len() < 2 << 20 && text.ends_with('…'));
     assert_eq!(decode(&record("A", &[("a", json!("A"))]), &[]), Err(DecodeError::TooDeep));
-    assert_eq!(decode(&json!({"type": "fixed", "name": "F", "size": 1u64 << 50}), &[]), Err(DecodeError::Truncated));
+    assert_eq!(decode(&json!({"type": "fixed", "name": "F", "size": i32::MAX}), &[]), Err(DecodeError::Truncated));
     let decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 9});
     assert!(decode(&decimal, &[number(100_000), vec![1; 100_000]].concat()).is_err());
 }
 
 #[test]
-fn a_schema_cannot_make_the_parser_copy_or_recurse_without_bound() {
-    let nested = |levels| (0..levels).fold(json!("int"), |inner, _| json!({"type": "array", "items": inner}));
-    assert!(parse(&nested(98)).is_ok());
-    assert!(matches!(parse(&nested(120)), Err(SchemaError::TooLarge(_))));
-    let records = |inner, levels| (0..levels).fold(inner, |inner, level| record(&format!("R{level}"), &[("a", inner)]));
-    assert!(parse(&records(json!("int"), 32)).is_ok());
-    let symbols: Vec<String> = (0..5_000).map(|index| format!("S{index}")).collect();
-    let wide = json!({"type": "enum", "name": "E", "symbols": symbols});
-    assert!(parse(&wide).is_ok());
-    assert!(matches!(parse(&records(wide, 30)), Err(SchemaError::TooLarge(_))));
-    let own_default = json!({"type": "record", "name": "A", "fields": [{"name": "a", "type": "A", "default": {}}]});
-    assert!(parse(&own_default).is_ok());
-    let copy = record("R", &[("a", record("record", &[])), ("b", json!({"type": "record"}))]);
-    assert!(matches!(parse(&copy), Err(SchemaError::Invalid(_))));
+fn what_a_registry_takes_can_be_used() {
+    let nested = (0..150).fold(json!("int"), |inner, _| json!({"type": "array", "items": inner}));
+    assert_eq!(decode(&nested, &[0]).unwrap(), "[]");
+    let from_database = record("my-db.Größe", &[("later", json!("Later")), ("b", record("Later", &[]))]);
+    assert_eq!(decode(&from_database, &[]).unwrap(), r#"{"later":{},"b":{}}"#);
+    assert_eq!(encode(&from_database, r#"{"later":{},"b":{}}"#), b"");
+    let invalid_decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 1, "scale": 2});
+    assert_eq!(decode(&invalid_decimal, b"\x02a").unwrap(), r#""a""#);
 }
 
 proptest! {

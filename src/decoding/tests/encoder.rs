@@ -49,6 +49,41 @@ fn an_avro_union_takes_the_branch_that_loses_nothing_or_the_named_one() {
 }
 
 #[test]
+fn a_value_that_fits_two_records_must_name_one() {
+    let record = |name: &str| json!({"type": "record", "name": name, "fields": [{"name": "n", "type": "int"}]});
+    let schema = json!({"type": "array", "items": ["null", record("Payment"), record("Refund")]}).to_string();
+    let cases = r#"[{"n":1}] => field 0: it fits both Payment and Refund
+        [{"Refund":{"n":1}},null] => [{"n":1},null]"#;
+    check("AVRO", &schema, cases);
+}
+
+#[test]
+fn protobuf_takes_the_standard_json_of_well_known_types() {
+    let files = ["any", "duration", "field_mask", "struct", "wrappers"];
+    let imports = files.map(|file| format!("import 'google/protobuf/{file}.proto';")).concat();
+    let schema = format!(
+        "syntax = 'proto3'; package google.protobuf.test; {imports} import 'google/type/money.proto';
+        message M {{ Int64Value i = 1; Duration d = 2; Struct s = 3; Value v = 4; FieldMask f = 5; Any a = 6;
+        google.type.Money m = 7; bytes b = 8; float x = 9; }}"
+    );
+    let cases = r#"{"i":"5","b":"_w","x":"1.5"} => {"i":{"value":5},"b":"/w==","x":1.5}
+        {"i":0} => {"i":{}}
+        {"d":"-1.5s"} => {"d":{"seconds":-1,"nanos":-500000000}}
+        {"d":"3"} => field d: "3" is not a duration
+        {"s":{"5":[null]}} => {"s":{"fields":{"5":{"list_value":{"values":[{"null_value":"NULL_VALUE"}]}}}}}
+        {"s":{"fields":{"a":{"bool_value":true}}}}
+        {"s":{"fields":1}} => {"s":{"fields":{"fields":{"number_value":1.0}}}}
+        {"v":null} => {"v":{"null_value":"NULL_VALUE"}}
+        {"f":"a.userName,b"} => {"f":{"paths":["a.user_name","b"]}}
+        {"a":{"@type":"t/google.type.Money","units":1}} => {"a":{"type_url":"t/google.type.Money","value":"EAE="}}
+        {"a":{"@type":"t/google.protobuf.Duration","value":"1s"}} => {"a":{"type_url":"t/google.protobuf.Duration","value":"CAE="}}
+        {"a":{"@type":"t/Other"}} => field a: neither the schema nor its imports have the message Other
+        {"m":{"currencyCode":"EUR","units":"3"}} => {"m":{"1":"EUR","2":3}}
+        {"m":{"1":"EUR","2":18446744073709551615}}"#;
+    check("PROTOBUF", &schema, cases);
+}
+
+#[test]
 fn endless_defaults_and_exponential_unions_end() {
     let endless = r#"{"type": "record", "name": "A", "fields": [{"name": "a", "type": ["A"], "default": {}}]}"#;
     assert!(round_trip("AVRO", endless, "{}").contains("too many steps"));

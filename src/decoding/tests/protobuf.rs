@@ -2,11 +2,11 @@ use proptest::prelude::*;
 use prost_reflect::DynamicMessage;
 use prost_reflect::prost::Message as _;
 use prost_reflect::prost::encoding::encode_varint;
+use protox::file::{File, FileResolver, GoogleFileResolver};
 
 use super::{framed, references};
-use crate::schema::SchemaBudget;
 use crate::shown::short;
-use crate::{DecodeError, Encoder, SHORT_BYTES, Schema, protobuf};
+use crate::{DecodeError, Decoder, Detail, Encoder, Field, SHORT_BYTES, Schema};
 
 const ORDER: &str = r#"
     syntax = "proto3";
@@ -43,10 +43,51 @@ fn order() -> Schema {
     schema
 }
 
+/// The files of [`ORDER`], for a compiler.
+struct Files;
+
+impl FileResolver for Files {
+    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
+        match name {
+            "order.proto" => File::from_source(name, ORDER),
+            "address.proto" => File::from_source(name, IMPORTS[0].1),
+            "google/type/money.proto" => File::from_source(name, "package google.type; message Money {}"),
+            "confluent/meta.proto" => File::from_source(
+                name,
+                "package confluent; import 'google/protobuf/descriptor.proto'; message Meta { optional string doc = 1; }
+                extend google.protobuf.FieldOptions { optional Meta field_meta = 1088; }",
+            ),
+            _ => GoogleFileResolver::new().open_file(name),
+        }
+    }
+}
+
 /// Encodes an order that is given in Protobuf's text format, after the index of the first message.
 fn encoded(text: &str) -> Vec<u8> {
-    let schema = protobuf::Schema::parse(ORDER, &references(&IMPORTS), &mut SchemaBudget::default()).unwrap();
-    [vec![0], DynamicMessage::parse_text_format(schema.message(&[0]).unwrap(), text).unwrap().encode_to_vec()].concat()
+    let pool = protox::Compiler::with_file_resolver(Files).open_file("order.proto").unwrap().descriptor_pool();
+    let message = DynamicMessage::parse_text_format(pool.get_message_by_name("shop.Order").unwrap(), text);
+    [vec![0], message.unwrap().encode_to_vec()].concat()
+}
+
+#[test]
+fn a_search_finds_the_fields_that_are_left_out_as_defaults() {
+    let (value, schemas) = framed(order(), b"\0\x6a\0\x82\x01\x05\x0a\x03EUR");
+    let decoded = Decoder::Auto.decode((&value).into(), 1_000, Detail::Defaults, |id| schemas[&id].clone());
+    let text = decoded.unwrap().unwrap().text;
+    let has = |field: &str| field.parse::<Field>().unwrap().is_in(text.as_bytes());
+    for field in ["id=0", "ratio=0", "state=NEW", "raw=", "lines.item_name=", "total.currency_code=EUR"] {
+        assert!(has(field), "{field}: {text}");
+    }
+    assert!(!has("cash=false") && !has("next.id=0"), "{text}");
+}
+
+#[test]
+fn what_a_registry_takes_can_be_used() {
+    let schema = "syntax = 'proto3'; package my-db.2024; import 'missing.proto'; enum E { B = 1; }
+        message M { int32 a_b = 1; int32 aB = 2; int32 same = 2; E e = 3; map<bytes, bool> m = 19000; }";
+    let text = r#"{"a_b":1,"aB":2,"e":"B","m":[{"key":"AA==","value":true}]}"#;
+    let bytes = Encoder::new(1, "PROTOBUF", schema, &[], None).unwrap().encode(text.as_bytes()).unwrap();
+    assert_eq!(Schema::parse("PROTOBUF", schema, &[]).unwrap().decode(&bytes[5..]).unwrap(), text);
 }
 
 #[test]
@@ -116,20 +157,7 @@ fn depth_is_bounded() {
 }
 
 #[test]
-fn a_schema_cannot_make_the_compiler_copy_or_recurse_without_bound() {
-    let warning = |text: &str| Schema::parse("PROTOBUF", text, &[]).unwrap().warning();
-    let nested = |levels| "message M {".repeat(levels) + &"}".repeat(levels);
-    assert_eq!(warning(&nested(30)), None);
-    assert!(warning(&nested(20_000)).is_some());
-    let groups = "message M {".to_owned() + &"oneof o { group G = 1 {".repeat(10_000);
-    assert!(warning(&groups).is_some());
-    assert_eq!(warning(&format!("option (a) = {{ {}{} }};", "a {".repeat(20_000), "}".repeat(20_000))), None);
-    let fields: String = (1..1_000).map(|number| format!("optional int32 f{number} = {number};")).collect();
-    assert!(warning(&format!("message {} {{ {fields} }}", "M".repeat(50_000))).unwrap().contains("too large"));
-}
-
-#[test]
-fn the_longest_chain_of_imports_compiles_and_files_on_the_disk_are_not_read() {
+fn the_longest_chain_of_imports_is_parsed_and_files_on_the_disk_are_not_read() {
     let file = |index: usize| (format!("{index}"), format!("import public \"{}\";", index + 1));
     let files: Vec<(String, String)> = (0..100).map(file).collect();
     let files: Vec<(&str, &str)> = files.iter().map(|(name, text)| (name.as_str(), text.as_str())).collect();

@@ -1,4 +1,4 @@
-//! The files that can be imported without a reference. They are never served, so most only name their types.
+//! The files that can be imported without a reference. They are never served.
 
 use std::sync::LazyLock;
 
@@ -9,9 +9,11 @@ use super::tree::File;
 use super::{Index, decode, link, parser};
 use crate::limits::Budget;
 
+const DESCRIPTOR_PATH: &str = "google/protobuf/descriptor.proto";
+
 /// The file that defines the standard options.
 pub static DESCRIPTOR: LazyLock<Option<File>> = LazyLock::new(|| {
-    let mut file = file("google/protobuf/descriptor.proto")?;
+    let mut file = file(DESCRIPTOR_PATH)?;
     link::link(&mut file, &mut [], &Budget::default()).ok()?;
     Some(file)
 });
@@ -32,37 +34,73 @@ pub fn file(path: &str) -> Option<File> {
     let budget = &Budget::default();
     if path.starts_with("google/protobuf/") {
         let bytes = DescriptorPool::global().get_file_by_name(path)?.file_descriptor_proto().encode_to_vec();
-        return decode::file(&bytes, &Index::default(), budget).ok();
+        // An option marks the entries of maps. The file that defines it has none.
+        let index = if path == DESCRIPTOR_PATH { Index::default() } else { Index::of_standard_options() };
+        return decode::file(&bytes, &index, budget).ok();
     }
-    let text = match path.strip_suffix(".proto")? {
-        "confluent/meta" => META,
+    let (package, definitions) = match path.strip_suffix(".proto")? {
+        "confluent/meta" => return parser::parse(META, budget).ok(),
         // Older Python clients have the plural.
-        "confluent/type/decimal" | "confluent/types/decimal" => "package confluent.type; message Decimal {}",
-        "confluent/type/variant" => "package confluent.type; message Variant {}",
-        other => &format!("package google.type; {}", common_types(other.strip_prefix("google/type/")?)?),
+        "confluent/type/decimal" | "confluent/types/decimal" => {
+            ("confluent.type", "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }")
+        }
+        "confluent/type/variant" => ("confluent.type", "message Variant { bytes metadata = 1; bytes value = 2; }"),
+        other => ("google.type", common_types(other.strip_prefix("google/type/")?)?),
     };
-    parser::parse(text, budget).ok()
+    let file = parser::parse(&format!("syntax = 'proto3'; package {package}; {definitions}"), budget).ok()?;
+    Some(File { is_common_type: true, ..file })
 }
 
 fn common_types(file: &str) -> Option<&'static str> {
     Some(match file {
-        "calendar_period" => "enum CalendarPeriod {}",
-        "color" => "message Color {}",
-        "date" => "message Date {}",
-        "datetime" => "message DateTime {} message TimeZone {}",
-        "dayofweek" => "enum DayOfWeek {}",
-        "decimal" => "message Decimal {}",
-        "expr" => "message Expr {}",
-        "fraction" => "message Fraction {}",
-        "interval" => "message Interval {}",
-        "latlng" => "message LatLng {}",
-        "localized_text" => "message LocalizedText {}",
-        "money" => "message Money {}",
-        "month" => "enum Month {}",
-        "phone_number" => "message PhoneNumber { message ShortCode {} }",
-        "postal_address" => "message PostalAddress {}",
-        "quaternion" => "message Quaternion {}",
-        "timeofday" => "message TimeOfDay {}",
+        "calendar_period" => {
+            "enum CalendarPeriod { CALENDAR_PERIOD_UNSPECIFIED = 0; DAY = 1; WEEK = 2; FORTNIGHT = 3; MONTH = 4;
+                QUARTER = 5; HALF = 6; YEAR = 7; }"
+        }
+        "color" => {
+            "import 'google/protobuf/wrappers.proto';
+            message Color { float red = 1; float green = 2; float blue = 3; google.protobuf.FloatValue alpha = 4; }"
+        }
+        "date" => "message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
+        "datetime" => {
+            "import 'google/protobuf/duration.proto';
+            message DateTime { int32 year = 1; int32 month = 2; int32 day = 3; int32 hours = 4; int32 minutes = 5;
+                int32 seconds = 6; int32 nanos = 7;
+                oneof time_offset { google.protobuf.Duration utc_offset = 8; TimeZone time_zone = 9; } }
+            message TimeZone { string id = 1; string version = 2; }"
+        }
+        "dayofweek" => {
+            "enum DayOfWeek { DAY_OF_WEEK_UNSPECIFIED = 0; MONDAY = 1; TUESDAY = 2; WEDNESDAY = 3; THURSDAY = 4;
+                FRIDAY = 5; SATURDAY = 6; SUNDAY = 7; }"
+        }
+        "decimal" => "message Decimal { string value = 1; }",
+        "expr" => {
+            "message Expr { string expression = 1; string title = 2; string description = 3; string location = 4; }"
+        }
+        "fraction" => "message Fraction { int64 numerator = 1; int64 denominator = 2; }",
+        "interval" => {
+            "import 'google/protobuf/timestamp.proto';
+            message Interval { google.protobuf.Timestamp start_time = 1; google.protobuf.Timestamp end_time = 2; }"
+        }
+        "latlng" => "message LatLng { double latitude = 1; double longitude = 2; }",
+        "localized_text" => "message LocalizedText { string text = 1; string language_code = 2; }",
+        "money" => "message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
+        "month" => {
+            "enum Month { MONTH_UNSPECIFIED = 0; JANUARY = 1; FEBRUARY = 2; MARCH = 3; APRIL = 4; MAY = 5; JUNE = 6;
+                JULY = 7; AUGUST = 8; SEPTEMBER = 9; OCTOBER = 10; NOVEMBER = 11; DECEMBER = 12; }"
+        }
+        "phone_number" => {
+            "message PhoneNumber { message ShortCode { string region_code = 1; string number = 2; }
+                oneof kind { string e164_number = 1; ShortCode short_code = 2; } string extension = 3; }"
+        }
+        "postal_address" => {
+            "message PostalAddress { int32 revision = 1; string region_code = 2; string language_code = 3;
+                string postal_code = 4; string sorting_code = 5; string administrative_area = 6; string locality = 7;
+                string sublocality = 8; repeated string address_lines = 9; repeated string recipients = 10;
+                string organization = 11; }"
+        }
+        "quaternion" => "message Quaternion { double x = 1; double y = 2; double z = 3; double w = 4; }",
+        "timeofday" => "message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
         _ => return None,
     })
 }

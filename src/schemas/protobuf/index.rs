@@ -16,9 +16,17 @@ pub struct Index<'a> {
 }
 
 impl<'a> Index<'a> {
-    pub fn new(schema: &'a Schema) -> Self {
+    pub fn of_standard_options() -> Self {
         let mut index = Self::default();
-        for file in builtin::DESCRIPTOR.iter().chain(&schema.imported).chain([&schema.file]) {
+        if let Some(file) = &*builtin::DESCRIPTOR {
+            index.add(&file.scope);
+        }
+        index
+    }
+
+    pub fn new(schema: &'a Schema) -> Self {
+        let mut index = Self::of_standard_options();
+        for file in schema.imported.iter().chain([&schema.file]) {
             index.add(&file.scope);
         }
         for file in &schema.imported {

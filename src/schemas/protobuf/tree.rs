@@ -22,6 +22,8 @@ pub struct File {
     pub options: Vec<Setting>,
     pub scope: Scope,
     pub services: Vec<Service>,
+    /// True for a file of `google.type` or `confluent.type` that no reference provides.
+    pub is_common_type: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -36,7 +36,8 @@ fn check(format: Format, samples: &[&str]) {
         let problems = stored.problems_reading(&stored).unwrap();
         // In Avro, the alias of a field may be the name of another.
         assert!(problems.is_empty() || problems.iter().any(|problem| problem.contains("aliases")), "{case}");
-        assert!(stored.normalized().is_ok(), "{case}");
+        assert!(stored.normalized().is_ok() && stored.stored_forms().is_ok(), "{case}");
+        stored.layout();
         assert!(stored.formatted("serialized").and(stored.formatted("resolved")).is_ok(), "{case}");
         if let Ok(other) = Schema::parse(format, donor, &[]) {
             assert!(stored.problems_reading(&other).is_ok(), "{case}");

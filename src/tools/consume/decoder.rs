@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::consumer::ConsumedRecord;
-use decoding::{Lookup, MAX_DECODED_BYTES, SchemaError, SchemaId, SchemaRegistry, Undecoded};
+use decoding::{Decoded, Detail, Lookup, MAX_DECODED_BYTES, SchemaError, SchemaId, SchemaRegistry, Undecoded};
 
 use super::filter::Filter;
 use super::sides::{Decoders, Side};
@@ -41,12 +41,12 @@ impl RecordDecoder {
 
     /// Returns true if a record meets the conditions of `filter`.
     pub fn matches(&mut self, record: &ConsumedRecord<'_>, filter: &Filter) -> bool {
-        filter.matches(&record.record, |side, _| self.decode(record, side, true))
+        filter.matches(&record.record, |side, _, detail| self.decode(record, side, detail, true))
     }
 
     /// Returns the text to print for the key and for the value, each unless it stays as it is stored.
-    pub fn texts(&mut self, record: &ConsumedRecord<'_>) -> [Option<String>; 2] {
-        Side::BOTH.map(|side| self.decode(record, side, false))
+    pub fn texts(&mut self, record: &ConsumedRecord<'_>, detail: Detail) -> [Option<Decoded>; 2] {
+        Side::BOTH.map(|side| self.decode(record, side, detail, false))
     }
 
     /// Returns true if something was not decoded as the user had asked.
@@ -54,9 +54,9 @@ impl RecordDecoder {
         self.has_failed
     }
 
-    fn decode(&mut self, record: &ConsumedRecord<'_>, side: Side, is_search: bool) -> Option<String> {
+    fn decode(&mut self, record: &ConsumedRecord<'_>, side: Side, detail: Detail, is_search: bool) -> Option<Decoded> {
         let (decoders, mut warning) = (self.decoders, None);
-        let decoded = decoders.decode(side, side.stored(&record.record)?, MAX_DECODED_BYTES, |id| {
+        let decoded = decoders.decode(side, side.stored(&record.record)?, MAX_DECODED_BYTES, detail, |id| {
             let schema = self.load(record.topic, side, id)?;
             warning = schema.warning().map(|warning| format!("schema {id}: {warning}"));
             Ok(schema)

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::convert::Infallible;
 use std::str::FromStr;
 
-use decoding::{Field, Stored};
+use decoding::{Decoded, Detail, Field, Stored};
 use memchr::memmem::Finder;
 use model::batch::{Header, Record};
 
@@ -34,22 +34,34 @@ impl Filter {
     pub(super) fn matches(
         &self,
         record: &Record<'_>,
-        mut decode: impl FnMut(Side, Stored<'_>) -> Option<String>,
+        mut decode: impl FnMut(Side, Stored<'_>, Detail) -> Option<Decoded>,
     ) -> bool {
         if !self.headers.iter().all(|wanted| record.headers.iter().any(|header| wanted.is(header))) {
             return false;
         }
         let mut read = |side: Side, is_needed: bool| {
             let stored = if is_needed { side.stored(record)? } else { return None };
-            Some(decode(side, stored).map_or(Content::Stored(stored.bytes), Content::Decoded))
+            Some(decode(side, stored, Detail::Plain).map_or(Content::Stored(stored.bytes), Content::Decoded))
         };
         let key = read(Side::Key, self.key.is_some() || self.text.is_some());
         if self.key.as_ref().is_some_and(|wanted| !key.as_ref().is_some_and(|key| wanted.is(key))) {
             return false;
         }
         let value = read(Side::Value, !self.fields.is_empty() || self.text.is_some());
-        if !self.fields.iter().all(|field| value.as_ref().is_some_and(|value| field.is_in(value.bytes()))) {
-            return false;
+        let omits_defaults = matches!(&value, Some(Content::Decoded(decoded)) if decoded.omits_defaults);
+        let mut with_defaults = None;
+        for field in &self.fields {
+            if value.as_ref().is_some_and(|value| field.is_in(value.bytes())) {
+                continue;
+            }
+            if !omits_defaults || !field.has_value() {
+                return false;
+            }
+            let complete =
+                with_defaults.get_or_insert_with(|| decode(Side::Value, Side::Value.stored(record)?, Detail::Defaults));
+            if !complete.as_ref().is_some_and(|complete| field.is_in(complete.text.as_bytes())) {
+                return false;
+            }
         }
         let Some(text) = &self.text else { return true };
         key.iter().chain(&value).any(|content| text.is_in(content.bytes()))
@@ -60,14 +72,14 @@ impl Filter {
 /// A key or value as it is compared.
 enum Content<'a> {
     Stored(&'a [u8]),
-    Decoded(String),
+    Decoded(Decoded),
 }
 
 impl Content<'_> {
     fn bytes(&self) -> &[u8] {
         match self {
             Self::Stored(bytes) => bytes,
-            Self::Decoded(text) => text.as_bytes(),
+            Self::Decoded(decoded) => decoded.text.as_bytes(),
         }
     }
 }
@@ -104,7 +116,9 @@ impl Term {
             return true;
         }
         match (content, &self.binary) {
-            (Content::Decoded(json), _) => json.starts_with('"') && decoding::is_value(json, &self.text),
+            (Content::Decoded(Decoded { text: json, .. }), _) => {
+                json.starts_with('"') && decoding::is_value(json, &self.text)
+            }
             (Content::Stored(_), Some(binary)) => {
                 // A list shows a schema id apart from the bytes that follow it.
                 let payload = decoding::schema_id(bytes).map_or(bytes, |(_, payload)| payload);

@@ -1,9 +1,12 @@
 //! Writes records as text or JSON lines.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
+use decoding::{Decoded, SchemaId};
 use model::batch::Header;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -51,7 +54,7 @@ pub enum Part {
 }
 
 /// A record in JSON.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 pub struct JsonRecord<'a> {
     topic: &'a str,
     partition: i32,
@@ -60,6 +63,24 @@ pub struct JsonRecord<'a> {
     key: Option<JsonBytes>,
     value: Option<JsonBytes>,
     headers: Vec<JsonHeader>,
+    /// The id or the guid of the schema that the key was decoded with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_schema_id: Option<JsonSchemaId>,
+    /// The key's Avro type or Protobuf message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_type: Option<String>,
+    /// The branches of the Avro unions within the key, by JSON pointer, where there is a choice beyond null.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_branches: Option<BTreeMap<String, String>>,
+    /// The id or the guid of the schema that the value was decoded with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_schema_id: Option<JsonSchemaId>,
+    /// The value's Avro type or Protobuf message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_type: Option<String>,
+    /// The branches of the Avro unions within the value, by JSON pointer, where there is a choice beyond null.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_branches: Option<BTreeMap<String, String>>,
     // These two only describe the output. `write` inserts them as text, to keep their digits and their order.
     /// The decoded key, with a schema registry or `--key-as`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -67,6 +88,23 @@ pub struct JsonRecord<'a> {
     /// The decoded value, with a schema registry or `--value-as`.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_value: Option<serde_json::Value>,
+}
+
+/// The name of a schema in a record: an id, or a guid.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(untagged)]
+enum JsonSchemaId {
+    Number(i32),
+    Guid(String),
+}
+
+impl From<SchemaId> for JsonSchemaId {
+    fn from(id: SchemaId) -> Self {
+        match id {
+            SchemaId::Number(number) => Self::Number(number),
+            SchemaId::Guid(_) => Self::Guid(id.to_string()),
+        }
+    }
 }
 
 /// A header in JSON.
@@ -139,8 +177,8 @@ impl std::str::FromStr for Format {
 
 impl Format {
     /// Appends a record to `out`. `decoded` has what replaces its stored key and value.
-    pub fn write(&self, record: ConsumedRecord<'_>, decoded: &[Option<String>; 2], style: &Style, out: &mut Vec<u8>) {
-        let [key, value] = decoded.each_ref().map(|text| text.as_deref().map(str::as_bytes));
+    pub fn write(&self, record: ConsumedRecord<'_>, decoded: &[Option<Decoded>; 2], style: &Style, out: &mut Vec<u8>) {
+        let [key, value] = decoded.each_ref().map(|side| side.as_ref().map(|decoded| decoded.text.as_bytes()));
         for part in &self.0 {
             let start = out.len();
             match part {
@@ -186,8 +224,7 @@ impl<'a> JsonRecord<'a> {
             key: record.record.key.map(JsonBytes::from),
             value: record.record.value.map(JsonBytes::from),
             headers: record.record.headers.iter().map(JsonHeader::from).collect(),
-            decoded_key: None,
-            decoded_value: None,
+            ..Self::default()
         }
     }
 
@@ -200,18 +237,24 @@ impl<'a> JsonRecord<'a> {
             key: record.key.as_deref().map(JsonBytes::from),
             value: record.value.as_deref().map(JsonBytes::from),
             headers: record.headers.iter().map(FoundHeader::borrowed).map(JsonHeader::from).collect(),
-            decoded_key: None,
-            decoded_value: None,
+            ..Self::default()
         }
     }
 
     /// Appends the record as one line, with what `decoders` made of its key and value.
-    pub fn write(&self, decoders: Decoders, decoded: [Option<String>; 2], out: &mut Vec<u8>) {
+    pub fn write(mut self, decoders: Decoders, mut decoded: [Option<Decoded>; 2], out: &mut Vec<u8>) {
+        let [key, value] = decoded.each_mut().map(|side| {
+            let Some(Decoded { schema_id, types, .. }) = side else { return (None, None, None) };
+            let branches = Some(std::mem::take(&mut types.branches)).filter(|branches| !branches.is_empty());
+            (schema_id.map(JsonSchemaId::from), types.name.take(), branches)
+        });
+        (self.key_schema_id, self.key_type, self.key_branches) = key;
+        (self.value_schema_id, self.value_type, self.value_branches) = value;
         // Ignore the error case: serialization cannot fail, because all map keys are strings.
-        out.extend(serde_json::to_vec(self).unwrap_or_default());
+        out.extend(serde_json::to_vec(&self).unwrap_or_default());
         out.pop();
         for (side, text) in Side::BOTH.into_iter().zip(decoded) {
-            let Some(text) = text else { continue };
+            let Some(Decoded { text, .. }) = text else { continue };
             let json = if decoders.of(side).yields_json() { text } else { serde_json::Value::from(text).to_string() };
             out.extend(format!(r#","decoded_{}":{json}"#, side.name()).into_bytes());
         }

@@ -1,6 +1,7 @@
 //! Prints records to stdout.
 
 use client::consumer::{ConsumedRecord, Sink};
+use decoding::Detail;
 
 use super::decoder::RecordDecoder;
 use super::format::{Format, JsonRecord, Style};
@@ -30,7 +31,8 @@ impl Sink for Printer {
     type Error = ToolError;
 
     fn write(&mut self, record: ConsumedRecord<'_>) {
-        let decoded = self.decoder.texts(&record);
+        let detail = if self.format.is_some() { Detail::Plain } else { Detail::Branches };
+        let decoded = self.decoder.texts(&record, detail);
         match &self.format {
             Some((format, style)) => format.write(record, &decoded, style, &mut self.out),
             None => JsonRecord::consumed(&record).write(self.decoder.decoders, decoded, &mut self.out),

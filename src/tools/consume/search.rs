@@ -16,7 +16,7 @@ use client::ClientError;
 use client::cluster::Cluster;
 use client::consumer::{ConsumedRecord, Fetcher, Position};
 use client::leaders::{self, EARLIEST, LATEST};
-use decoding::{SchemaRegistry, Stored};
+use decoding::{Detail, SchemaRegistry, Stored};
 use host::clock::monotonic;
 use model::TopicPartition;
 use model::batch::Header;
@@ -279,7 +279,9 @@ impl Search {
     /// Returns a found record as a line of `ottla consume --json`. It is decoded if its schemas are in the cache.
     pub fn json_line(&self, topic: &str, record: &FoundRecord) -> Vec<u8> {
         let decoded = Side::BOTH.map(|side| {
-            self.decoders.decode(side, record.stored(side)?, MAX_DECODED_BYTES, |id| self.registry.cached(id)).ok()?
+            self.decoders
+                .decode(side, record.stored(side)?, MAX_DECODED_BYTES, Detail::Branches, |id| self.registry.cached(id))
+                .ok()?
         });
         let mut line = Vec::new();
         JsonRecord::found(topic, record).write(self.decoders, decoded, &mut line);

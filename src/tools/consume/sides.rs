@@ -1,6 +1,6 @@
 //! The key and the value of a record, each with the decoder that a user has chosen for it.
 
-use decoding::{Decoder, Lookup, SchemaError, SchemaId, Stored, Undecoded};
+use decoding::{Decoded, Decoder, Detail, Lookup, SchemaError, SchemaId, Stored, Undecoded};
 use model::batch::Record;
 
 /// The key or the value.
@@ -71,11 +71,12 @@ impl Decoders {
         side: Side,
         stored: Stored<'_>,
         max_bytes: usize,
+        detail: Detail,
         schema: impl FnOnce(SchemaId) -> Lookup,
-    ) -> Result<Option<String>, Undecoded> {
+    ) -> Result<Option<Decoded>, Undecoded> {
         // A key that is a plain 64-bit number starts like one with a schema id.
         let may_be_number = side == Side::Key && stored.bytes.len() == 8 && stored.header.is_none();
-        match self.of(side).decode(stored, max_bytes, schema) {
+        match self.of(side).decode(stored, max_bytes, detail, schema) {
             Err(Undecoded::Schema(_, SchemaError::Unknown | SchemaError::NoRegistry)) if may_be_number => Ok(None),
             decoded => decoded,
         }

@@ -1,13 +1,21 @@
 //! Encodes the keys and values of `ottla produce` with the schemas of subjects.
 
+use std::sync::Once;
+use std::time::Duration;
+
 use client::cluster::Cluster;
 use client::producer::NewRecord;
-use decoding::Encoder;
+use decoding::{Encoder, Stored};
 
+use super::json::JsonLine;
 use crate::consume::sides::Side;
 use crate::error::ToolError;
+use crate::report::note;
 use crate::schema::client::{RegistryClient, url};
 use crate::schema::version;
+
+/// The time for which the registry is asked whether a topic has a subject. Records do not wait longer for a warning.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The options that choose schemas.
 #[derive(Debug, clap::Args)]
@@ -38,46 +46,70 @@ pub struct SubjectArgs {
 
 impl SubjectArgs {
     pub async fn load(&self, cluster: &Cluster, topic: &str) -> Result<Encoders, ToolError> {
-        let (registry, mut encoders) = (RegistryClient::new(self.schema_registry.as_deref(), cluster), Vec::new());
+        let registry = RegistryClient::new(self.schema_registry.as_deref(), cluster);
+        let mut encoders = Encoders::default();
         for (side, subject, version, message) in [
             (Side::Key, &self.key_subject, self.key_version, &self.key_message),
             (Side::Value, &self.value_subject, self.value_version, &self.value_message),
         ] {
             if let Some(subject) = subject {
-                encoders.push((side, registry.encoder(topic, subject, version, message.as_deref()).await?));
+                let encoder = registry.encoder(topic, subject, version, message.as_deref()).await?;
+                encoders.sides.push((side, encoder, Once::new()));
             }
         }
-        Ok(Encoders(encoders))
+        if self.value_subject.is_none() {
+            let subject = format!("{topic}-value");
+            if let Ok(Ok(_)) = host::task::timeout(PROBE_TIMEOUT, registry.version(&subject, None)).await {
+                encoders.unused_subject = Some((subject, Once::new()));
+            }
+        }
+        Ok(encoders)
     }
 }
 
-/// The encoders of the sides that have a subject.
+/// The encoders of the sides that have a subject. Each `Once` stands for a warning.
 #[derive(Debug, Default)]
-pub struct Encoders(Vec<(Side, Encoder)>);
+pub struct Encoders {
+    sides: Vec<(Side, Encoder, Once)>,
+    /// The subject that the topic has for its values, if they are not encoded.
+    unused_subject: Option<(String, Once)>,
+}
 
 impl Encoders {
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.sides.is_empty()
     }
 
-    /// Calls `visit` with the encoded record. If its `json_line` has a decoded key or value, that is what is encoded.
+    /// Calls `visit` with the encoded record. If its line of `json` has a decoded key or value, that is what is encoded.
     pub fn encode(
         &self,
         mut record: NewRecord<'_>,
-        json_line: Option<&[u8]>,
+        json: Option<(&JsonLine, &[u8])>,
         visit: impl FnOnce(NewRecord<'_>),
     ) -> Result<(), String> {
+        self.warn_if_plain(&record);
         let mut encoded = [None, None];
-        for (side, encoder) in &self.0 {
-            let name = side.name();
-            let decoded =
-                json_line.and_then(|line| decoding::member(str::from_utf8(line).ok()?, &format!("decoded_{name}")));
-            let stored = if *side == Side::Key { record.key } else { record.value };
-            let Some(text) = decoded.as_deref().map(str::as_bytes).or(stored) else { continue };
-            let hint =
-                if text == b"null" && json_line.is_none() { "; --null-marker null sends it as null" } else { "" };
-            let bytes = encoder.encode(text).map_err(|error| format!("the {name} cannot be encoded: {error}{hint}"))?;
-            encoded[*side as usize] = Some(bytes);
+        for (side, encoder, warning) in &self.sides {
+            let (name, stored) = (side.name(), stored(&record, *side));
+            let bytes = match (json.and_then(|(json, line)| json.decoded(line, *side)), stored) {
+                (Some(decoded), _) => {
+                    let bytes = encoder.encode_copy(&decoded, stored);
+                    if let (Ok(_), Some(former)) = (&bytes, &decoded.types.name)
+                        && !encoder.has_type(former)
+                    {
+                        warning.call_once(|| {
+                            note(format!("warning: a {name} of the type {former} is written as another type"))
+                        });
+                    }
+                    bytes
+                }
+                (None, Some(stored)) => encoder.encode(stored.bytes),
+                (None, None) => continue,
+            };
+            let may_mean_null = json.is_none() && stored.is_some_and(|stored| stored.bytes == b"null");
+            let hint = if may_mean_null { "; --null-marker null sends it as null" } else { "" };
+            encoded[*side as usize] =
+                Some(bytes.map_err(|error| format!("the {name} cannot be encoded: {error}{hint}"))?);
             // Deserializers would prefer it to the new id.
             record.headers.retain(|header| header.key != side.schema_header());
         }
@@ -85,4 +117,23 @@ impl Encoders {
         visit(NewRecord { key: key.or(record.key), value: value.or(record.value), ..record });
         Ok(())
     }
+
+    fn warn_if_plain(&self, record: &NewRecord<'_>) {
+        if let Some((subject, warning)) = &self.unused_subject
+            && stored(record, Side::Value).is_some_and(|value| value.split().is_none())
+        {
+            warning.call_once(|| {
+                note(format!(
+                    "warning: a value is written without a schema, and deserializers may fail at it: \
+                     --value-subject {subject} encodes it"
+                ));
+            });
+        }
+    }
+}
+
+fn stored<'a>(record: &NewRecord<'a>, side: Side) -> Option<Stored<'a>> {
+    let bytes = if side == Side::Key { record.key } else { record.value };
+    let header = record.headers.iter().rfind(|header| header.key == side.schema_header());
+    Some(Stored { bytes: bytes?, header: header.and_then(|header| header.value) })
 }

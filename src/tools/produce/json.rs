@@ -1,12 +1,17 @@
 //! Parses the lines that `ottla consume --json` writes.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use client::producer::NewRecord;
+use decoding::{Decoded, Types};
 use model::Timestamp;
 use model::batch::Header;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+
+use crate::consume::sides::Side;
 
 /// A record as a line of JSON. Only `value` is required, so that a misspelled field cannot make a tombstone.
 #[derive(Debug, Deserialize)]
@@ -19,6 +24,14 @@ pub struct JsonLine {
     value: Option<Field>,
     #[serde(default)]
     headers: Vec<JsonHeader>,
+    key_type: Option<String>,
+    key_branches: Option<BTreeMap<String, String>>,
+    value_type: Option<String>,
+    value_branches: Option<BTreeMap<String, String>>,
+    #[serde(rename = "key_schema_id")]
+    _key_schema_id: Option<IgnoredAny>,
+    #[serde(rename = "value_schema_id")]
+    _value_schema_id: Option<IgnoredAny>,
     #[serde(rename = "topic")]
     _topic: Option<IgnoredAny>,
     #[serde(rename = "offset")]
@@ -72,6 +85,17 @@ impl JsonLine {
             return Err("it is not a JSON object".to_owned());
         }
         serde_json::from_slice(line).map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))
+    }
+
+    /// Returns the decoded key or value, if there is one. `line` is what was parsed, and has its digits as they are.
+    pub fn decoded(&self, line: &[u8], side: Side) -> Option<Decoded> {
+        let text = decoding::member(str::from_utf8(line).ok()?, &format!("decoded_{}", side.name()))?;
+        let (name, branches) = match side {
+            Side::Key => (&self.key_type, &self.key_branches),
+            Side::Value => (&self.value_type, &self.value_branches),
+        };
+        let types = Types { name: name.clone(), branches: branches.clone().unwrap_or_default() };
+        Some(Decoded { text, types, ..Decoded::default() })
     }
 
     /// Returns the record, with `headers` before its own.

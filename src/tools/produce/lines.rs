@@ -80,7 +80,7 @@ impl LineReader {
     }
 
     fn parse_into(&self, line: &[u8], visit: &mut impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
-        let mut visit = |record: NewRecord<'_>, json: Option<&[u8]>| {
+        let mut visit = |record: NewRecord<'_>, json: Option<(&JsonLine, &[u8])>| {
             let encoded = self.encoders.encode(record, json, |record| visit(self.line, record));
             encoded.map_err(|error| format!("line {}: {error}", self.line))
         };
@@ -103,7 +103,7 @@ impl LineReader {
                     self.line
                 ));
             }
-            visit(json.record(self.fixed_headers()), Some(line))?;
+            visit(json.record(self.fixed_headers()), Some((&json, line)))?;
         }
         Ok(())
     }

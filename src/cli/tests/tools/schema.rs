@@ -101,6 +101,23 @@ async fn what_consume_prints_is_produced_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_copy_keeps_its_message_and_plain_values_get_a_warning() {
+    let node = Node::start().await;
+    let file = "syntax = 'proto3'; message Payment { int32 n = 1; } message Refund { int32 n = 1; }";
+    node.run("schema register events-value - --type protobuf", file);
+    node.run("produce events --value-subject events-value --value-message Refund", "{\"n\":0}\n{\"n\":1}");
+    let dump = node.run(&format!("consume events {ALL} --json --field n=0"), "");
+    assert!(dump.ends_with("\"value_schema_id\":1,\"value_type\":\"Refund\",\"decoded_value\":{}}\n"), "{dump}");
+    let copy = "produce copy --from-json --value-subject events-value";
+    node.run(copy, &dump.replace("{}", "{\"n\":2}"));
+    node.expect(&format!("consume copy {ALL} --json"), "", 0, "\"Refund\",\"decoded_value\":{\"n\":2}");
+    node.expect(&format!("{copy} --value-message Payment"), &dump, 2, "it is a Refund");
+    node.expect("produce events", "{\"n\":1}", 0, "--value-subject events-value encodes it");
+    assert_eq!(ottla(&node.address, "produce events --from-json", &dump).2, "");
+    node.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn without_a_registry_records_are_printed_as_they_are_stored() {
     let dir = tempfile::tempdir().unwrap();
     let running = super::start(dir.path(), &[]).await;

@@ -1,9 +1,9 @@
-//! Avro's decimals, dates, times and durations. None is rounded: a value with too many digits is refused.
+//! Avro's UUIDs, decimals, dates, times and durations. None is rounded: a value with too many digits is refused.
 
-use apache_avro::Schema as Type;
-use apache_avro::schema::{DecimalSchema, InnerDecimalSchema};
+use apache_avro::Uuid;
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Utc};
 use num_bigint::{BigInt, Sign};
+use schemas::avro_layout::{Logical, Type};
 
 use super::write_bytes;
 use crate::avro::{DURATION_UNITS, MAX_DECIMAL_BYTES, NANOS_PER_SECOND, units_per_second};
@@ -13,25 +13,41 @@ use crate::encoder::{Encoded, write_zigzag};
 /// The digits that fit into [`MAX_DECIMAL_BYTES`].
 const MAX_DIGITS: usize = 2_400;
 
-pub fn decimal(schema: &DecimalSchema, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
-    let DecimalSchema { precision, scale, inner } = schema;
-    let unfit = || json.is_not(&format!("a number of up to {precision} digits, {scale} of them after the point"));
-    let number = digits(json).and_then(|(number, from)| rescaled(number, *scale as i128 - i128::from(from)));
-    let number = number.filter(|number| number.magnitude().to_string().len() <= precision.get().min(MAX_DIGITS));
-    let number = number.ok_or_else(unfit)?;
-    let bytes = number.to_signed_bytes_be();
-    match inner {
-        InnerDecimalSchema::Bytes => write_bytes(&bytes, out),
-        InnerDecimalSchema::Fixed(fixed) if (bytes.len()..=MAX_DECIMAL_BYTES).contains(&fixed.size) => {
-            let padding = if number.sign() == Sign::Minus { 0xff } else { 0 };
-            out.extend(std::iter::repeat_n(padding, fixed.size - bytes.len()).chain(bytes));
+pub fn write(meaning: Logical, underlying: &Type, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+    match meaning {
+        Logical::Uuid => {
+            let uuid = Uuid::parse_str(json.string()?).map_err(|_| json.is_not("a UUID"))?;
+            match underlying {
+                Type::String => write_bytes(json.string()?.as_bytes(), out),
+                _ => out.extend(uuid.as_bytes()),
+            }
         }
-        InnerDecimalSchema::Fixed(_) => return Err(unfit()),
+        Logical::Decimal { precision, scale } => decimal(precision, scale, underlying, json, out)?,
+        Logical::BigDecimal => big_decimal(json, out)?,
+        Logical::Duration => duration(json, out)?,
+        _ => write_zigzag(time(meaning, underlying, json)?, out),
     }
     Ok(())
 }
 
-pub fn big_decimal(json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+fn decimal(precision: u32, scale: u32, underlying: &Type, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+    let unfit = || json.is_not(&format!("a number of up to {precision} digits, {scale} of them after the point"));
+    let number = digits(json).and_then(|(number, from)| rescaled(number, i128::from(scale) - i128::from(from)));
+    let number = number.filter(|number| number.magnitude().to_string().len() <= (precision as usize).min(MAX_DIGITS));
+    let number = number.ok_or_else(unfit)?;
+    let bytes = number.to_signed_bytes_be();
+    match underlying {
+        Type::Fixed(size) if (bytes.len()..=MAX_DECIMAL_BYTES).contains(size) => {
+            let padding = if number.sign() == Sign::Minus { 0xff } else { 0 };
+            out.extend(std::iter::repeat_n(padding, size - bytes.len()).chain(bytes));
+        }
+        Type::Fixed(_) => return Err(unfit()),
+        _ => write_bytes(&bytes, out),
+    }
+    Ok(())
+}
+
+fn big_decimal(json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
     let (number, scale) = digits(json).ok_or_else(|| json.is_not("a decimal number"))?;
     let mut inner = Vec::new();
     write_bytes(&number.to_signed_bytes_be(), &mut inner);
@@ -58,7 +74,7 @@ fn rescaled(number: BigInt, exponent: i128) -> Option<BigInt> {
     if exponent >= 0 { Some(number * factor) } else { (&number % &factor == BigInt::ZERO).then(|| number / factor) }
 }
 
-pub fn duration(json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+fn duration(json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
     let members = json.object()?;
     for unit in DURATION_UNITS {
         let count = members.get(unit).filter(|_| members.len() == DURATION_UNITS.len());
@@ -69,30 +85,26 @@ pub fn duration(json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
 }
 
 /// Returns the number of a date or time, which is given as that number or as in ISO 8601.
-pub fn time(schema: &Type, json: &Json<'_>) -> Encoded<i64> {
-    let text = match (json, schema) {
-        (Json::Number(_), Type::Date | Type::TimeMillis) => return json.integer::<i32>().map(i64::from),
+fn time(meaning: Logical, underlying: &Type, json: &Json<'_>) -> Encoded<i64> {
+    let text = match (json, underlying) {
+        (Json::Number(_), Type::Int) => return json.integer::<i32>().map(i64::from),
         (Json::Number(_), _) => return json.integer(),
         _ => json.string().unwrap_or_default(),
     };
     let epoch = DateTime::UNIX_EPOCH.date_naive();
-    let (instant, example) = match schema {
-        Type::Date => {
+    let (instant, example) = match meaning {
+        Logical::Date => {
             let date: NaiveDate = text.parse().map_err(|_| json.is_not("a date such as \"2026-01-31\""))?;
             return Ok((date - epoch).num_days());
         }
-        Type::TimeMillis | Type::TimeMicros => {
-            (text.parse::<NaiveTime>().map(|time| epoch.and_time(time).and_utc()), "12:00:00")
-        }
-        Type::TimestampMillis | Type::TimestampMicros | Type::TimestampNanos => {
-            (text.parse::<DateTime<Utc>>(), "2026-01-31T12:00:00Z")
-        }
+        Logical::Time(_) => (text.parse::<NaiveTime>().map(|time| epoch.and_time(time).and_utc()), "12:00:00"),
+        Logical::Timestamp(_) => (text.parse::<DateTime<Utc>>(), "2026-01-31T12:00:00Z"),
         _ => (text.parse::<NaiveDateTime>().map(|time| time.and_utc()), "2026-01-31T12:00:00"),
     };
     let instant = instant.map_err(|_| json.is_not(&format!("a time such as \"{example}\"")))?;
     let nanos =
         i128::from(instant.timestamp()) * i128::from(NANOS_PER_SECOND) + i128::from(instant.timestamp_subsec_nanos());
-    let unit = i128::from(NANOS_PER_SECOND / units_per_second(schema));
+    let unit = i128::from(NANOS_PER_SECOND / units_per_second(meaning));
     let number = i64::try_from(nanos / unit).ok().filter(|_| nanos % unit == 0);
     number.ok_or_else(|| json.is_not("within the range and the precision of its type"))
 }

@@ -76,12 +76,12 @@ impl Outline {
             nodes.push(node);
         }
         if patterns.len() > MAX_PATTERNS {
-            return Err(SchemaError::TooLarge("it has too many patterns"));
+            return Err(SchemaError::TooLarge("it has too many patterns".into()));
         }
         let (outline, mut steps_left) = (Self(nodes), MAX_EXPANDED);
         match outline.expand(0, &mut Vec::new(), &mut steps_left) {
             Some(()) => Ok(outline),
-            None => Err(SchemaError::TooLarge("with each $ref expanded, it has too many parts or levels")),
+            None => Err(SchemaError::TooLarge("with each $ref expanded, it has too many parts or levels".into())),
         }
     }
 

@@ -40,8 +40,8 @@ impl<'a> Sieve<'a> {
     pub fn passes(&mut self, record: &Record<'_>) -> bool {
         let Search { filter, decoders, registry, .. } = self.search;
         let (mut must_wait, mut cause) = (false, None);
-        let is_match = filter.matches(record, |side, stored| {
-            match decoders.decode(side, stored, MAX_DECODED_BYTES, |id| registry.cached(id)) {
+        let is_match = filter.matches(record, |side, stored, detail| {
+            match decoders.decode(side, stored, MAX_DECODED_BYTES, detail, |id| registry.cached(id)) {
                 Ok(text) => return text,
                 Err(Undecoded::Schema(id, SchemaError::NotLoaded)) if self.want(id) => must_wait = true,
                 Err(error) => cause = Some(error),

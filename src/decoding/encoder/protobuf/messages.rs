@@ -1,0 +1,78 @@
+//! Chooses the message of a Protobuf schema that a value is written as.
+
+use schemas::protobuf_layout::Layout;
+
+use crate::SchemaError;
+use crate::encoder::tree::Json;
+use crate::encoder::{EncodeError, Encoded};
+use crate::protobuf::indexes;
+use crate::types::find_named;
+
+#[derive(Debug)]
+pub struct Messages {
+    pub layout: Layout,
+    /// As [`indexes::all`] returns them; never empty.
+    all: Vec<(usize, Vec<u8>)>,
+    /// The one of them that the user has named.
+    chosen: Option<usize>,
+}
+
+impl Messages {
+    /// `name` is the full name of a message, or its end.
+    pub fn new(layout: Layout, name: Option<&str>) -> Result<Self, SchemaError> {
+        let mut messages = Self { all: indexes::all(&layout), layout, chosen: None };
+        if messages.all.is_empty() {
+            return Err(SchemaError::Unsuitable("it has no message".to_owned()));
+        }
+        let Some(name) = name.map(|name| name.trim_start_matches('.')) else { return Ok(messages) };
+        let suffix = format!(".{name}");
+        let alike = Vec::from_iter(messages.names().filter(|(own, _)| own.ends_with(&suffix)));
+        let exact = messages.names().find(|(own, _)| *own == name);
+        let chosen = match (exact, &alike[..]) {
+            (Some((_, found)), _) | (None, &[(_, found)]) => found,
+            _ => return Err(SchemaError::Unsuitable(format!("the message must be one of {}", messages.listed()))),
+        };
+        messages.chosen = Some(chosen);
+        Ok(messages)
+    }
+
+    fn names(&self) -> impl Iterator<Item = (&str, usize)> {
+        self.all.iter().map(|(message, _)| self.layout.messages[*message].name.as_str()).zip(0..)
+    }
+
+    fn listed(&self) -> String {
+        format!("{:.1000}", Vec::from_iter(self.names().map(|(name, _)| name)).join(", "))
+    }
+
+    pub fn named(&self, name: &str) -> Option<usize> {
+        find_named(name, self.names())
+    }
+
+    /// Returns true unless the user has chosen another message than the one with this name.
+    pub fn allows(&self, name: Option<&str>) -> bool {
+        self.chosen.is_none() || self.chosen == name.and_then(|name| self.named(name))
+    }
+
+    /// Checks that a copy of an unknown type can only be one message.
+    pub fn check_evident(&self) -> Encoded {
+        if self.chosen.is_some() || self.layout.top.len() == 1 {
+            return Ok(());
+        }
+        Err(EncodeError::new(format!("its message is not known: choose one of {}", self.listed())))
+    }
+
+    /// Writes the message indexes and the value. `former` is the type that a copy had.
+    pub fn write(&self, json: &Json<'_>, former: Option<&str>, out: &mut Vec<u8>) -> Encoded {
+        let mut choice = self.chosen.unwrap_or(0);
+        if let Some(name) = former {
+            match self.named(name) {
+                Some(found) if self.allows(former) => choice = found,
+                Some(_) => return Err(EncodeError::new(format!("it is a {name}, and another message was chosen"))),
+                None => self.check_evident()?,
+            }
+        }
+        let (message, indexes) = &self.all[choice];
+        out.extend(indexes);
+        super::message(&self.layout, &self.layout.messages[*message], json, out)
+    }
+}

@@ -1,0 +1,176 @@
+//! Protobuf's [standard JSON](https://protobuf.dev/programming-guides/json/) for its well-known types.
+//!
+//! Decoding shows all but `Timestamp` as plain messages. Where an object could be either, it is read in that way.
+
+use chrono::{DateTime, Utc};
+use prost_reflect::prost::Message as _;
+use prost_reflect::prost::encoding::WireType;
+use prost_reflect::prost_types::{Duration, Timestamp};
+use schemas::protobuf_layout::{Field, Kind, Layout, Message, Shape};
+
+use super::{fields, known_field, message, write_tagged};
+use crate::encoder::tree::Json;
+use crate::encoder::{EncodeError, Encoded};
+
+const PACKAGE: &str = "google.protobuf.";
+const WRAPPERS: [&str; 9] = [
+    "DoubleValue",
+    "FloatValue",
+    "Int64Value",
+    "UInt64Value",
+    "Int32Value",
+    "UInt32Value",
+    "BoolValue",
+    "StringValue",
+    "BytesValue",
+];
+/// The other types with a form of their own.
+const SPECIAL: [&str; 7] = ["Timestamp", "Duration", "FieldMask", "Struct", "ListValue", "Value", "Any"];
+
+/// Returns the encoded message, or `None` if the JSON is not a standard form of a well-known type.
+pub fn encode(layout: &Layout, of: &Message, json: &Json<'_>) -> Encoded<Option<Vec<u8>>> {
+    let Some(name) = of.name.strip_prefix(PACKAGE) else { return Ok(None) };
+    Ok(Some(match (name, json) {
+        ("Timestamp", Json::String(text)) => {
+            let time: DateTime<Utc> =
+                text.parse().map_err(|_| json.is_not("a time such as \"2026-01-31T12:00:00Z\""))?;
+            Timestamp { seconds: time.timestamp(), nanos: time.timestamp_subsec_nanos() as i32 }.encode_to_vec()
+        }
+        ("Duration", Json::String(text)) => {
+            duration(text).ok_or_else(|| json.is_not("a duration such as \"1.5s\""))?.encode_to_vec()
+        }
+        ("FieldMask", Json::String(paths)) => field_mask(paths),
+        ("Struct", _) if !is_plain_struct(json) => structure(json)?,
+        ("ListValue", Json::Array(_)) => list(json)?,
+        ("Value", _) if !is_plain_value(json) => value(json)?,
+        ("Any", Json::Object(members)) if members.contains_key("@type") => any(layout, json)?,
+        (_, Json::Object(_)) => return Ok(None),
+        _ => {
+            let Some(field) = of.field(1).filter(|_| WRAPPERS.contains(&name)) else { return Ok(None) };
+            let mut out = Vec::new();
+            known_field(layout, field, json, &mut out)?;
+            out
+        }
+    }))
+}
+
+/// Returns true if null is a value of the field, and not its absence.
+pub fn takes_null(layout: &Layout, field: &Field) -> bool {
+    let Kind::Message(index) = field.kind else { return false };
+    field.shape == Shape::Optional && layout.messages[index].name == "google.protobuf.Value"
+}
+
+fn duration(text: &str) -> Option<Duration> {
+    let number = text.strip_suffix('s')?;
+    let (sign, digits) = number.strip_prefix('-').map_or((1, number), |digits| (-1, digits));
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    if fraction.len() > 9 || !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let nanos: i32 = format!("{fraction:0<9}").parse().ok()?;
+    Some(Duration { seconds: i64::from(sign) * whole.parse::<i64>().ok()?, nanos: sign * nanos })
+}
+
+fn field_mask(paths: &str) -> Vec<u8> {
+    let mut out = Vec::new();
+    for path in paths.split(',').filter(|path| !path.is_empty()) {
+        let mut snake_case = String::new();
+        for letter in path.chars() {
+            if letter.is_ascii_uppercase() {
+                snake_case.push('_');
+            }
+            snake_case.push(letter.to_ascii_lowercase());
+        }
+        write_part(1, snake_case.as_bytes(), &mut out);
+    }
+    out
+}
+
+fn structure(json: &Json<'_>) -> Encoded<Vec<u8>> {
+    let mut out = Vec::new();
+    for (name, member) in json.object()? {
+        let mut entry = Vec::new();
+        write_part(1, name.as_bytes(), &mut entry);
+        write_part(2, &value(member).map_err(|error| error.within(name))?, &mut entry);
+        write_part(1, &entry, &mut out);
+    }
+    Ok(out)
+}
+
+fn list(json: &Json<'_>) -> Encoded<Vec<u8>> {
+    let mut out = Vec::new();
+    for (index, item) in json.array()?.iter().enumerate() {
+        write_part(1, &value(item).map_err(|error| error.within(index))?, &mut out);
+    }
+    Ok(out)
+}
+
+fn value(json: &Json<'_>) -> Encoded<Vec<u8>> {
+    let mut out = Vec::new();
+    match json {
+        Json::Null => write_tagged(1, WireType::Varint, &[0], &mut out),
+        Json::Number(_) => write_tagged(2, WireType::SixtyFourBit, &json.float::<f64>()?.to_le_bytes(), &mut out),
+        Json::String(text) => write_part(3, text.as_bytes(), &mut out),
+        Json::Bool(flag) => write_tagged(4, WireType::Varint, &[u8::from(*flag)], &mut out),
+        Json::Object(_) => write_part(5, &structure(json)?, &mut out),
+        Json::Array(_) => write_part(6, &list(json)?, &mut out),
+    }
+    Ok(out)
+}
+
+fn any(layout: &Layout, json: &Json<'_>) -> Encoded<Vec<u8>> {
+    let members = json.object()?;
+    let url = members["@type"].string()?;
+    let name = url.rsplit('/').next().unwrap_or_default();
+    let Some(of) = layout.messages.iter().find(|message| message.name == name && !message.is_map_entry) else {
+        return Err(EncodeError::new(format!("neither the schema nor its imports have the message {name}")));
+    };
+    let has_own_form = name.strip_prefix(PACKAGE).is_some_and(|it| WRAPPERS.contains(&it) || SPECIAL.contains(&it));
+    let mut packed = Vec::new();
+    match members.get("value") {
+        Some(value) if has_own_form && members.len() == 2 => message(layout, of, value, &mut packed)?,
+        _ => fields(layout, Some(of), members.iter().filter(|(name, _)| *name != "@type"), &mut packed)?,
+    }
+    let mut out = Vec::new();
+    write_part(1, url.as_bytes(), &mut out);
+    if !packed.is_empty() {
+        write_part(2, &packed, &mut out);
+    }
+    Ok(out)
+}
+
+fn write_part(number: u32, content: &[u8], out: &mut Vec<u8>) {
+    write_tagged(number, WireType::LengthDelimited, content, out);
+}
+
+/// Returns true for an object that is empty, or whose only member `fits`.
+fn is_plain(json: &Json<'_>, fits: impl Fn(&str, &Json<'_>) -> bool) -> bool {
+    matches!(json, Json::Object(members) if members.len() <= 1 && members.iter().all(|(name, member)| fits(name, member)))
+}
+
+fn is_plain_struct(json: &Json<'_>) -> bool {
+    is_plain(
+        json,
+        |name, member| matches!((name, member), ("fields", Json::Object(all)) if all.values().all(is_plain_value)),
+    )
+}
+
+fn is_plain_list(json: &Json<'_>) -> bool {
+    is_plain(
+        json,
+        |name, member| matches!((name, member), ("values", Json::Array(all)) if all.iter().all(is_plain_value)),
+    )
+}
+
+fn is_plain_value(json: &Json<'_>) -> bool {
+    is_plain(json, |name, member| match name {
+        "null_value" | "nullValue" | "number_value" | "numberValue" => {
+            matches!(member, Json::Number(_) | Json::String(_))
+        }
+        "string_value" | "stringValue" => matches!(member, Json::String(_)),
+        "bool_value" | "boolValue" => matches!(member, Json::Bool(_)),
+        "struct_value" | "structValue" => is_plain_struct(member),
+        "list_value" | "listValue" => is_plain_list(member),
+        _ => false,
+    })
+}

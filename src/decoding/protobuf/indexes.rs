@@ -1,0 +1,54 @@
+//! The message indexes before a Protobuf value, which say which of its file's messages it is.
+//!
+//! They are zigzag varints: a count, then an index for each level of nesting. A count of 0 stands for the first message.
+
+use prost_reflect::prost::encoding::encode_varint;
+use schemas::protobuf_layout::{Layout, Message};
+
+use super::fields::varint;
+use crate::output::DecodeError;
+
+/// Reads the indexes, and returns their message if the schema has it.
+pub fn read<'a>(layout: &'a Layout, bytes: &mut &[u8]) -> Result<Option<&'a Message>, DecodeError> {
+    let count = varint(bytes)? >> 1;
+    if count > schemas::MAX_PROTOBUF_DEPTH as u64 {
+        return Err(DecodeError::Mismatch("it has no message indexes"));
+    }
+    let first = if count == 0 { 0 } else { (varint(bytes)? >> 1) as usize };
+    let mut message = layout.top.get(first).map(|index| &layout.messages[*index]);
+    for _ in 1..count {
+        let index = (varint(bytes)? >> 1) as usize;
+        message = message.and_then(|outer| nested(layout, outer, index));
+    }
+    Ok(message)
+}
+
+fn nested<'a>(layout: &'a Layout, outer: &Message, index: usize) -> Option<&'a Message> {
+    // Python's serializer counts all map entries, so its index may be beyond the messages of the text.
+    let found = outer.nested.get(index).or_else(|| outer.nested.get(index.checked_sub(outer.map_count)?));
+    Some(&layout.messages[*found?])
+}
+
+/// Returns the messages that a value can be, as indexes into the layout, each with its encoded message indexes. The
+/// file's first message comes first.
+pub fn all(layout: &Layout) -> Vec<(usize, Vec<u8>)> {
+    let mut paths = Vec::from_iter(layout.top.iter().enumerate().map(|(at, message)| (*message, vec![at])));
+    let mut visited = 0;
+    while let Some((outer, path)) = paths.get(visited).cloned() {
+        for (at, message) in layout.messages[outer].nested.iter().enumerate() {
+            paths.push((*message, [&path[..], &[at]].concat()));
+        }
+        visited += 1;
+    }
+    paths.retain(|(message, _)| !layout.messages[*message].is_map_entry);
+    paths.into_iter().map(|(message, path)| (message, encoded(&path))).collect()
+}
+
+fn encoded(path: &[usize]) -> Vec<u8> {
+    let path = if path == [0] { &[] } else { path };
+    let mut bytes = Vec::new();
+    for number in [path.len()].iter().chain(path) {
+        encode_varint(2 * *number as u64, &mut bytes);
+    }
+    bytes
+}
