@@ -74,6 +74,7 @@ const COMMANDS: &[(&str, &str, [Expected; 2])] = &[
     ("partition list", "spread", [Complete; 2]),
     ("quota list", "alice", [Complete; 2]),
     ("schema check s /dev/stdin --type avro", "no schema registry", [Failure; 2]),
+    ("schema config s", "no schema registry", [Failure; 2]),
     ("schema diff s", "no schema registry", [Failure; 2]),
     ("schema export", "no schema registry", [Failure; 2]),
     ("schema get s", "no schema registry", [Failure; 2]),

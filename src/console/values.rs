@@ -3,6 +3,8 @@
 use decoding::{Decoder, Schemas, Stored};
 use maud::{Markup, html};
 
+use crate::layout::link;
+
 /// Renders the start of a key or value for a list. It needs the first `decoding::SHORT_BYTES`.
 pub fn short(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> Markup {
     if stored.bytes.is_empty() && stored.header.is_none() {
@@ -20,14 +22,31 @@ pub fn short(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> Markup 
 
 /// Renders a key or value for a record's own page. It needs the first `decoding::LONG_BYTES`.
 pub fn long(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> Markup {
+    described(stored, decoder, schemas).0
+}
+
+/// Works like [`long`], and also renders the type and a link to the schema.
+pub fn described(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> (Markup, Markup) {
     if stored.bytes.is_empty() && stored.header.is_none() {
-        return mark("empty");
+        return (mark("empty"), html! {});
     }
     let shown = decoder.long(stored, schemas);
-    html! {
+    let about = html! {
+        @if let Some(name) = &shown.type_name { span.tag { (name) } }
+        @if let Some(id) = shown.schema_id {
+            @if let Some((subject, version)) = &shown.version {
+                @let address = link("/schema", &[("subject", subject), ("version", &version.to_string())]);
+                a href=(address) { "Schema " (id) }
+            } @else {
+                span.quiet { "Schema " (id) }
+            }
+        }
+    };
+    let text = html! {
         @if let Some(problem) = shown.problem { span.quiet { (problem) } "\n" }
         (shown.text)
-    }
+    };
+    (text, about)
 }
 
 /// Renders the name or value of a header with [`short`] or [`long`]. Neither ever names a schema.

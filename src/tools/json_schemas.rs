@@ -89,6 +89,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("quota remove", schema::<Changes>),
     ("quota set", schema::<Changes>),
     ("schema check", schema::<schema::register::SchemaCheck>),
+    ("schema config", schema::<schema::config::SchemaConfig>),
     ("schema delete", schema::<Changes>),
     ("schema diff", schema::<schema::diff::SchemaDiff>),
     ("schema export", schema::<schema::export::ExportedSchemas>),

@@ -29,7 +29,7 @@ use source::Source;
 
 /// The options of `ottla produce`.
 #[derive(Debug, clap::Args)]
-#[command(group = clap::ArgGroup::new("keys").args(["key_separator", "from_json"]))]
+#[command(group = clap::ArgGroup::new("keys").args(["key_separator", "from_json", "key"]))]
 pub struct ProduceArgs {
     /// The topic. If it does not exist, the broker may create it (`auto.create.topics.enable`).
     #[arg(add = completion::topics())]
@@ -37,13 +37,19 @@ pub struct ProduceArgs {
     /// The file with the records, one per line; stdin by default, or with `-`.
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Sends the whole input as the value of one record, byte for byte.
+    #[arg(long, conflicts_with_all = ["from_json", "key_separator", "headers_separator", "null_marker"])]
+    whole_file: bool,
+    /// The key of all records.
+    #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
+    key: Option<String>,
     /// Reads the lines of `ottla consume --json`, and keeps their keys, values, headers, timestamps and partitions.
     #[arg(long, conflicts_with_all = ["key_separator", "headers_separator", "null_marker"])]
     from_json: bool,
     /// With --from-json, chooses partitions by key instead of keeping them.
     #[arg(long, requires = "from_json", conflicts_with = "partition")]
     repartition: bool,
-    /// Text between key and value, such as `\t`. Without it, records have no key.
+    /// Text between key and value, such as `\t`. Without it or --key, records have no key.
     #[arg(long, short, value_name = "TEXT", value_parser = unescape)]
     key_separator: Option<Bytes>,
     /// Text between the leading headers (`NAME:VALUE,...`) and the rest of a line. Without it, no headers are parsed.

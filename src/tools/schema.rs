@@ -1,6 +1,7 @@
 //! `ottla schema`, for the cluster's own registry and for any other with Confluent's REST API.
 
 pub mod client;
+pub mod config;
 mod delete;
 pub mod diff;
 pub mod export;
@@ -41,6 +42,8 @@ enum Command {
     Check(register::CheckArgs),
     /// Shows the lines in which two versions differ.
     Diff(diff::DiffArgs),
+    /// Shows or sets the compatibility level and the mode of a subject, of a context, or of all subjects.
+    Config(config::ConfigArgs),
     /// Deletes subjects, or one version. Their records stay readable, unless the delete is permanent.
     Delete(delete::DeleteArgs),
     /// Prints all versions, configs and modes, as a file for `import`.
@@ -61,6 +64,7 @@ impl Run for SchemaArgs {
             Command::Register(args) => register::register(registry, args).await,
             Command::Check(args) => register::check(registry, args).await,
             Command::Diff(args) => diff::run(registry, args).await,
+            Command::Config(args) => config::run(registry, args).await,
             Command::Delete(args) => delete::run(registry, args).await,
             Command::Export => export::run(registry).await,
             Command::Import(args) => import::run(registry, args).await,

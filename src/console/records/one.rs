@@ -77,12 +77,18 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 
 /// Renders the key, the value and the headers of a record.
 pub fn cards(topic: &str, record: &FoundRecord, decoders: Decoders, schemas: &Schemas) -> Markup {
-    let text = |stored: Option<Stored<'_>>, decoder, if_null| {
-        html! { pre { (stored.map_or(if_null, |stored| highlighted(values::long(stored, decoder, schemas)))) } }
+    let render = |stored: Option<Stored<'_>>, decoder, if_null: Markup| match stored {
+        Some(stored) => {
+            let (text, about) = values::described(stored, decoder, schemas);
+            (html! { pre { (highlighted(text)) } }, about)
+        }
+        None => (html! { pre { (if_null) } }, html! {}),
     };
-    let value = text(record.stored(Side::Value), decoders.value, super::null_value(record));
+    let (key, key_schema) = render(record.stored(Side::Key), decoders.key, values::mark("no key"));
+    let (value, value_schema) = render(record.stored(Side::Value), decoders.value, super::null_value(record));
     let place = Place { topic, partition: record.partition, offset: record.offset };
     let about_value = html! {
+        (value_schema)
         @if record.value.is_some() {
             span.quiet {
                 (format::bytes(record.value_bytes as i64))
@@ -102,7 +108,7 @@ pub fn cards(topic: &str, record: &FoundRecord, decoders: Decoders, schemas: &Sc
         .text("Value", |it| html! { div.lines { code { (values::header(it.value.as_deref(), render)) } } })
         .all(&record.headers[..record.headers.len().min(MAX_HEADERS)]);
     html! {
-        (layout::card("Key", text(record.stored(Side::Key), decoders.key, values::mark("no key"))))
+        (layout::card_with("Key", key_schema, key))
         (layout::card_with("Value", about_value, value))
         (layout::card_with("Headers", about_headers, headers))
     }

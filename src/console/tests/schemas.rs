@@ -49,6 +49,12 @@ async fn users_see_and_use_only_the_schemas_of_their_topics() {
     expect(&console, "root", produce("staff", "{}"), 200, "Written").await;
     expect(&console, "root", of_orders("/records"), 200, "salary").await;
     expect(&console, "alice", of_orders("/records"), 200, "{&quot;total&quot;:7").await;
+    let mut pages = String::new();
+    for offset in ["0", "1"] {
+        let record = request("/record", &[("topic", "orders"), ("partition", "0"), ("offset", offset)], None);
+        pages += &as_user(&console, "alice", record).await.1;
+    }
+    assert!(pages.contains(">R</span>") && pages.contains("/schema?subject=orders-value&amp;version=2"), "{pages}");
     for client in [None, Some(RegistryClient::at(&format!("http://root:secret@{registry}"), console.timeout))] {
         console.registry = client;
         expect(&console, "root", request("/schemas", &[], None), 200, ":.c:staff").await;

@@ -80,6 +80,10 @@ impl Encoders {
         self.sides.is_empty()
     }
 
+    pub fn encodes_values(&self) -> bool {
+        self.sides.iter().any(|(side, ..)| *side == Side::Value)
+    }
+
     /// Calls `visit` with the encoded record. If its line of `json` has a decoded key or value, that is what is encoded.
     pub fn encode(
         &self,

@@ -13,10 +13,13 @@ use super::json::JsonLine;
 pub struct LineReader {
     headers_separator: Option<Bytes>,
     key_separator: Option<Bytes>,
+    fixed_key: Option<Vec<u8>>,
     null_marker: Option<Vec<u8>>,
     headers: Vec<(String, String)>,
     pub encoders: Encoders,
     is_json: bool,
+    /// True if the whole input is one line.
+    is_whole_file: bool,
     /// True if a record goes to the partition that its JSON names.
     keeps_partitions: bool,
     /// The number of partitions of the topic.
@@ -34,10 +37,12 @@ impl LineReader {
         Self {
             headers_separator: args.headers_separator.clone(),
             key_separator: args.key_separator.clone(),
+            fixed_key: args.key.clone().map(String::into_bytes),
             null_marker: args.null_marker.clone().map(String::into_bytes),
             headers: args.header.clone(),
             encoders: Encoders::default(),
             is_json: args.from_json,
+            is_whole_file: args.whole_file,
             keeps_partitions: !args.repartition && args.partition.is_none(),
             partition_count: 0,
             partial: Vec::new(),
@@ -52,6 +57,9 @@ impl LineReader {
     /// # Errors
     /// A line lacks a required separator. `visit` has already been called for the earlier lines.
     pub fn read(&mut self, input: &[u8], mut visit: impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
+        if self.is_whole_file {
+            return self.read_whole(input, visit);
+        }
         let mut rest = input;
         // As for Java's `BufferedReader`, a line ends with LF, CR or both.
         while let Some(end) = memchr::memchr2(b'\n', b'\r', rest) {
@@ -77,6 +85,23 @@ impl LineReader {
             self.parse_into(&line, &mut visit)?;
         }
         Ok(())
+    }
+
+    /// Returns true if the input is stored as it is, and so may have any encoding.
+    pub fn is_binary(&self) -> bool {
+        self.is_whole_file && !self.encoders.encodes_values()
+    }
+
+    fn read_whole(&mut self, input: &[u8], mut visit: impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
+        self.partial.extend_from_slice(input);
+        if self.partial.len() as u64 > crate::input::MAX_BYTES {
+            return Err(format!("the file is larger than {} MiB", crate::input::MAX_BYTES >> 20));
+        }
+        if !input.is_empty() || self.line > 0 {
+            return Ok(());
+        }
+        self.line = 1;
+        self.encoders.encode(self.parse(&self.partial)?, None, |record| visit(self.line, record))
     }
 
     fn parse_into(&self, line: &[u8], visit: &mut impl FnMut(u64, NewRecord<'_>)) -> Result<(), String> {
@@ -127,7 +152,7 @@ impl LineReader {
             }
         }
         let key = match &self.key_separator {
-            None => None,
+            None => self.fixed_key.as_deref(),
             Some(separator) => {
                 let (key, after) = split(rest, separator).ok_or_else(|| self.missing("key separator"))?;
                 rest = after;
@@ -160,10 +185,12 @@ mod tests {
         LineReader {
             headers_separator: Some(Bytes::from_static(b"|")),
             key_separator: Some(Bytes::from_static(b"::")),
+            fixed_key: None,
             null_marker: Some(b"NULL".to_vec()),
             headers: Vec::new(),
             encoders: Encoders::default(),
             is_json: false,
+            is_whole_file: false,
             keeps_partitions: false,
             partition_count: 1,
             partial: Vec::new(),

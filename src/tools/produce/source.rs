@@ -52,8 +52,8 @@ impl Input for Source {
     fn drain(&mut self, partition_count: usize, visit: impl FnMut(u64, NewRecord<'_>)) -> Result<bool, ToolError> {
         self.lines.partition_count = partition_count;
         let bytes = match self.unchecked.take() {
-            Some(name) => crate::input::without_mark(&name, &self.chunk)?,
-            None => &self.chunk,
+            Some(name) if !self.lines.is_binary() => crate::input::without_mark(&name, &self.chunk)?,
+            _ => &self.chunk,
         };
         self.lines.read(bytes, visit).map_err(ToolError::Usage)?;
         Ok(!self.chunk.is_empty())

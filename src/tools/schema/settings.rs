@@ -42,7 +42,7 @@ impl Settings {
     }
 }
 
-fn path(resource: &str, scope: &str) -> String {
+pub(super) fn path(resource: &str, scope: &str) -> String {
     if scope == DEFAULT_CONTEXT { format!("/{resource}") } else { format!("/{resource}/{}", escaped(scope)) }
 }
 

@@ -90,6 +90,7 @@ schema check s {dir}/s.avsc
 schema list
 schema get s
 schema diff s 1 1
+schema config s --compatibility full
 schema export
 schema import {dir}/schemas.json
 schema delete s absent

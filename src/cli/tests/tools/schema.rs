@@ -118,6 +118,37 @@ async fn a_copy_keeps_its_message_and_plain_values_get_a_warning() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_level_and_a_mode_are_set_together_and_reset() {
+    let node = Node::start().await;
+    for (options, level, mode) in [
+        ("--compatibility forward", "FORWARD", "READWRITE"),
+        ("s --compatibility full --mode readonly", "FULL", "READONLY"),
+        ("s --compatibility none --mode readwrite", "NONE", "READWRITE"),
+        ("s --reset", "FORWARD", "READWRITE"),
+    ] {
+        assert_eq!(
+            node.run(&format!("schema config {options}"), ""),
+            format!("compatibility: {level}\nmode: {mode}\n")
+        );
+    }
+    node.expect("schema config s --compatibility some", "", 1, "SOME is not NONE, BACKWARD");
+    node.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_whole_file_is_one_record_with_a_fixed_key() {
+    let node = Node::start().await;
+    node.register_orders("");
+    node.run("produce files --whole-file --key k", "\u{feff}a\r\nb\n");
+    node.run("produce files --whole-file --key k", "");
+    node.run("produce files --whole-file --key k --value-subject orders-value", "{\n  \"to\": \"OSLO\"\n}\n");
+    node.run("produce files --key k", "c\nd");
+    let printed = node.run(&format!("consume files {ALL} -f %k=%v|"), "");
+    assert_eq!(printed, "k=\u{feff}a\r\nb\n|k=|k={\"to\":\"OSLO\"}|k=c|k=d|");
+    node.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn without_a_registry_records_are_printed_as_they_are_stored() {
     let dir = tempfile::tempdir().unwrap();
     let running = super::start(dir.path(), &[]).await;

@@ -1,0 +1,65 @@
+//! `ottla schema config`.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::client::{RegistryClient, if_exists};
+use super::settings::{DEFAULT_CONTEXT, path};
+use crate::error::ToolError;
+use crate::report::{Report, lines};
+
+/// The options of `ottla schema config`.
+#[derive(Debug, clap::Args)]
+pub struct ConfigArgs {
+    /// The subject, which need not exist, or a context such as :.east:. By default, the default context.
+    subject: Option<String>,
+    /// Sets the compatibility level: NONE, BACKWARD, FORWARD or FULL; the last three also with _TRANSITIVE.
+    #[arg(long, value_name = "LEVEL")]
+    compatibility: Option<String>,
+    /// Sets the mode: READWRITE, READONLY, READONLY_OVERRIDE or IMPORT.
+    #[arg(long)]
+    mode: Option<String>,
+    /// Removes its own config and mode, so that it inherits them.
+    #[arg(long, conflicts_with_all = ["compatibility", "mode"])]
+    reset: bool,
+}
+
+/// The output of `ottla schema config`.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct SchemaConfig {
+    /// The subject or the context; null for the default context.
+    subject: Option<String>,
+    /// The compatibility level that it has or inherits, if the registry tells.
+    compatibility: Option<String>,
+    /// The mode that it has or inherits, if the registry tells.
+    mode: Option<String>,
+}
+
+pub async fn run(registry: &RegistryClient, args: &ConfigArgs) -> Result<Report, ToolError> {
+    let scope = args.subject.as_deref().unwrap_or(DEFAULT_CONTEXT);
+    if args.reset {
+        registry.set_mode(scope, None).await?;
+        if_exists(registry.delete(&path("config", scope)).await)?;
+    }
+    let mut changes = Vec::new();
+    if let Some(level) = &args.compatibility {
+        changes.push(("config", json!({"compatibility": level.to_ascii_uppercase()})));
+    }
+    if let Some(mode) = args.mode.as_deref().map(str::to_ascii_uppercase) {
+        // A scope that only reads takes no config.
+        let at = if mode.starts_with("READONLY") { changes.len() } else { 0 };
+        changes.insert(at, ("mode", json!({"mode": mode})));
+    }
+    for (resource, body) in changes {
+        registry.put(&path(resource, scope), &body).await?;
+    }
+    let compatibility = registry.level(scope).await?;
+    let mode: Option<Value> = if_exists(registry.get(&(path("mode", scope) + "?defaultToGlobal=true")).await)?;
+    let mode = mode.unwrap_or_default()["mode"].as_str().map(str::to_owned);
+    let text = lines([
+        format!("compatibility: {}", compatibility.as_deref().unwrap_or("unknown")),
+        format!("mode: {}", mode.as_deref().unwrap_or("unknown")),
+    ]);
+    Ok(Report::new(text, &SchemaConfig { subject: args.subject.clone(), compatibility, mode }))
+}
