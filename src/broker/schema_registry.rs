@@ -4,6 +4,7 @@
 mod copy;
 mod http;
 mod job;
+mod lane;
 mod memory;
 mod metrics;
 mod validation;
@@ -27,6 +28,7 @@ use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 use self::copy::SchemasCopy;
 pub use self::http::RegistryListener;
 use self::job::{Failure, Job, success};
+use self::lane::Lane;
 use self::memory::Budgets;
 use self::metrics::RegistryMetrics;
 use self::validation::Admitted;
@@ -67,6 +69,7 @@ pub struct SchemaRegistry {
     deciding: Arc<Semaphore>,
     trying: Semaphore,
     memory: Budgets,
+    lane: Arc<Lane>,
     admitted: Admitted,
     metrics: RegistryMetrics,
 }
@@ -88,6 +91,7 @@ impl SchemaRegistry {
             deciding: Arc::new(Semaphore::new(MAX_DECIDING)),
             trying: Semaphore::new(MAX_TRYING),
             memory: Budgets::new(),
+            lane: Arc::default(),
             admitted: Admitted::default(),
             metrics: RegistryMetrics::default(),
         })

@@ -121,6 +121,29 @@ impl Writer {
         self.end("\"");
     }
 
+    /// Writes a value as [`Json::sorted`] would leave it, without a copy.
+    pub fn sorted_value(&mut self, value: &Json) {
+        match value {
+            Json::Array(items) => {
+                self.begin("[");
+                for item in items {
+                    self.sorted_value(item);
+                }
+                self.end("]");
+            }
+            Json::Object(members) => {
+                let mut members = Vec::from_iter(members.iter());
+                members.sort_by(|(a, _), (b, _)| a.encode_utf16().cmp(b.encode_utf16()));
+                self.begin("{");
+                for (key, value) in members {
+                    self.key(key).sorted_value(value);
+                }
+                self.end("}");
+            }
+            scalar => self.value(scalar),
+        }
+    }
+
     pub fn value(&mut self, value: &Json) {
         match value {
             Json::Null => self.begin("null"),

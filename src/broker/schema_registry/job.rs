@@ -15,11 +15,14 @@ use wire::Session;
 use wire::own_fields::{RegistryAnswer, RegistryCall};
 
 use super::copy::View;
+use super::lane::Lane;
 use super::memory::{Budget, Share};
 use super::{PATIENCE, SchemaRegistry, TIMEOUT, TOPIC};
 
 /// The time for which a request waits for memory before it is refused.
 const MEMORY_WAIT: Duration = Duration::from_secs(5);
+/// A job that needs more memory than this is decided on in the [`Lane`].
+const MAX_POOLED_BYTES: usize = 64 << 20;
 
 /// The answer to a request that has failed.
 pub struct Failure(pub RegistryAnswer);
@@ -62,6 +65,7 @@ pub struct Job {
     memo: Mutex<Memo>,
     deciding: Arc<Semaphore>,
     cluster_id: String,
+    lane: Arc<Lane>,
     budget: Budget,
     /// The memory for the decisions and for `memo`.
     share: Mutex<Share>,
@@ -85,6 +89,7 @@ impl Job {
             memo: Mutex::default(),
             deciding: registry.deciding.clone(),
             cluster_id: registry.connector.metadata.cluster_id().to_owned(),
+            lane: registry.lane.clone(),
             budget: registry.memory.work.clone(),
             share: Mutex::new(registry.memory.work.share()),
             lacking: Mutex::default(),
@@ -116,26 +121,34 @@ impl Job {
     pub async fn decide(self: &Arc<Self>, state: State) -> Result<Decision, Error> {
         let deadline = monotonic().plus(MEMORY_WAIT);
         loop {
-            let decided = self.decide_once(state.clone()).await;
-            let Some(bytes) = self.lacking.lock().take() else { return decided };
+            let (decided, lacking) = self.decide_once(state.clone()).await?;
+            let Some(bytes) = lacking else { return decided };
             let share = host::task::timeout_at(deadline, self.budget.wait_for(bytes)).await;
             *self.share.lock() = share.map_err(|_| Error::busy())?;
         }
     }
 
-    async fn decide_once(self: &Arc<Self>, state: State) -> Result<Decision, Error> {
+    /// Also returns the memory that the decision has lacked.
+    async fn decide_once(self: &Arc<Self>, state: State) -> Result<(Result<Decision, Error>, Option<usize>), Error> {
         let (job, permit) = (self.clone(), self.deciding.clone().acquire_owned().await);
-        let decided = host::task::blocking(move || {
+        let decide = move || {
             let _permit = permit;
             let mut memo = job.memo.lock();
             *job.deciding_since.lock() = monotonic();
             let decided = job.request.decide(&state, &*job, &mut memo);
-            if job.lacking.lock().is_some() {
+            let lacking = job.lacking.lock().take();
+            if lacking.is_some() {
                 *memo = Memo::default();
             }
-            decided
-        });
-        decided.await.map_err(|error| Code::Store.with(error.to_string()))?
+            (decided, lacking)
+        };
+        let is_large = self.share.lock().bytes() > MAX_POOLED_BYTES;
+        let decided = if is_large {
+            self.lane.run(decide).await
+        } else {
+            host::task::blocking(decide).await.map_err(|error| error.to_string())
+        };
+        decided.map_err(|cause| Code::Store.with(cause))
     }
 }
 
@@ -159,8 +172,11 @@ impl Caller for Job {
     }
 
     fn has_room(&self, bytes: usize) -> bool {
-        let has_room = self.share.lock().grow_to(bytes);
+        let mut share = self.share.lock();
+        let needs_lane = bytes > MAX_POOLED_BYTES && share.bytes() <= MAX_POOLED_BYTES;
+        let has_room = !needs_lane && share.grow_to(bytes);
         if !has_room {
+            share.give_up();
             // Leave room for a stored version of the same size, so that the work is not begun a third time.
             *self.lacking.lock() = Some((2 * bytes).min(registry::MAX_REQUEST_BYTES));
         }

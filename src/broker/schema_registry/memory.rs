@@ -63,9 +63,17 @@ impl Budget {
 }
 
 impl Share {
+    pub fn bytes(&self) -> usize {
+        self.permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
+    }
+
+    pub fn give_up(&mut self) {
+        self.permit = None;
+    }
+
     /// Grows to at least `bytes`. If the budget lacks them, gives up all that it has, and returns false.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
-        let held = self.permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let held = self.bytes();
         if bytes <= held {
             return true;
         }

@@ -1,14 +1,12 @@
 //! Requests and the state keep within their budgets.
 
-use std::cell::Cell;
-
 use serde_json::{Value, json};
 
 use super::{Registry, fixed};
 use crate::{Access, Caller, Error, Memo, Request, Resource};
 
 /// A caller who has this much memory.
-struct Limited(Cell<usize>);
+struct Limited(usize);
 
 impl Caller for Limited {
     fn may(&self, _: Access, _: Resource<'_>, _: bool) -> bool {
@@ -20,7 +18,7 @@ impl Caller for Limited {
     }
 
     fn has_room(&self, bytes: usize) -> bool {
-        bytes <= self.0.get()
+        bytes <= self.0
     }
 
     fn cluster_id(&self) -> String {
@@ -53,11 +51,9 @@ fn a_small_request_asks_for_the_memory_of_the_large_schemas_that_it_touches() {
         ("GET", "/schemas", Value::Null),
     ] {
         let request = Request::parse(method, target, body.to_string().as_bytes()).unwrap();
-        let caller = Limited(Cell::new(1 << 20));
-        let decide = || request.decide(&registry.state, &caller, &mut Memo::default()).err();
-        assert_eq!(decide(), Some(Error::busy()), "{target}");
-        caller.0.set(crate::MAX_REQUEST_BYTES);
-        assert_eq!(decide(), None, "{target}");
+        let decide = |bytes| request.decide(&registry.state, &Limited(bytes), &mut Memo::default()).err();
+        assert_eq!(decide(1 << 20), Some(Error::busy()), "{target}");
+        assert_eq!(decide(crate::MAX_REQUEST_BYTES), None, "{target}");
     }
 }
 

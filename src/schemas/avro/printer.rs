@@ -135,7 +135,7 @@ impl Printer<'_> {
 
     fn member(&mut self, key: &str, value: &Json) {
         if self.style.sorts() {
-            self.out.key(key).value(&value.clone().sorted());
+            self.out.key(key).sorted_value(value);
         } else {
             self.out.key(key).value(value);
         }

@@ -94,6 +94,8 @@ impl Parser<'_> {
             self.expect(":")?;
             members.insert(key, self.value(depth)?);
         }
+        // A schema may have many small objects, whose spare room would be most of its memory.
+        members.shrink_to_fit();
         Ok(Json::Object(members))
     }
 
@@ -105,6 +107,7 @@ impl Parser<'_> {
             }
             items.push(self.value(depth)?);
         }
+        items.shrink_to_fit();
         Ok(Json::Array(items))
     }
 

@@ -87,6 +87,7 @@ fn message(input: &mut Lexer, name: String, depth: usize) -> Result<Message> {
             message.fields.push(field(input, &mut message.scope, depth)?);
         }
     }
+    message.fields.shrink_to_fit();
     Ok(message)
 }
 

@@ -200,3 +200,21 @@ fn no_topic_can_demand_a_schema_without_a_registry() {
     let output = Command::new(OTTLA).args(["run", "--", OTTLA]).args(create).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stdout).contains("needs ottla.schema.registry.listener"), "{output:?}");
 }
+
+#[test]
+fn large_requests_are_answered_or_refused_and_give_their_memory_back() {
+    let cluster = Cluster::start("");
+    let client = &cluster.clients("").remove(0);
+    let body = &json!({"schema": "\"int\"", "padding": "x".repeat(4_000_000)}).to_string();
+    let check = "POST /compatibility/subjects/s/versions";
+    std::thread::scope(|scope| {
+        for _ in 0..16 {
+            scope.spawn(|| {
+                let (status, answer) = client.try_call(check, body).unwrap();
+                assert!(status == 200 || answer["error_code"] == 50002, "{answer}");
+            });
+        }
+        assert_eq!(client.register("small").0, 200);
+    });
+    assert_eq!(client.call(check, body).0, 200);
+}

@@ -1,0 +1,40 @@
+//! The thread for the decisions that need much memory.
+//!
+//! The allocator keeps address space for each thread that has used it. On the threads of a pool, a few large requests
+//! would together hold several times the budget, and exceed a limit such as `ulimit -d`.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{OnceLock, mpsc};
+
+use tokio::sync::oneshot;
+
+type Work = Box<dyn FnOnce() + Send>;
+
+/// Its thread starts with the first work, and ends when it is dropped. The budget bounds the queue.
+#[derive(Default)]
+pub struct Lane(OnceLock<Option<mpsc::Sender<Work>>>);
+
+impl Lane {
+    /// Runs `work` after all earlier work.
+    pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
+        let Some(queue) = self.0.get_or_init(start) else {
+            return host::task::blocking(work).await.map_err(|error| error.to_string());
+        };
+        let (sender, result) = oneshot::channel();
+        // If this fails, the work is dropped with its sender.
+        let _ = queue.send(Box::new(move || drop(sender.send(work()))));
+        result.await.map_err(|_| "the decision has panicked".to_owned())
+    }
+}
+
+/// Returns `None` if there can be no thread, as in a simulation.
+fn start() -> Option<mpsc::Sender<Work>> {
+    let (queue, waiting) = mpsc::channel::<Work>();
+    let serve = move || {
+        for work in waiting {
+            let _ = catch_unwind(AssertUnwindSafe(work));
+        }
+    };
+    host::task::spawn_thread("schema-registry", serve).ok()?;
+    Some(queue)
+}
