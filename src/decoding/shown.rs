@@ -83,7 +83,7 @@ pub fn short<'a>(stored: impl Into<Stored<'a>>, schemas: &Schemas) -> Shown {
     let (bytes, is_whole) = start(bytes, SHORT_BYTES);
     let undecoded = match decode(Stored { bytes, header }, is_whole, schemas, SHORT_TEXT_BYTES) {
         Ok((shown, is_all)) => return marked(shown, is_all),
-        Err(undecoded) => undecoded,
+        Err(undecoded) => *undecoded,
     };
     if let Some(text) = utf8(bytes, is_whole).filter(|text| is_printable(text)) {
         let shown = &text[..text.floor_char_boundary(SHORT_TEXT_BYTES)];
@@ -103,7 +103,7 @@ pub fn long<'a>(stored: impl Into<Stored<'a>>, schemas: &Schemas) -> Shown {
     let indented = |text: &str| json::indented(text, LONG_TEXT_BYTES).unwrap_or_else(|| text.to_owned());
     let undecoded = match decode(Stored { bytes, header }, is_whole, schemas, LONG_TEXT_BYTES) {
         Ok((shown, is_all)) => return marked(Shown { text: indented(&shown.text), ..shown }, is_all),
-        Err(undecoded) => undecoded,
+        Err(undecoded) => *undecoded,
     };
     let json = json::checked(bytes, is_whole).filter(|text| text.trim_ascii_start().starts_with(['{', '[']));
     let text = match (json, utf8(bytes, is_whole).filter(|text| is_printable(text))) {
@@ -120,20 +120,26 @@ fn start(bytes: &[u8], length: usize) -> (&[u8], bool) {
 }
 
 /// Decodes a value with the schema that it names, and says whether the text is all of it. The error has no text.
-fn decode(stored: Stored<'_>, is_whole: bool, schemas: &Schemas, max_bytes: usize) -> Result<(Shown, bool), Shown> {
-    let (id, payload) = stored.split().ok_or_else(Shown::default)?;
+fn decode(
+    stored: Stored<'_>,
+    is_whole: bool,
+    schemas: &Schemas,
+    max_bytes: usize,
+) -> Result<(Shown, bool), Box<Shown>> {
+    let (id, payload) = stored.split().ok_or_else(Box::<Shown>::default)?;
     let shown = |text, problem| Shown { schema_id: Some(id), text, problem, ..Shown::default() };
+    let failed = |problem| Box::new(shown(String::new(), problem));
     let schema = match schemas.get(&id) {
         Some(Ok(schema)) => schema,
-        Some(Err(error)) => return Err(shown(String::new(), Some(format!("schema {id} cannot be used: {error}")))),
-        None => return Err(shown(String::new(), None)),
+        Some(Err(error)) => return Err(failed(Some(format!("schema {id} cannot be used: {error}")))),
+        None => return Err(failed(None)),
     };
     let mut out = Output::new(max_bytes);
     let is_all = match schema.write(&payload, is_whole, &mut out) {
         Ok(()) => true,
         Err(DecodeError::TooLarge) => false,
         Err(DecodeError::Truncated) if !is_whole => false,
-        Err(error) => return Err(shown(String::new(), Some(format!("not decoded, because {error}")))),
+        Err(error) => return Err(failed(Some(format!("not decoded, because {error}")))),
     };
     let (version, type_name) = (schema.version.clone(), out.types.name.take());
     Ok((Shown { version, type_name, ..shown(out.into_text(), schema.warning()) }, is_all))

@@ -219,9 +219,8 @@ fn a_copy_keeps_its_type_in_another_schema_or_is_refused() {
     let record = |name: &str| json!({"type": "record", "name": name, "fields": [{"name": "n", "type": "int"}]});
     let union = |names: [&str; 2]| json!(names.map(record)).to_string();
     let file = |names: [&str; 2]| names.map(|name| format!("message {name} {{ optional int32 n = 1; }}")).concat();
-    let formats: [(&str, &dyn Fn([&str; 2]) -> String, &[u8]); 2] =
-        [("AVRO", &union, &[2, 2]), ("PROTOBUF", &file, &[2, 2, 8, 1])];
-    for (format, schema, payload) in formats {
+    for (format, payload) in [("AVRO", &[2, 2][..]), ("PROTOBUF", &[2, 2, 8, 1])] {
+        let schema = |names| if format == "AVRO" { union(names) } else { file(names) };
         let value = [&PREFIX[..], payload].concat();
         let refund = decode(format, &schema(["Payment", "Refund"]), &value);
         let copy = |decoded: &Decoded, names| {
