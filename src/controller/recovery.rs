@@ -6,7 +6,7 @@
 //! | module | decides |
 //! |---|---|
 //! | [`doubts`] | which replicas stop counting as in sync or eligible, because they lack committed records |
-//! | [`LogSummary`] | which of the reported logs is the most complete |
+//! | [`model::LogSummary`] | which of the reported logs is the most complete |
 //! | [`evidence`] | whether a replica that has not reported could have more |
 //! | [`absentees`] | which replicas may have missed commits under other rules |
 //! | this one | whether to elect now, or to wait |
@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use machine::EventContext;
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Record, Topic};
-use model::{LeaderEpoch, LogSummary, NodeId, Offset, PartitionIndex, TopicId};
+use model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 
 use self::doubts::Deposition;
 use self::evidence::Evidence;
@@ -113,7 +113,6 @@ impl Reports {
             logs.push((id, log));
         }
         let last_leader = partition.last_known_elr.first().copied();
-        let (leader, covers_all) = LogSummary::most_complete(&logs, last_leader)?;
         let deposition = self.depositions.get(&key).filter(|it| it.leaderless_epoch == partition.leader_epoch);
         // A partition with few replicas has committed records without those that a move is adding.
         let settled = partition.replicas.len().saturating_sub(partition.adding_replicas.len());
@@ -122,6 +121,7 @@ impl Reports {
         let absentees = self.absentees.of(key, partition);
         let evidence = Evidence { partition, min_isr, logs, last_leader, deposed, absentees };
 
+        let (leader, covers_all) = evidence.most_complete()?;
         let best = evidence.log_of(leader)?;
         let covers_reported_commits = covers_all || evidence.covers_last_leader(best);
         let is_complete = covers_reported_commits && !evidence.may_find_lost_end(best);

@@ -11,7 +11,7 @@
 //! | blank | it has no trace of a record | nothing, and may be on a new disk |
 
 use metadata::Partition;
-use model::{LogSummary, NodeId, Offset, Origin};
+use model::{LeaderEpoch, LogSummary, NodeId, Offset, Origin};
 
 pub(super) struct Evidence<'a> {
     pub(super) partition: &'a Partition,
@@ -29,6 +29,33 @@ pub(super) struct Evidence<'a> {
 impl Evidence<'_> {
     pub(super) fn log_of(&self, replica: NodeId) -> Option<&LogSummary> {
         self.logs.iter().find(|(id, _)| *id == replica).map(|(_, log)| *log)
+    }
+
+    /// Returns the most complete log, and true if it has every record of the others that may be committed.
+    pub(super) fn most_complete(&self) -> Option<(NodeId, bool)> {
+        let (best, covers_all) = LogSummary::most_complete(&self.logs, self.last_leader)?;
+        if covers_all {
+            return Some((best, true));
+        }
+        match self.witness_of_last_leader() {
+            Some(witness) if LogSummary::most_complete(&self.logs, Some(witness)) == Some((witness, true)) => {
+                Some((witness, true))
+            }
+            _ => Some((best, false)),
+        }
+    }
+
+    /// Returns a replica that settles a fork in place of a last leader whose log is away or blank. A log that ends with
+    /// a record of that leader's epoch is a prefix of its log, so a branch that forks from it was never committed.
+    fn witness_of_last_leader(&self) -> Option<NodeId> {
+        let last_leaders_log = self.last_leader.and_then(|id| self.log_of(id));
+        if last_leaders_log.is_some_and(|log| !log.is_blank()) {
+            return None;
+        }
+        // The epoch rose when the partition lost its leader.
+        let last_led = LeaderEpoch(self.partition.leader_epoch.0 - 1);
+        let witnesses = self.logs.iter().filter(|(_, log)| log.last_epoch() == Some(last_led));
+        witnesses.max_by_key(|(_, log)| (log.end, log.start)).map(|(id, _)| *id)
     }
 
     pub(super) fn has_heard_all(&self) -> bool {

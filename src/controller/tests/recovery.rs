@@ -53,6 +53,30 @@ fn replicas_that_the_first_records_never_reached_are_no_lost_disks() {
 }
 
 #[test]
+fn a_record_of_the_last_leaders_epoch_settles_a_fork_after_its_disk_is_lost() {
+    // Broker 2 leads in epoch 2. A record of epoch 1 does not show what it had.
+    for (epoch, leader) in [(2, NodeId(3)), (1, NodeId::NONE)] {
+        let script = &mut cluster(4);
+        send(script, "", create_with_min_isr_2(1, &[(0, &[1, 4, 2, 3])]));
+        [1, 4, 3, 2].into_iter().for_each(|broker| fence(script, broker));
+        assert_eq!(partition(script.shard.latest(), "t", 0).leader_epoch, LeaderEpoch(3));
+        pass_seconds(script, 20, &[]);
+        [1, 3, 4].into_iter().for_each(|broker| restart(script, broker, 100 + broker as u8, false));
+        restart(script, 2, 77, false);
+        let log = |epochs: &[(i32, i64)], end| {
+            let epochs = Vec::from_iter(epochs.iter().map(|(epoch, start)| (LeaderEpoch(*epoch), Offset(*start))));
+            LogSummary { high_watermark: Offset(5), end: Offset(end), epochs, ..LogSummary::default() }
+        };
+        let logs = [log(&[(0, 0)], 7), LogSummary::default(), log(&[(0, 0), (epoch, 5)], 6), log(&[(0, 0)], 5)];
+        (1..=4).for_each(|broker| send_heartbeat(script, broker));
+        for (broker, log) in (1..).zip(logs) {
+            report_log(script, broker, log);
+        }
+        assert_eq!(partition(script.shard.latest(), "t", 0).leader, leader);
+    }
+}
+
+#[test]
 fn replicas_that_damage_has_emptied_wait_for_the_one_with_the_records() {
     let script = &mut cluster(3);
     send(script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
