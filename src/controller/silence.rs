@@ -41,6 +41,8 @@ pub(crate) struct Removals {
     last_at: Elapsed,
     /// True until the first heartbeat after a removal.
     pub(crate) is_away: bool,
+    /// The number of brokers that were missed at the last removal.
+    missed: usize,
 }
 
 impl Removals {
@@ -60,7 +62,7 @@ impl Controller {
         let mut draft = Draft::new(image);
         let mut notices = Vec::new();
         for report in silent {
-            if !self.is_due_for_removal(image, now, report) {
+            if !self.is_due_for_removal(image, now, report, silent.len()) {
                 continue;
             }
             let (image, records) = draft.next_step();
@@ -73,17 +75,22 @@ impl Controller {
                 report.broker, report.silent_ms
             ));
             if let Some(session) = self.sessions.get_mut(report.broker) {
-                session.removals = Removals { count: session.removals.recent(now) + 1, last_at: now, is_away: true };
+                let count = session.removals.recent(now) + u32::from(!session.removals.is_away);
+                session.removals = Removals { count, last_at: now, is_away: true, missed: silent.len() };
             }
         }
         Decision::of(draft.into_records(), Reply::Healed(notices))
     }
 
-    fn is_due_for_removal(&mut self, image: &Image, now: Elapsed, report: &SilentBroker) -> bool {
+    fn is_due_for_removal(&mut self, image: &Image, now: Elapsed, report: &SilentBroker, missed: usize) -> bool {
         let Some(configured_ms) = self.config.node.broker_silence_timeout_ms() else { return false };
         let Some(session) = self.sessions.get_mut(report.broker) else { return false };
-        if session.epoch != report.epoch || session.removals.is_away || !image.is_active(report.broker) {
+        if session.epoch != report.epoch || !image.is_active(report.broker) {
             return false;
+        }
+        if session.removals.is_away {
+            // If a broker that was missed too is back, more partitions may do without this one.
+            return missed < session.removals.missed && report.silent_ms >= configured_ms;
         }
         let timeout_ms = session.removals.timeout_ms(configured_ms, now);
         let has_sent_heartbeat = session.last_heartbeat().is_some_and(|at| now - at < timeout_ms);

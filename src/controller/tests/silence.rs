@@ -64,6 +64,9 @@ fn other_silent_brokers_do_not_count_towards_the_minimum_isr() {
     be_silent(&mut script, &[1, 2], 2_000);
     assert!(!is_fenced(&script, 1) && !is_fenced(&script, 2));
     assert_eq!(leader_and_isr(&script, "t"), (1, vec![1, 2, 3]));
+    send_heartbeat(&mut script, 2);
+    report(&mut script, &[1], 2_100);
+    assert_eq!(leader_and_isr(&script, "t"), (2, vec![2, 3]), "once the other is back, it should count again");
 }
 
 #[test]

@@ -89,7 +89,13 @@ impl SilenceMonitor {
             );
         }
         let mut answers = Vec::new();
-        while let Some(answer) = asked.join_next().await {
+        loop {
+            let answer = if answers.len() < other_witnesses(voters.len()) {
+                asked.join_next().await?
+            } else {
+                // Those that have answered may agree a tick later, so do not wait long for a voter that hangs.
+                host::task::timeout(Duration::from_millis(2 * TICK_MS), asked.join_next()).await.ok()??
+            };
             let Ok(Ok(Some(pong))) = answer else { continue };
             answers.push(pong.missed);
             let silent: Vec<_> = self.missed().iter().map(|own| agreed(own, &answers, voters.len())).collect();
@@ -97,8 +103,12 @@ impl SilenceMonitor {
                 return Some(silent);
             }
         }
-        None
     }
+}
+
+/// Returns how many other voters must agree. With this one, half of all voters are a majority.
+fn other_witnesses(voters: usize) -> usize {
+    (voters / 2).max(1)
 }
 
 /// Returns the longest silence on which this controller and enough of the `others` agree.
@@ -106,9 +116,7 @@ fn agreed(own: &MissedPings, others: &[Vec<MissedPings>], voters: usize) -> Sile
     let is_same = |other: &&MissedPings| other.broker_id == own.broker_id && other.broker_epoch == own.broker_epoch;
     let mut silences: Vec<_> = others.iter().flatten().filter(is_same).map(|other| other.silent_ms).collect();
     silences.sort_unstable_by(|a, b| b.cmp(a));
-    // With this voter, half of all voters are a majority.
-    let needed = (voters / 2).max(1);
-    let confirmed_ms = silences.get(needed - 1).copied().unwrap_or(0);
+    let confirmed_ms = silences.get(other_witnesses(voters) - 1).copied().unwrap_or(0);
     SilentBroker { broker: own.broker_id, epoch: own.broker_epoch, silent_ms: confirmed_ms.min(own.silent_ms) }
 }
 
