@@ -147,15 +147,14 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
 
 /// Waits until added partitions should interrupt a fetch.
 async fn interruption(leader: &LeaderFetcher) {
-    /// A fetch with the default of `replica.fetch.wait.max.ms` ends by itself within this time.
-    const PATIENCE: Duration = Duration::from_millis(700);
     leader.changed.notified().await;
     let many_added = async {
         while !leader.fetcher.lock().is_worth_a_new_session() {
             leader.changed.notified().await;
         }
     };
-    let _ = host::task::timeout(PATIENCE, many_added).await;
+    let patience = leader.fetcher.lock().patience();
+    let _ = host::task::timeout(patience, many_added).await;
 }
 
 /// Waits until partitions are added, or until the node's uptime reaches `wake`.

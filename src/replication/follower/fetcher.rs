@@ -1,6 +1,7 @@
 //! All partitions that are fetched from one leader, and the Fetch requests for them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
 
@@ -186,6 +187,14 @@ impl Fetcher {
     pub fn is_worth_a_new_session(&self) -> bool {
         const CHEAP: usize = 2_000;
         self.sent.len() <= CHEAP + 4 * self.changed.len()
+    }
+
+    /// Returns for how long a few changes wait for the response. With the default of `replica.fetch.wait.max.ms`, a
+    /// fetch ends by itself within this time. A busy leader needs longer for more partitions, and giving up on it would
+    /// only make it read them all again.
+    pub fn patience(&self) -> Duration {
+        const PARTITIONS_PER_MS: u64 = 5;
+        Duration::from_millis(700 + self.sent.len() as u64 / PARTITIONS_PER_MS)
     }
 
     /// Makes the next request open a new session. Needed when the last request got no response: the leader may or may

@@ -327,6 +327,8 @@ fn a_few_new_partitions_do_not_restart_a_large_session() {
     };
     let additions = [0..1_000, 1_000..1_001, 1_001..10_000, 10_000..10_300, 10_300..15_000];
     assert_eq!(additions.map(&mut is_worth_with), [true, true, true, false, true]);
+    let patience_ms = [Fetcher::default().patience(), fetcher.patience()].map(|time| time.as_millis());
+    assert_eq!(patience_ms, [700, 3_700], "a leader of many partitions should get more time to respond");
 }
 
 #[test]
