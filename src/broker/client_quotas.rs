@@ -15,23 +15,31 @@ use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use config::NodeConfig;
+use host::sync::Sharded;
 use metadata::Image;
 use parking_lot::Mutex;
-use quotas::{Client, ClientQuotas, EntityPart, Limits, Window};
+use quotas::{Client, ClientRates, EntityPart, Limits, Window};
 use wire::{ApiKey, Context, ThrottleTime};
 
 pub use request_time::RequestTimer;
 
+/// Clients wait for each other only if their sensors are in the same shard.
+const SHARDS: usize = 16;
+
 /// Quotas of one type.
 struct Quotas {
     is_enabled: AtomicBool,
-    quotas: Mutex<ClientQuotas>,
+    limits: ArcSwap<Limits>,
+    window: Window,
+    rates: Sharded<Mutex<ClientRates>>,
 }
 
 impl Quotas {
     fn new(window: Window) -> Self {
-        Self { is_enabled: AtomicBool::new(false), quotas: Mutex::new(ClientQuotas::new(window)) }
+        let rates = Sharded::new(SHARDS, || Mutex::new(ClientRates::one_of(SHARDS, window)));
+        Self { is_enabled: AtomicBool::new(false), limits: ArcSwap::default(), window, rates }
     }
 
     /// Loads the quotas of one type from the metadata; `key` names the type, such as `producer_byte_rate`.
@@ -48,7 +56,7 @@ impl Quotas {
             }
         }
         self.is_enabled.store(!limits.is_empty(), Relaxed);
-        self.quotas.lock().set_limits(limits);
+        self.limits.store(Arc::new(limits));
     }
 
     fn is_enabled(&self) -> bool {
@@ -57,17 +65,20 @@ impl Quotas {
 
     /// Adds a value to the client's rate, and returns the throttle time.
     fn record(&self, context: &Context, value: f64) -> Duration {
-        if !self.is_enabled() {
-            return Duration::ZERO;
-        }
-        to_duration(self.quotas.lock().record(client(context), value, host::clock::uptime()))
+        self.throttle_time_after(context, Some(value))
     }
 
     fn throttle_time(&self, context: &Context) -> Duration {
+        self.throttle_time_after(context, None)
+    }
+
+    fn throttle_time_after(&self, context: &Context, usage: Option<f64>) -> Duration {
         if !self.is_enabled() {
             return Duration::ZERO;
         }
-        to_duration(self.quotas.lock().throttle_ms(client(context), host::clock::uptime()))
+        let Some(quota) = self.limits.load().of(client(context)) else { return Duration::ZERO };
+        let mut rates = self.rates.of(&quota.tags).lock();
+        to_duration(rates.record(quota, usage, host::clock::uptime()))
     }
 }
 
@@ -170,8 +181,8 @@ impl QuotaManagers {
         if !self.fetch.is_enabled() {
             return i32::MAX;
         }
-        let max = self.fetch.quotas.lock().max_in_window(client(context));
-        max.map_or(i32::MAX, |bytes| bytes as i32)
+        let quota = self.fetch.limits.load().of(client(context));
+        quota.map_or(i32::MAX, |quota| quota.max_in(self.fetch.window) as i32)
     }
 
     fn request_throttle(&self, context: &Context) -> Duration {

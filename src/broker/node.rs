@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use config::NodeConfig;
 use controller_server::{Controllers, is_forwardable};
-use host::sync::Mutex;
+use host::sync::{Mutex, Sharded};
 use host::task::BoxFuture;
 use mirrors::Mirrors;
 use model::NodeId;
@@ -52,7 +52,7 @@ pub struct Fetches {
     /// The fetch sessions (KIP-227).
     pub sessions: FetchSessions,
     /// The alarms of the followers' sessions, by session id.
-    pub alarms: Mutex<BTreeMap<i32, Arc<Alarm>>>,
+    pub alarms: Sharded<Mutex<BTreeMap<i32, Arc<Alarm>>>>,
     /// The limit on fetches that are parked while they wait for records.
     pub delayed_limit: DelayedFetchLimit,
 }
@@ -108,6 +108,7 @@ impl Node {
     pub fn new(replicas: Arc<ReplicaManager>, security: Security, connector: &Connector) -> Arc<Self> {
         let (metadata, config) = (replicas.metadata.clone(), replicas.metadata.config());
         let sessions = FetchSessions::new(usize::try_from(config.fetch.session_cache_slots).unwrap_or(0));
+        let alarms = Sharded::new(host::task::processors(), Mutex::default);
         let security = Arc::new(security);
         let registry =
             config.registry.clone().map(|config| SchemaRegistry::new(config, connector, &replicas, &security));
@@ -130,7 +131,7 @@ impl Node {
                 quotas: QuotaManagers::new(&config, &metadata.published().image),
                 controllers: connector.controllers.clone(),
                 metrics: Arc::default(),
-                fetches: Fetches { sessions, alarms: Mutex::default(), delayed_limit: DelayedFetchLimit::default() },
+                fetches: Fetches { sessions, alarms, delayed_limit: DelayedFetchLimit::default() },
                 admission: Admissions::default(),
                 metadata,
                 replicas,

@@ -1,11 +1,14 @@
 //! Locks whose holder may wait for a disk. A worker thread that waits for such a lock is replaced like one that waits
 //! for the disk itself ([`may_block`]). Use them also for a lock that is held while one of these is taken.
 
+mod sharded;
+
 #[cfg(feature = "simulation")]
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 pub use parking_lot::{MutexGuard, RwLockReadGuard, RwLockWriteGuard};
+pub use sharded::Sharded;
 
 #[cfg(feature = "simulation")]
 use crate::simulation;

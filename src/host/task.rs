@@ -12,6 +12,7 @@ mod errands;
 mod essential;
 mod join_set;
 mod reserve;
+mod stand_ins;
 mod turns;
 mod worker;
 

@@ -1,15 +1,18 @@
 //! Reuses the buffers of large requests: fresh memory costs a page fault every 4 KiB.
 
+use host::sync::Sharded;
 use parking_lot::Mutex;
 
 /// Size classes of pooled buffers: 128 KiB, doubling up to 4 MiB. Larger buffers come from the allocator each time.
 const SMALLEST: usize = 128 << 10;
 const CLASSES: usize = 6;
 const LARGEST: usize = SMALLEST << (CLASSES - 1);
+const PROCESSORS_PER_SHARD: usize = 8;
 
 /// A pool of free buffers.
 pub(crate) struct BufferPool {
-    free: Mutex<Free>,
+    free: Sharded<Mutex<Free>>,
+    /// For each shard.
     max_bytes: usize,
 }
 
@@ -22,7 +25,9 @@ struct Free {
 impl BufferPool {
     /// Returns a pool that keeps up to `max_bytes` of free buffers.
     pub(crate) fn new(max_bytes: usize) -> Self {
-        Self { free: Mutex::default(), max_bytes }
+        // Each shard must have room for a buffer of any class.
+        let shards = host::task::processors().div_ceil(PROCESSORS_PER_SHARD).min(max_bytes / LARGEST).max(1);
+        Self { free: Sharded::new(shards, Mutex::default), max_bytes: max_bytes / shards }
     }
 
     /// Returns the capacity to allocate for `len` bytes.
@@ -44,7 +49,7 @@ impl BufferPool {
 
     fn take(&self, size: usize) -> Vec<u8> {
         let pooled = class_of(size).and_then(|class| {
-            let mut free = self.free.lock();
+            let mut free = self.free.local().lock();
             let buffer = free.classes.get_mut(class).and_then(Vec::pop)?;
             free.bytes -= buffer.capacity();
             Some(buffer)
@@ -56,7 +61,7 @@ impl BufferPool {
     pub(crate) fn release(&self, mut buffer: Vec<u8>) {
         let Some(class) = class_of(buffer.capacity()) else { return };
         buffer.clear();
-        let mut free = self.free.lock();
+        let mut free = self.free.local().lock();
         let bytes = free.bytes + buffer.capacity();
         if bytes <= self.max_bytes
             && let Some(class) = free.classes.get_mut(class)
@@ -89,7 +94,7 @@ mod tests {
         assert_eq!((second.as_ptr(), second.len()), (old, 0), "the first buffer should be reused");
         buffer_pool.release(first);
         buffer_pool.release(second);
-        assert_eq!(buffer_pool.free.lock().bytes, 256 << 10, "the pool should drop a buffer beyond its limit");
+        assert_eq!(buffer_pool.free.local().lock().bytes, 256 << 10, "the pool should drop a buffer beyond its limit");
         assert_eq!(BufferPool::size_for(5_000_000), 5_000_000);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use model::Timestamp;
 
 use crate::sensors::Sensors;
-use crate::{Client, EntityPart, Rate, Window, find_quota};
+use crate::{Client, EntityPart, MetricTags, Rate, Window, find_quota};
 
 /// The quotas of one type, keyed by quota entity: first by user, then by client id.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -54,8 +54,51 @@ impl Limits {
         *self == Self::default()
     }
 
-    fn get(&self, user: EntityPart<'_>, client_id: EntityPart<'_>) -> Option<f64> {
-        self.0.get(user)?.get(client_id).copied()
+    /// Returns the quota of a client, if it has one.
+    pub fn of<'a>(&self, client: Client<'a>) -> Option<ClientQuota<'a>> {
+        let (tags, limit) = find_quota(client, |user, client_id| self.0.get(user)?.get(client_id).copied())?;
+        Some(ClientQuota { tags, limit, user: client.user })
+    }
+}
+
+/// The quota that applies to one client.
+#[derive(Debug)]
+pub struct ClientQuota<'a> {
+    /// The sensor that measures the client.
+    pub tags: MetricTags,
+    limit: f64,
+    user: &'a str,
+}
+
+impl ClientQuota<'_> {
+    /// Returns the largest value that an idle client can record at once without being throttled.
+    pub fn max_in(&self, window: Window) -> f64 {
+        self.limit * window.complete_seconds()
+    }
+}
+
+/// The measured rates of clients.
+#[derive(Debug)]
+pub struct ClientRates {
+    window: Window,
+    rates: Sensors<Rate>,
+}
+
+impl ClientRates {
+    /// Creates one of `shards` instances, which share the limit on sensors equally.
+    pub fn one_of(shards: usize, window: Window) -> Self {
+        Self { window, rates: Sensors::one_of(shards) }
+    }
+
+    /// Adds `usage`, if there is any, to the client's rate. Returns the throttle time in milliseconds.
+    pub fn record(&mut self, quota: ClientQuota<'_>, usage: Option<f64>, now: Timestamp) -> i64 {
+        let window = self.window;
+        let is_idle = |rate: &mut Rate| rate.is_new(window, now);
+        let Some(rate) = self.rates.get(quota.tags, quota.user, now, Rate::default, is_idle) else { return 0 };
+        if let Some(value) = usage {
+            rate.record(value, window, now);
+        }
+        rate.throttle_ms(quota.limit, window, now)
     }
 }
 
@@ -63,14 +106,13 @@ impl Limits {
 #[derive(Debug)]
 pub struct ClientQuotas {
     limits: Limits,
-    window: Window,
-    rates: Sensors<Rate>,
+    rates: ClientRates,
 }
 
 impl ClientQuotas {
     /// Creates an instance with no quotas set.
     pub fn new(window: Window) -> Self {
-        Self { limits: Limits::default(), window, rates: Sensors::default() }
+        Self { limits: Limits::default(), rates: ClientRates::one_of(1, window) }
     }
 
     /// Replaces the quotas and keeps the measured rates.
@@ -81,36 +123,16 @@ impl ClientQuotas {
     /// Records usage, such as bytes produced, in the client's rate. Returns the throttle time in milliseconds: 0 if the
     /// client is within its quota or has no quota.
     pub fn record(&mut self, client: Client<'_>, value: f64, now: Timestamp) -> i64 {
-        let window = self.window;
-        self.with_rate(client, now, |rate, quota| {
-            rate.record(value, window, now);
-            rate.throttle_ms(quota, window, now)
-        })
+        self.limits.of(client).map_or(0, |quota| self.rates.record(quota, Some(value), now))
     }
 
     /// Returns the throttle time as [`ClientQuotas::record`] does, without adding a value.
     pub fn throttle_ms(&mut self, client: Client<'_>, now: Timestamp) -> i64 {
-        let window = self.window;
-        self.with_rate(client, now, |rate, quota| rate.throttle_ms(quota, window, now))
-    }
-
-    /// Returns the largest value that an idle client can record at once without being throttled; `None` if the client
-    /// has no quota.
-    pub fn max_in_window(&self, client: Client<'_>) -> Option<f64> {
-        let (_, quota) = find_quota(client, |user, client_id| self.limits.get(user, client_id))?;
-        Some(quota * self.window.complete_seconds())
-    }
-
-    fn with_rate(&mut self, client: Client<'_>, now: Timestamp, work: impl FnOnce(&mut Rate, f64) -> i64) -> i64 {
-        let quota = find_quota(client, |user, client_id| self.limits.get(user, client_id));
-        let Some((tags, quota)) = quota else { return 0 };
-        let window = self.window;
-        let rate = self.rates.get(tags, client.user, now, Rate::default, |rate| rate.is_new(window, now));
-        rate.map_or(0, |rate| work(rate, quota))
+        self.limits.of(client).map_or(0, |quota| self.rates.record(quota, None, now))
     }
 
     #[cfg(test)]
     pub(crate) fn sensors(&self) -> usize {
-        self.rates.len()
+        self.rates.rates.len()
     }
 }

@@ -28,7 +28,7 @@ pub enum EntityPart<'a> {
 
 /// Identifies a quota sensor. The sensor measures the combined usage of all clients with this user and client id. A
 /// field that is `None` matches any name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MetricTags {
     /// The user.
     pub user: Option<String>,

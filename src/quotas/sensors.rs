@@ -27,15 +27,21 @@ pub(crate) struct Sensors<S> {
     /// The sensor count that triggers the next sweep for idle sensors.
     sweep_at: usize,
     swept: Option<Timestamp>,
+    /// The number of instances that share the limits equally.
+    shards: usize,
 }
 
 impl<S> Default for Sensors<S> {
     fn default() -> Self {
-        Self { sensors: BTreeMap::new(), by_user: BTreeMap::new(), sweep_at: MIN_SENSORS, swept: None }
+        Self::one_of(1)
     }
 }
 
 impl<S> Sensors<S> {
+    pub(crate) fn one_of(shards: usize) -> Self {
+        Self { sensors: BTreeMap::new(), by_user: BTreeMap::new(), sweep_at: MIN_SENSORS / shards, swept: None, shards }
+    }
+
     /// Returns the sensor with these tags, creating it if needed; `None` if there is no room for it. `is_idle` returns
     /// true for sensors that can be evicted without losing state.
     pub(crate) fn get(
@@ -47,11 +53,12 @@ impl<S> Sensors<S> {
         is_idle: impl Fn(&mut S) -> bool,
     ) -> Option<&mut S> {
         if self.sensors.len() >= self.sweep_at && !self.sensors.contains_key(&tags) {
-            if self.sensors.len() < MAX_SENSORS || self.swept.is_none_or(|swept| now.ms_since(swept) >= SWEEP_MS) {
+            let soft_limit = MAX_SENSORS / self.shards;
+            if self.sensors.len() < soft_limit || self.swept.is_none_or(|swept| now.ms_since(swept) >= SWEEP_MS) {
                 self.sweep(now, is_idle);
             }
-            let has_reserve = self.by_user.get(&tag(user)).is_none_or(|count| *count < RESERVED_PER_USER);
-            let limit = if has_reserve { 2 * MAX_SENSORS } else { MAX_SENSORS };
+            let has_reserve = self.by_user.get(&tag(user)).is_none_or(|count| *count < RESERVED_PER_USER / self.shards);
+            let limit = if has_reserve { 2 * soft_limit } else { soft_limit };
             if self.sensors.len() >= limit {
                 return None;
             }
@@ -71,7 +78,7 @@ impl<S> Sensors<S> {
             *self.by_user.entry(user.clone()).or_default() += 1;
         }
         // Sweep again when the count has doubled: amortized O(1) per insertion.
-        self.sweep_at = (self.sensors.len() * 2).clamp(MIN_SENSORS, MAX_SENSORS);
+        self.sweep_at = (self.sensors.len() * 2).clamp(MIN_SENSORS / self.shards, MAX_SENSORS / self.shards);
         self.swept = Some(now);
     }
 

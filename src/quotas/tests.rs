@@ -81,8 +81,10 @@ fn a_burst_is_throttled_until_its_average_is_within_the_quota() {
 fn a_new_client_may_use_a_whole_window_of_quota_at_once() {
     let mut quotas = quotas(&[("-", "app", 500.0)]);
     let app = client("alice", "app");
-    assert_eq!(quotas.max_in_window(app), Some(5_000.0));
-    assert_eq!(quotas.max_in_window(client("alice", "other")), None);
+    let mut limits = Limits::default();
+    limits.set(EntityPart::Absent, EntityPart::Name("app"), 500.0);
+    assert_eq!(limits.of(app).unwrap().max_in(window()), 5_000.0);
+    assert!(limits.of(client("alice", "other")).is_none());
     assert_eq!(quotas.record(app, 5_000.0, Timestamp(0)), 0);
     assert_eq!(quotas.record(app, 500.0, Timestamp(0)), 1_000);
 }

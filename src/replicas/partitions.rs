@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use host::sync::{Mutex, RwLock};
+use host::sync::{Mutex, RwLock, Sharded};
 use model::{ErrorCode, PartitionIndex, TopicId, TopicPartition};
 use storage::log::{ReadError, StorageError};
 use storage::manager::LogManager;
@@ -13,6 +13,10 @@ use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
 use crate::room::Room;
 use crate::unfit::UnfitLeaders;
+
+const SHARDS: usize = 256;
+
+type Hosted = BTreeMap<(TopicId, PartitionIndex), Arc<Partition>>;
 
 /// The hosted partitions (`ReplicaManager.allPartitions`).
 pub struct Partitions {
@@ -24,7 +28,8 @@ pub struct Partitions {
     pub(crate) leaderless: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     metadata: Arc<MetadataCache>,
     logs: Arc<LogManager>,
-    hosted: RwLock<BTreeMap<(TopicId, PartitionIndex), Arc<Partition>>>,
+    /// Each partition of each request is looked up here.
+    hosted: Sharded<RwLock<Hosted>>,
     /// Assigned partitions whose logs could not be opened, or that wait for their disks. The metadata publisher retries.
     postponed: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     on_postponed: Notify,
@@ -32,7 +37,8 @@ pub struct Partitions {
 
 impl Partitions {
     pub(crate) fn new(metadata: Arc<MetadataCache>, logs: Arc<LogManager>) -> Self {
-        let (unfit, leaderless, hosted, postponed) = Default::default();
+        let (unfit, leaderless, postponed) = Default::default();
+        let hosted = Sharded::new(SHARDS, RwLock::default);
         let room = Room::new(metadata.clone());
         Self { unfit, room, leaderless, metadata, logs, hosted, postponed, on_postponed: Notify::new() }
     }
@@ -107,7 +113,7 @@ impl Partitions {
 
     /// Returns the partition, if its log is open.
     pub fn get(&self, topic: TopicId, partition: PartitionIndex) -> Option<Arc<Partition>> {
-        self.hosted.read().get(&(topic, partition)).cloned()
+        self.shard(topic, partition).read().get(&(topic, partition)).cloned()
     }
 
     /// Returns the position in `log.dirs` of the directory that a replica is in, or is moving to.
@@ -119,7 +125,8 @@ impl Partitions {
     /// Adds a partition whose log is open.
     pub(crate) fn insert(&self, partition: Partition) -> Arc<Partition> {
         let partition = Arc::new(partition);
-        self.hosted.write().insert((partition.topic_id, partition.id.partition), partition.clone());
+        let (topic, index) = (partition.topic_id, partition.id.partition);
+        self.shard(topic, index).write().insert((topic, index), partition.clone());
         partition
     }
 
@@ -154,7 +161,7 @@ impl Partitions {
     /// Removes a partition. Also makes its replica a follower, which wakes the requests that are waiting on it.
     pub(crate) fn remove(&self, topic: TopicId, partition: PartitionIndex) -> Option<Arc<Partition>> {
         self.leaderless.lock().remove(&(topic, partition));
-        let removed = self.hosted.write().remove(&(topic, partition));
+        let removed = self.shard(topic, partition).write().remove(&(topic, partition));
         if let Some(partition) = &removed {
             partition.become_follower(partition.leader_epoch());
         }
@@ -163,6 +170,15 @@ impl Partitions {
 
     /// Returns all partitions whose logs are open, in the order of their topic ids.
     pub fn all(&self) -> Vec<Arc<Partition>> {
-        self.hosted.read().values().cloned().collect()
+        let mut all = Vec::new();
+        for shard in self.hosted.iter() {
+            all.extend(shard.read().iter().map(|(key, partition)| (*key, partition.clone())));
+        }
+        all.sort_by_key(|(key, _)| *key);
+        all.into_iter().map(|(_, partition)| partition).collect()
+    }
+
+    fn shard(&self, topic: TopicId, partition: PartitionIndex) -> &RwLock<Hosted> {
+        self.hosted.of(&(topic, partition))
     }
 }

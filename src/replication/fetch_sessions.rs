@@ -11,6 +11,7 @@
 //!    [`FetchSessions::finish_throttled`] instead.
 
 mod cache;
+mod index;
 mod rest;
 mod session;
 #[cfg(test)]
@@ -22,6 +23,7 @@ use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, 
 use parking_lot::Mutex;
 
 use cache::Cache;
+use index::{Index, SharedSession};
 pub use rest::Quiet;
 
 /// The session epoch of a request that opens a session.
@@ -31,6 +33,8 @@ pub const INITIAL_EPOCH: i32 = 0;
 pub const FINAL_EPOCH: i32 = -1;
 /// The session id for "no session".
 pub const INVALID_SESSION_ID: i32 = 0;
+/// The last use of a session is known to within this many milliseconds.
+const TOUCH_MS: i64 = 1_000;
 
 /// A topic as the request identifies it: by id since Fetch v13, by name in older versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -149,7 +153,9 @@ pub struct SessionResponse {
 /// other sessions.
 #[derive(Debug)]
 pub struct FetchSessions {
+    /// Decides on evictions. A fetch takes this lock only to open, resize or close its session, and once a second.
     cache: Mutex<Cache>,
+    index: Arc<Index>,
 }
 
 impl FetchSessions {
@@ -165,7 +171,8 @@ impl FetchSessions {
     }
 
     fn with_room(max_sessions: usize, max_partitions: usize) -> Self {
-        Self { cache: Mutex::new(Cache::new(max_sessions, max_partitions)) }
+        let index = Arc::new(Index::new(max_partitions));
+        Self { cache: Mutex::new(Cache::new(max_sessions, index.clone())), index }
     }
 
     /// Returns the number of sessions.
@@ -180,17 +187,17 @@ impl FetchSessions {
 
     /// Returns true if the session exists.
     pub fn has(&self, id: i32) -> bool {
-        self.cache.lock().get(id).is_some()
+        self.index.get(id).is_some()
     }
 
     /// Returns the number of partitions in a session, or 0 if it does not exist.
     pub fn size_of(&self, id: i32) -> usize {
-        self.cache.lock().size_of(id)
+        self.index.get(id).map_or(0, |shared| shared.size())
     }
 
     /// Returns the number of partitions in all sessions.
     pub fn partitions(&self) -> usize {
-        self.cache.lock().partitions
+        self.index.partitions()
     }
 
     /// Returns the number of sessions that were evicted to make room for new ones.
@@ -215,12 +222,8 @@ impl FetchSessions {
             };
             return Ok(FetchContext { kind, partitions: session::last_of_each(request.partitions) });
         }
-        let (session, has_room) = {
-            let cache = self.cache.lock();
-            let session = cache.get(session_id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
-            (session, cache.has_room_for(request.partitions.len()))
-        };
-        let mut session = session.lock();
+        let shared = self.get(session_id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+        let mut session = shared.lock();
         if session.epoch != epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
@@ -228,9 +231,9 @@ impl FetchSessions {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
         // Only partitions that are new to the session need room. Counting them is slow, so do it only near the limit.
-        let has_room = has_room || {
+        let has_room = self.index.has_room_for(request.partitions.len()) || {
             let added = request.partitions.iter().filter(|(key, _)| !session.contains(key)).count();
-            self.cache.lock().has_room_for(added)
+            self.index.has_room_for(added)
         };
         if !has_room {
             // Drop the session. The client falls back to a full fetch, which may evict other sessions.
@@ -247,7 +250,9 @@ impl FetchSessions {
         let kind = Kind::Incremental { session_id, next_epoch: session.epoch };
         let (partitions, size) = (session.partitions(), session.len());
         drop(session);
-        self.cache.lock().touch(session_id, size, now);
+        if size != shared.size() || now.ms_since(shared.last_used()).abs() >= TOUCH_MS {
+            self.cache.lock().touch(session_id, size, now);
+        }
         Ok(FetchContext { kind, partitions })
     }
 
@@ -326,8 +331,8 @@ impl FetchSessions {
         SessionResponse { error, session_id, include: Vec::new() }
     }
 
-    fn get(&self, id: i32) -> Option<Arc<Mutex<session::FetchSession>>> {
-        self.cache.lock().get(id)
+    fn get(&self, id: i32) -> Option<Arc<SharedSession>> {
+        self.index.get(id)
     }
 
     fn remove(&self, id: i32) {

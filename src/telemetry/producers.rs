@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use model::{KafkaPrincipal, Timestamp, cut};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 /// The maximum number of clients tracked per topic. At the limit, a new client replaces the least recently seen one.
 const MAX_PRODUCERS: usize = 50;
@@ -13,15 +13,29 @@ const MAX_TEXT: usize = 200;
 /// previous window.
 const INTERVAL_MS: i64 = 30_000;
 
-/// The clients that write to a topic.
+/// The clients that write to a topic. A known client takes only its own lock exclusively.
 #[derive(Debug, Default)]
-pub struct TopicProducers(Mutex<State>);
+pub struct TopicProducers(RwLock<Vec<Tracked>>);
 
-#[derive(Debug, Default)]
-struct State {
+#[derive(Debug)]
+struct Tracked {
+    client_id: String,
+    address: IpAddr,
+    principal: KafkaPrincipal,
+    writes: Mutex<Writes>,
+}
+
+/// What one client has written.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Writes {
+    first: Timestamp,
+    last: Timestamp,
     /// The index of the current window.
     interval: i64,
-    producers: Vec<TopicProducer>,
+    /// The amount written in the current window.
+    present: Produced,
+    /// The amount written in the previous window.
+    before: Produced,
 }
 
 /// The identity of a client.
@@ -44,14 +58,9 @@ pub struct TopicProducer {
     pub address: IpAddr,
     /// The principal.
     pub principal: KafkaPrincipal,
-    /// The time of its first write.
-    first: Timestamp,
     /// The time of its last write.
     pub last: Timestamp,
-    /// The amount written in the current window.
-    present: Produced,
-    /// The amount written in the previous window.
-    before: Produced,
+    writes: Writes,
 }
 
 /// An amount of produced data.
@@ -66,61 +75,73 @@ pub struct Produced {
 impl TopicProducers {
     /// Counts the records that a request wrote to the topic. `now` must always come from the same monotonic clock.
     pub fn record(&self, client: ProducerClient<'_>, produced: Produced, now: Timestamp) {
-        let mut state = self.0.lock();
-        state.advance(now);
-        let producer = state.producer(client, now);
-        producer.last = now;
-        producer.present.add(produced);
+        if let Some(known) = self.0.read().iter().find(|tracked| tracked.is(client)) {
+            known.writes.lock().add(produced, now);
+            return;
+        }
+        let mut all = self.0.write();
+        // Another request of this client may have come first.
+        if let Some(known) = all.iter_mut().find(|tracked| tracked.is(client)) {
+            known.writes.get_mut().add(produced, now);
+            return;
+        }
+        if all.len() >= MAX_PRODUCERS {
+            let last_writes = all.iter_mut().map(|tracked| tracked.writes.get_mut().last);
+            if let Some((least_recent, _)) = last_writes.enumerate().min_by_key(|(_, last)| *last) {
+                all.swap_remove(least_recent);
+            }
+        }
+        all.push(Tracked::new(client, produced, now));
     }
 
     /// Returns the clients, in no particular order.
     pub fn list(&self, now: Timestamp) -> Vec<TopicProducer> {
-        let mut state = self.0.lock();
-        state.advance(now);
-        state.producers.clone()
+        self.0.read().iter().map(|tracked| tracked.describe(now)).collect()
     }
 }
 
-impl State {
+impl Writes {
+    fn add(&mut self, produced: Produced, now: Timestamp) {
+        self.advance(now);
+        self.last = now;
+        self.present.add(produced);
+    }
+
     fn advance(&mut self, now: Timestamp) {
         let interval = now.0.div_euclid(INTERVAL_MS);
         // Never move backwards: requests read the clock before taking the lock, so times may arrive out of order.
         if interval <= self.interval {
             return;
         }
-        for producer in &mut self.producers {
-            let present = std::mem::take(&mut producer.present);
-            producer.before = if interval == self.interval + 1 { present } else { Produced::default() };
-        }
+        let present = std::mem::take(&mut self.present);
+        self.before = if interval == self.interval + 1 { present } else { Produced::default() };
         self.interval = interval;
-    }
-
-    fn producer(&mut self, client: ProducerClient<'_>, now: Timestamp) -> &mut TopicProducer {
-        let known = self.producers.iter().position(|producer| producer.is(client));
-        let at = known.unwrap_or_else(|| {
-            if self.producers.len() >= MAX_PRODUCERS {
-                let least_recent = self.producers.iter().enumerate().min_by_key(|(_, producer)| producer.last);
-                least_recent.map(|(at, _)| at).map(|at| self.producers.swap_remove(at));
-            }
-            self.producers.push(TopicProducer::new(client, now));
-            self.producers.len() - 1
-        });
-        &mut self.producers[at]
     }
 }
 
-impl TopicProducer {
-    fn new(client: ProducerClient<'_>, now: Timestamp) -> Self {
+impl Tracked {
+    fn new(client: ProducerClient<'_>, produced: Produced, now: Timestamp) -> Self {
         let text = |text| cut(text, MAX_TEXT).to_owned();
         let KafkaPrincipal { principal_type, name } = client.principal;
+        let interval = now.0.div_euclid(INTERVAL_MS);
+        let writes = Writes { first: now, last: now, interval, present: produced, before: Produced::default() };
         Self {
             client_id: text(client.client_id),
             address: client.address,
             principal: KafkaPrincipal { principal_type: text(principal_type), name: text(name) },
-            first: now,
-            last: now,
-            present: Produced::default(),
-            before: Produced::default(),
+            writes: Mutex::new(writes),
+        }
+    }
+
+    fn describe(&self, now: Timestamp) -> TopicProducer {
+        let mut writes = *self.writes.lock();
+        writes.advance(now);
+        TopicProducer {
+            client_id: self.client_id.clone(),
+            address: self.address,
+            principal: self.principal.clone(),
+            last: writes.last,
+            writes,
         }
     }
 
@@ -130,14 +151,16 @@ impl TopicProducer {
             && self.principal.name == cut(&client.principal.name, MAX_TEXT)
             && self.principal.principal_type == cut(&client.principal.principal_type, MAX_TEXT)
     }
+}
 
+impl TopicProducer {
     /// Returns the amount that the client wrote in the current and the previous window, and the length of that period
     /// in milliseconds. The period is 30 to 60 seconds long, or shorter for a new client.
     pub fn recent(&self, now: Timestamp) -> (Produced, i64) {
-        let mut produced = self.before;
-        produced.add(self.present);
+        let mut produced = self.writes.before;
+        produced.add(self.writes.present);
         let begin = (now.0.div_euclid(INTERVAL_MS) - 1) * INTERVAL_MS;
-        (produced, (now.0 - begin.max(self.first.0)).max(1_000))
+        (produced, (now.0 - begin.max(self.writes.first.0)).max(1_000))
     }
 }
 

@@ -128,8 +128,8 @@ pub const BUGS: &[Bug] = &[
     Bug {
         name: "consumers-stay-with-stalled-disk",
         file: "src/replicas/manager/fetch/fold.rs",
-        sound: "if partition.keeps_up() =>",
-        broken: "if partition.keeps_up() || PLANTED =>",
+        sound: "&& partition.keeps_up() =>",
+        broken: "&& (partition.keeps_up() || PLANTED) =>",
         finder: Finder::Cluster("a healthy majority does not serve"),
     },
     Bug {

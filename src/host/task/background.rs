@@ -1,10 +1,12 @@
 //! Runs calls that block or compute for long on other threads than the runtime's.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
+use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::task::JoinError;
 
+use super::{JoinHandle, catch_panic, may_block};
 use crate::{os, system};
 
 /// The nice value of background threads, which still get about 25% of a CPU that they share with a normal thread.
@@ -45,23 +47,48 @@ where
 }
 
 #[allow(clippy::disallowed_methods, reason = "`inherit_call` passes on the caller's clocks and random numbers")]
-fn run_in<T: Send + 'static>(pool: &Pool, call: Box<dyn FnOnce() -> T + Send>) -> super::JoinHandle<T> {
+fn run_in<T: Send + 'static>(pool: &Pool, call: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
     if_simulated!(process => process.blocking(call));
     let (runtime, call) = (Handle::current(), system::inherit_call(call));
     // A single-threaded runtime may have a paused clock, as in tests. If it used another pool than its own, it would
     // look idle during the call, and Tokio would advance its clock.
     match (runtime.runtime_flavor() != RuntimeFlavor::CurrentThread).then(|| pool.as_ref()).flatten() {
-        Some(pool) => pool.spawn_blocking(move || {
-            let _entered = runtime.enter();
-            call()
-        }),
+        Some(pool) => run_in_pool_or_task(pool.handle(), Box::new(call)),
         None => runtime.spawn_blocking(call),
     }
+}
+
+/// Runs a call as a task if the pool has no thread, and the operating system refuses one.
+#[allow(clippy::disallowed_methods, reason = "the call has its clocks and random numbers already")]
+fn run_in_pool_or_task<T: Send + 'static>(pool: &Handle, call: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
+    let runtime = Handle::current();
+    let slot = Arc::new(Mutex::new(Some(call)));
+    let shared = slot.clone();
+    let job = move || {
+        // The job was left in the queue, and nobody waits for it.
+        let Some(call) = shared.lock().take() else { std::panic::resume_unwind(Box::new(())) };
+        let _entered = runtime.enter();
+        call()
+    };
+    let mut slot = slot.lock();
+    // Tokio panics if it cannot start a pool's first thread.
+    catch_panic(|| pool.spawn_blocking(job)).unwrap_or_else(|_| {
+        let call = slot.take().expect("the slot is locked until the job is queued");
+        tokio::spawn(async move { may_block(call) })
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_call_runs_even_if_its_pool_gets_no_thread() {
+        let refused = pool("refused").thread_stack_size(usize::MAX / 4).build().unwrap();
+        let result = run_in_pool_or_task(refused.handle(), Box::new(|| 7)).await;
+        refused.shutdown_background();
+        assert_eq!(result.unwrap(), 7);
+    }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn background_calls_have_a_lower_priority_and_use_the_callers_runtime() {

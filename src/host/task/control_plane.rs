@@ -36,8 +36,8 @@ pub struct NodeRuntime {
 }
 
 impl NodeRuntime {
-    /// Starts both. The data plane has one thread per processor, and enough in reserve for all reads and writes of
-    /// `disks` disks to wait at once.
+    /// Starts both. The data plane has one thread per processor, and may start enough others for all reads and writes
+    /// of `disks` disks to wait at once.
     pub fn new(disks: usize) -> io::Result<Self> {
         let reserve = disks * 2 * Turns::per_disk() + processors() / 2 + OTHERS;
         let data = Runtime::new(Plane::Data, processors(), reserve.min(MAX_RESERVE))?;

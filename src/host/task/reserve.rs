@@ -2,16 +2,12 @@
 //!
 //! A write to the page cache takes microseconds, less than it takes to pass it to another thread. But any write may
 //! take seconds, and nothing tells in advance. So [`may_block`] runs a call directly, and offers the worker's tasks to
-//! other threads meanwhile. That is `block_in_place`, which queues the offer for the runtime's blocking pool. All
-//! threads of that pool are parked here, so the offer wakes nobody, and the worker normally takes its tasks back. A
-//! watchdog releases a parked thread when a call lasts.
-//!
-//! Nothing else may use this pool: [`super::blocking`] has its own.
+//! its [stand-in](super::stand_ins) meanwhile. A watchdog wakes the stand-in when a call lasts.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
@@ -19,19 +15,22 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::block_in_place;
 
+use super::catch_panic;
 use super::cpu_bound::HeldPermit;
+use super::stand_ins::{Gate, Lease, StandIns};
 
 /// A call that is in progress at two ticks in a row gets its worker replaced.
 const TICK: Duration = Duration::from_millis(4);
 /// The watchdog sleeps after this many ticks without a call.
 const IDLE_TICKS: u32 = 8;
-/// Offers that were taken back stay queued. A thread is released to discard them after this many calls. Workers
-/// compete with it for the queue, so thousands at once would delay a request by a millisecond.
-const STALE_OFFERS: u64 = 128;
+/// Offers that were taken back stay queued. After this many, a worker takes another stand-in, and the old one discards
+/// them.
+const STALE_OFFERS: u32 = 256;
+const SPARE_STAND_INS: usize = 64;
 
 thread_local! {
     /// Set on the threads of a [`Runtime`].
-    static MEMBER: OnceCell<(Arc<Reserve>, Arc<Calls>)> = const { OnceCell::new() };
+    static MEMBER: OnceCell<Member> = const { OnceCell::new() };
 }
 
 /// Which of a node's [two runtimes](super::control_plane) a thread belongs to.
@@ -59,10 +58,10 @@ pub(super) struct Runtime {
     reserve: Arc<Reserve>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Reserve {
     plane: Plane,
-    state: Mutex<State>,
+    stand_ins: Arc<StandIns>,
     members: Mutex<Vec<Watched>>,
     /// While no more calls than this last, their threads pass their permits to compute on. The next computation may
     /// get stuck too, and threads must be left for the workers.
@@ -73,15 +72,15 @@ struct Reserve {
     is_watchdog_asleep: AtomicBool,
 }
 
-/// Each thread that is not a worker runs a job of the blocking pool that parks it. The jobs are numbered as they are
-/// queued.
-#[derive(Debug, Default)]
-struct State {
-    parked: Vec<Thread>,
-    next_job: u64,
-    /// A job with a lower number may be queued ahead of an offer that is due, so it must not park its thread.
-    parks_from: u64,
-    is_closed: bool,
+/// A thread of a [`Runtime`].
+struct Member {
+    reserve: Arc<Reserve>,
+    calls: Arc<Calls>,
+    lease: RefCell<Option<Lease>>,
+    /// The offers made to the leased stand-in.
+    offers: Cell<u32>,
+    /// True while the thread's tasks are on offer.
+    is_offering: Cell<bool>,
 }
 
 /// One thread's calls.
@@ -92,6 +91,8 @@ struct Calls {
     count: AtomicU64,
     /// The [`Wait`] of the latest.
     kind: AtomicU8,
+    /// Where the thread's stand-in waits.
+    gate: Mutex<Arc<Gate>>,
 }
 
 #[derive(Debug)]
@@ -100,32 +101,37 @@ struct Watched {
     permit: Arc<HeldPermit>,
     /// The count at the last tick.
     seen: u64,
-    /// The count of the last call for which a thread was released.
-    relieved: u64,
 }
 
 impl Runtime {
-    /// Starts `workers` threads for tasks, and `reserve` more. Tasks stop running only if more than `reserve` threads
-    /// wait at once.
+    /// Starts `workers` threads for tasks. More are started as needed, so that `reserve` threads can wait at once.
     pub(super) fn new(plane: Plane, workers: usize, reserve: usize) -> io::Result<Self> {
-        let threads = reserve;
-        let reserve = Arc::new(Reserve { plane, max_stuck: threads.saturating_sub(workers), ..Reserve::default() });
-        let joined = reserve.clone();
-        let inner = Builder::new_multi_thread()
-            .enable_all()
-            .thread_name(if plane == Plane::Control { "control" } else { "ottla" })
-            .worker_threads(workers)
-            .max_blocking_threads(threads)
-            .on_thread_start(move || joined.join())
-            .build()?;
+        Self::with_stand_ins(plane, workers, reserve, |_| {})
+    }
+
+    fn with_stand_ins(plane: Plane, workers: usize, threads: usize, adjust: fn(&mut Builder)) -> io::Result<Self> {
+        let reserve = Arc::new_cyclic(|reserve: &Weak<Reserve>| {
+            let reserve = reserve.clone();
+            let configure = move |builder: &mut Builder| adjust(with_members(builder, plane, reserve.clone()));
+            // A worker without a stand-in cannot be relieved, so leave ample room for threads that are on their way back.
+            let limit = 2 * (workers + threads) + SPARE_STAND_INS;
+            Reserve {
+                plane,
+                stand_ins: Arc::new(StandIns::new(limit, configure, end_lease)),
+                members: Mutex::default(),
+                max_stuck: threads.saturating_sub(workers),
+                stuck_kinds: AtomicU8::new(0),
+                watchdog: OnceLock::new(),
+                is_watchdog_asleep: AtomicBool::new(false),
+            }
+        });
+        let mut builder = Builder::new_multi_thread();
+        with_members(&mut builder, plane, Arc::downgrade(&reserve)).enable_all().worker_threads(workers);
+        // Tokio panics if it cannot start the first worker.
+        let inner = catch_panic(|| builder.build()).map_err(io::Error::other)??;
         let runtime = Self { handle: inner.handle().clone(), inner: Some(inner), reserve: reserve.clone() };
-        let handle = runtime.handle.clone();
-        // Until the pool is full, an offer starts a thread that accepts it at once.
         thread::Builder::new().name("watchdog".to_owned()).spawn(move || {
             let _ = reserve.watchdog.set(thread::current());
-            for _ in 0..threads {
-                reserve.queue_job(&mut reserve.state.lock(), &handle);
-            }
             reserve.watch();
         })?;
         Ok(runtime)
@@ -139,13 +145,24 @@ impl Runtime {
 /// Does not wait for the threads: one may be waiting for a disk that never answers.
 impl Drop for Runtime {
     fn drop(&mut self) {
-        let mut state = self.reserve.state.lock();
-        state.is_closed = true;
-        state.parked.drain(..).for_each(|thread| thread.unpark());
-        drop(state);
+        self.reserve.stand_ins.close();
+        for member in &*self.reserve.members.lock() {
+            member.calls.gate.lock().open();
+        }
         self.reserve.watchdog.get().into_iter().for_each(Thread::unpark);
         self.inner.take().into_iter().for_each(tokio::runtime::Runtime::shutdown_background);
     }
+}
+
+/// Has each thread that `builder` starts join the reserve.
+fn with_members(builder: &mut Builder, plane: Plane, reserve: Weak<Reserve>) -> &mut Builder {
+    let join = move || {
+        if let Some(reserve) = reserve.upgrade() {
+            reserve.join();
+        }
+    };
+    builder.thread_name(if plane == Plane::Control { "control" } else { "ottla" });
+    builder.on_thread_start(join).on_thread_stop(end_lease)
 }
 
 /// Runs a call that is usually quick, but may wait for a disk, or for a lock whose holder does. If it lasts for a few
@@ -157,118 +174,137 @@ pub fn may_block<T>(call: impl FnOnce() -> T) -> T {
 
 /// As [`may_block`], for a kind of call that is frequent.
 pub(crate) fn may_wait_for<T>(kind: Wait, call: impl FnOnce() -> T) -> T {
-    match Call::begin(kind) {
-        None => call(),
-        Some(_running) => block_in_place(|| {
-            with_reserve(|reserve| {
-                if reserve.stuck_kinds.load(Relaxed) & kind as u8 != 0 {
-                    reserve.release();
-                }
-            });
-            call()
-        }),
-    }
+    let Some(running) = Call::begin(kind) else { return call() };
+    offer_tasks(running.is_likely_to_last, call)
 }
 
 /// Runs a call that is known to last, while another thread goes on with the other tasks. Needs a runtime with several
 /// threads.
 pub(super) fn blocks<T>(call: impl FnOnce() -> T) -> T {
+    match with_member(|_| ()) {
+        Some(()) => offer_tasks(true, call),
+        None => block_in_place(call),
+    }
+}
+
+/// Runs a call while this thread's tasks are on offer. Without a stand-in, they wait for the call, unless other workers
+/// steal them.
+fn offer_tasks<T>(wakes_stand_in: bool, call: impl FnOnce() -> T) -> T {
+    let Some(offer) = with_member(Member::begin_offer).flatten() else { return call() };
+    let entered = offer.pool.enter();
     block_in_place(|| {
-        with_reserve(Reserve::release);
+        drop(entered);
+        if wakes_stand_in {
+            with_member(|member| member.calls.gate.lock().open());
+        }
         call()
     })
 }
 
 /// Returns the plane of the calling thread.
 pub(super) fn plane() -> Plane {
-    let mut plane = Plane::Data;
-    with_reserve(|reserve| plane = reserve.plane);
-    plane
+    with_member(|member| member.reserve.plane).unwrap_or_default()
 }
 
-fn with_reserve<T>(act: impl FnOnce(&Reserve) -> T) {
-    let _ = MEMBER.try_with(|member| member.get().map(|(reserve, _)| act(reserve)));
+/// Frees the stand-in of a thread that is no longer a worker.
+fn end_lease() {
+    with_member(|member| member.lease.take());
+}
+
+fn with_member<T>(act: impl FnOnce(&Member) -> T) -> Option<T> {
+    MEMBER.try_with(|member| member.get().map(act)).ok().flatten()
 }
 
 /// A call in progress on this thread.
-struct Call;
+struct Call {
+    is_likely_to_last: bool,
+}
 
 impl Call {
     /// Returns `None` if the thread is not watched, or is in a call already.
     fn begin(kind: Wait) -> Option<Self> {
-        let begin = |member: &OnceCell<(Arc<Reserve>, Arc<Calls>)>| {
-            let (reserve, calls) = member.get().filter(|(_, calls)| calls.count.load(Relaxed).is_multiple_of(2))?;
+        let begin = |Member { reserve, calls, .. }: &Member| {
+            if !calls.count.load(Relaxed).is_multiple_of(2) {
+                return None;
+            }
             calls.kind.store(kind as u8, Relaxed);
             calls.count.fetch_add(1, SeqCst);
             if reserve.is_watchdog_asleep.load(SeqCst) && reserve.is_watchdog_asleep.swap(false, SeqCst) {
                 reserve.watchdog.get().into_iter().for_each(Thread::unpark);
             }
-            Some(Self)
+            Some(Self { is_likely_to_last: reserve.stuck_kinds.load(Relaxed) & kind as u8 != 0 })
         };
-        MEMBER.try_with(begin).ok().flatten()
+        with_member(begin).flatten()
     }
 }
 
 impl Drop for Call {
     fn drop(&mut self) {
-        let _ = MEMBER.try_with(|member| member.get().map(|(_, calls)| calls.count.fetch_add(1, Relaxed)));
+        with_member(|member| member.calls.count.fetch_add(1, Relaxed));
+    }
+}
+
+/// The time for which this thread's tasks are on offer to the stand-in in `pool`.
+struct Offer {
+    pool: Handle,
+}
+
+impl Drop for Offer {
+    fn drop(&mut self) {
+        with_member(Member::end_offer);
+    }
+}
+
+impl Member {
+    /// Returns `None` if the tasks are on offer already, or if there is no stand-in.
+    fn begin_offer(&self) -> Option<Offer> {
+        if self.is_offering.get() {
+            return None;
+        }
+        let mut lease = self.lease.borrow_mut();
+        // The watchdog may have opened the gate just after the last call.
+        if lease.as_ref().is_none_or(|lease| lease.gate.is_open()) {
+            *lease = None;
+            let new = self.reserve.stand_ins.lease()?;
+            *self.calls.gate.lock() = new.gate.clone();
+            self.offers.set(0);
+            *lease = Some(new);
+        }
+        self.offers.set(self.offers.get() + 1);
+        self.is_offering.set(true);
+        lease.as_ref().map(|lease| Offer { pool: lease.pool.clone() })
+    }
+
+    /// Gives up a stand-in that was woken, and may be a worker by now, or one that has too many stale offers.
+    fn end_offer(&self) {
+        self.is_offering.set(false);
+        let has_enough_offers = self.offers.get() >= STALE_OFFERS;
+        self.lease.borrow_mut().take_if(|lease| has_enough_offers || lease.gate.is_open());
     }
 }
 
 impl Reserve {
-    fn join(self: &Arc<Self>) {
+    fn join(self: Arc<Self>) {
         let calls = Arc::new(Calls::default());
         let permit = HeldPermit::of_this_thread();
-        self.members.lock().push(Watched { calls: calls.clone(), permit, seen: 0, relieved: 0 });
-        MEMBER.with(|member| drop(member.set((self.clone(), calls))));
-    }
-
-    #[allow(clippy::disallowed_methods, reason = "the job only parks its thread")]
-    fn queue_job(self: &Arc<Self>, state: &mut State, handle: &Handle) {
-        if state.is_closed {
-            return;
-        }
-        let (reserve, number) = (self.clone(), state.next_job);
-        state.next_job += 1;
-        drop(handle.spawn_blocking(move || reserve.stand_by(number)));
-    }
-
-    /// Parks this thread until it is released. It then works through the queue, up to an offer that is still open, or
-    /// else up to the job that it queues here.
-    fn stand_by(self: &Arc<Self>, job: u64) {
-        let me = thread::current();
-        let mut state = self.state.lock();
-        if job >= state.parks_from && !state.is_closed {
-            state.parked.push(me.clone());
-            while state.parked.iter().any(|parked| parked.id() == me.id()) {
-                parking_lot::MutexGuard::unlocked(&mut state, thread::park);
-            }
-        }
-        self.queue_job(&mut state, &Handle::current());
-    }
-
-    /// Has a thread look at all offers made so far. If none is parked, the next thread that ends its call does.
-    fn release(&self) {
-        let mut state = self.state.lock();
-        state.parks_from = state.next_job;
-        // Take the one that was parked last, so that few threads ever touch memory.
-        let thread = state.parked.pop();
-        drop(state);
-        thread.iter().for_each(Thread::unpark);
+        self.members.lock().push(Watched { calls: calls.clone(), permit, seen: 0 });
+        let joined = Member {
+            reserve: self,
+            calls,
+            lease: RefCell::new(None),
+            offers: Cell::new(0),
+            is_offering: Cell::new(false),
+        };
+        MEMBER.with(|member| drop(member.set(joined)));
     }
 
     #[allow(clippy::disallowed_methods, reason = "the watchdog measures real time, on a thread of its own")]
     fn watch(&self) {
-        let (mut idle_ticks, mut uncollected) = (0, 0);
-        while !self.state.lock().is_closed {
+        let mut idle_ticks = 0;
+        while !self.stand_ins.is_closed() {
             thread::sleep(TICK);
             let (progress, stuck_kinds) = self.tick();
             self.stuck_kinds.store(stuck_kinds, Relaxed);
-            uncollected += progress;
-            if uncollected >= 2 * STALE_OFFERS {
-                uncollected = 0;
-                self.release();
-            }
             idle_ticks = if progress > 0 || stuck_kinds != 0 { 0 } else { idle_ticks + 1 };
             if idle_ticks >= IDLE_TICKS {
                 // Either a thread that begins a call sees the flag, or this check sees the call.
@@ -282,7 +318,7 @@ impl Reserve {
         }
     }
 
-    /// Releases a thread for each call that has lasted since the last tick. Returns the number of starts and ends of
+    /// Wakes the stand-in of each call that has lasted since the last tick. Returns the number of starts and ends of
     /// calls since then, and the kinds of those that have lasted.
     fn tick(&self) -> (u64, u8) {
         let mut stuck_kinds = 0;
@@ -294,9 +330,7 @@ impl Reserve {
             if count == before && !count.is_multiple_of(2) {
                 stuck_kinds |= member.calls.kind.load(Relaxed);
                 stuck.push(member.permit.clone());
-                if std::mem::replace(&mut member.relieved, count) != count {
-                    self.release();
-                }
+                member.calls.gate.lock().open();
             }
         }
         if stuck.len() <= self.max_stuck {
@@ -319,7 +353,8 @@ mod tests {
 
     #[test]
     fn tasks_go_on_while_every_worker_waits_again_and_again() {
-        Runtime::new(Plane::Data, 1, 4).unwrap().handle().block_on(async {
+        let runtime = Runtime::new(Plane::Data, 1, 4).unwrap();
+        runtime.handle().block_on(async {
             for _ in 0..20 {
                 let mut waiting = Vec::new();
                 for _ in 0..4 {
@@ -341,22 +376,35 @@ mod tests {
                 }
             }
         });
+        assert!(runtime.reserve.stand_ins.started() < 40, "the 80 calls should have shared their stand-ins");
     }
 
     #[test]
-    fn tasks_go_on_when_a_thread_returns_to_an_empty_reserve() {
-        Runtime::new(Plane::Data, 1, 1).unwrap().handle().block_on(async {
-            let (begin, begun) = mpsc::channel();
-            let wait = || {
-                let (begin, (end, ended)) = (begin.clone(), mpsc::channel::<()>());
-                let task = spawn(async move { may_block(|| begin.send(()).map(|()| ended.recv_timeout(LONG))) });
-                begun.recv_timeout(LONG).unwrap();
-                (end, task)
-            };
-            let (first, second) = (wait(), wait());
-            first.0.send(()).unwrap();
-            spawn(async move { second.0.send(()) }).await.unwrap().unwrap();
-            assert_eq!(second.1.await.unwrap(), Ok(Ok(())));
+    fn a_thread_is_started_only_when_a_call_needs_it() {
+        let runtime = Runtime::new(Plane::Data, 4, 100).unwrap();
+        let started = || runtime.reserve.stand_ins.started();
+        runtime.handle().block_on(async {
+            spawn(sleep(TICK)).await.unwrap();
+            assert_eq!(started(), 0);
+            spawn(async { may_block(|| may_block(|| ())) }).await.unwrap();
+            assert_eq!(started(), 1);
+        });
+    }
+
+    #[test]
+    fn a_refused_thread_fails_no_call() {
+        let refuse = |builder: &mut Builder| _ = builder.thread_stack_size(usize::MAX / 4);
+        let runtime = Runtime::with_stand_ins(Plane::Data, 1, 4, refuse).unwrap();
+        let calls = async { may_block(|| 1) + cpu_bound(async { may_block(|| 2) }).await };
+        assert_eq!(runtime.handle().block_on(async { spawn(calls).await }).unwrap(), 3);
+        assert_eq!(runtime.reserve.stand_ins.started(), 0);
+    }
+
+    #[test]
+    fn a_call_starts_its_tasks_on_the_runtime_of_its_caller() {
+        Runtime::new(Plane::Data, 1, 4).unwrap().handle().block_on(async {
+            let inner = spawn(async { (may_block(|| spawn(async { sleep(TICK).await })),) }).await.unwrap();
+            super::super::timeout(LONG, inner.0).await.unwrap().unwrap();
         });
     }
 
@@ -397,9 +445,9 @@ mod tests {
     #[test]
     fn quick_calls_and_long_computations_mix() {
         Runtime::new(Plane::Data, 2, 3).unwrap().handle().block_on(async {
-            let count = |task: u64| async move {
+            let count = |task: u32| async move {
                 let mut sum = 0;
-                for call in 0..100 * STALE_OFFERS {
+                for call in 0..50 * STALE_OFFERS {
                     sum += may_block(|| may_block(|| 1));
                     if call % 1000 == task {
                         cpu_bound(async { may_block(thread::yield_now) }).await;
@@ -408,7 +456,7 @@ mod tests {
                 sum
             };
             for task in (0..8).map(|task| spawn(count(task))).collect::<Vec<_>>() {
-                assert_eq!(task.await.unwrap(), 100 * STALE_OFFERS);
+                assert_eq!(task.await.unwrap(), 50 * STALE_OFFERS);
             }
         });
     }

@@ -1,20 +1,26 @@
 //! Bounds the threads that wait for one disk. Tasks beyond the bound wait without a thread.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::Relaxed, Ordering::SeqCst};
 
 use tokio::sync::Semaphore;
 
 use crate::clock::uptime;
+use crate::sync::Sharded;
 
 const FREE: i64 = i64::MAX;
+/// Free for the task that holds a permit of `passed_on`.
+const PASSED_ON: i64 = i64::MAX - 1;
 
-/// A fixed number of turns, which are given out in the order in which they are asked for.
+/// A fixed number of turns. While nobody waits, each thread uses a slot of its own and takes no lock. Tasks that wait
+/// get their turns in order.
 #[derive(Debug)]
 pub struct Turns {
-    free: Semaphore,
-    /// The uptime at which each turn was taken, or `FREE`.
-    taken_at: Box<[AtomicI64]>,
+    /// The uptime at which each turn was taken, or `FREE`, or `PASSED_ON`.
+    slots: Sharded<AtomicI64>,
+    waiting: AtomicUsize,
+    /// Has a permit for each slot that is `PASSED_ON`.
+    passed_on: Semaphore,
 }
 
 /// The right to make calls that may block. Hold it across no `await`.
@@ -33,48 +39,87 @@ impl Turns {
 
     /// Creates `count` turns.
     pub fn new(count: usize) -> Arc<Self> {
-        Arc::new(Self { free: Semaphore::new(count), taken_at: (0..count).map(|_| FREE.into()).collect() })
+        let slots = Sharded::new(count, || FREE.into());
+        Arc::new(Self { slots, waiting: AtomicUsize::new(0), passed_on: Semaphore::new(0) })
     }
 
     /// Takes a turn if one is free.
     pub fn try_take(self: &Arc<Self>) -> Option<Turn> {
-        self.free.try_acquire().ok()?.forget();
-        Some(self.begin())
+        if let Some(turn) = self.claim(FREE) {
+            return Some(turn);
+        }
+        // A turn may have been passed on to a task that has stopped waiting.
+        self.passed_on.try_acquire().ok()?.forget();
+        Some(self.claim_passed_on())
     }
 
     /// Takes a turn without waiting, for a thread that is there to block. If none is free, this one is not counted:
     /// the calls that hold the others reveal a stall.
     pub fn take_or_exceed(self: &Arc<Self>) -> Turn {
-        self.try_take().unwrap_or_else(|| Turn { turns: self.clone(), slot: self.taken_at.len() })
+        self.try_take().unwrap_or_else(|| Turn { turns: self.clone(), slot: usize::MAX })
     }
 
     /// Waits for a turn. Cancel-safe.
     pub async fn take(self: &Arc<Self>) -> Turn {
+        if let Some(turn) = self.try_take() {
+            return turn;
+        }
+        // Either a turn that ends sees this task waiting, or this task sees the free slot.
+        let _waiting = Waiting::new(&self.waiting);
+        if let Some(turn) = self.claim(FREE) {
+            return turn;
+        }
         // `acquire` fails only on a closed semaphore, and this one is never closed.
-        self.free.acquire().await.into_iter().for_each(tokio::sync::SemaphorePermit::forget);
-        self.begin()
+        self.passed_on.acquire().await.into_iter().for_each(tokio::sync::SemaphorePermit::forget);
+        self.claim_passed_on()
     }
 
     /// Returns for how many milliseconds the oldest turn has been held; 0 if all are free.
     pub fn longest_ms(&self) -> i64 {
-        let oldest = self.taken_at.iter().map(|at| at.load(Relaxed)).min().unwrap_or(FREE);
+        let oldest = self.slots.iter().map(|at| at.load(Relaxed)).min().unwrap_or(FREE);
         uptime().0.saturating_sub(oldest).max(0)
     }
 
-    fn begin(self: &Arc<Self>) -> Turn {
+    fn claim(self: &Arc<Self>, state: i64) -> Option<Turn> {
         let now = uptime().0;
         let claim =
-            |at: &AtomicI64| at.load(Relaxed) == FREE && at.compare_exchange(FREE, now, Relaxed, Relaxed).is_ok();
-        // A slot is free for each permit, but it may be behind the search by the time that it is freed.
-        let slot = std::iter::repeat_with(|| self.taken_at.iter().position(claim)).flatten().next().unwrap_or(0);
-        Turn { turns: self.clone(), slot }
+            |at: &AtomicI64| at.load(SeqCst) == state && at.compare_exchange(state, now, SeqCst, SeqCst).is_ok();
+        let (slot, _) = self.slots.iter_from_local().find(|(_, at)| claim(at))?;
+        Some(Turn { turns: self.clone(), slot })
+    }
+
+    /// There is a slot for each permit, but it may be behind the search by the time that it is passed on.
+    fn claim_passed_on(self: &Arc<Self>) -> Turn {
+        loop {
+            if let Some(turn) = self.claim(PASSED_ON) {
+                return turn;
+            }
+        }
     }
 
     fn end(&self, slot: usize) {
-        if let Some(taken_at) = self.taken_at.get(slot) {
-            taken_at.store(FREE, Relaxed);
-            self.free.add_permits(1);
+        let Some(slot) = self.slots.get(slot) else { return };
+        slot.store(FREE, SeqCst);
+        // If another thread claims the slot first, that one passes it on.
+        if self.waiting.load(SeqCst) > 0 && slot.compare_exchange(FREE, PASSED_ON, SeqCst, SeqCst).is_ok() {
+            self.passed_on.add_permits(1);
         }
+    }
+}
+
+/// Counts a task while it waits.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl<'a> Waiting<'a> {
+    fn new(count: &'a AtomicUsize) -> Self {
+        count.fetch_add(1, SeqCst);
+        Self(count)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, SeqCst);
     }
 }
 
@@ -88,7 +133,7 @@ impl Drop for Turn {
 mod tests {
     use std::time::Duration;
 
-    use super::super::{sleep, timeout};
+    use super::super::{sleep, spawn, timeout, yield_now};
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -105,5 +150,31 @@ mod tests {
         assert_eq!(turns.longest_ms(), 1000);
         drop(second);
         assert_eq!(turns.longest_ms(), 0);
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    async fn no_turn_is_lost_or_doubled_when_tasks_compete_and_give_up() {
+        let (turns, held) = (Turns::new(2), Arc::new(AtomicUsize::new(0)));
+        let compete = |task: usize| {
+            let (turns, held) = (turns.clone(), held.clone());
+            spawn(async move {
+                for _ in 0..2_000 {
+                    let turn = tokio::select! {
+                        biased;
+                        () = yield_now(), if task.is_multiple_of(2) => continue,
+                        turn = turns.take() => turn,
+                    };
+                    assert!(held.fetch_add(1, SeqCst) < 2);
+                    yield_now().await;
+                    held.fetch_sub(1, SeqCst);
+                    drop(turn);
+                }
+            })
+        };
+        for task in Vec::from_iter((0..8).map(compete)) {
+            timeout(Duration::from_secs(60), task).await.unwrap().unwrap();
+        }
+        let left = [turns.try_take(), turns.try_take(), turns.try_take()];
+        assert_eq!(left.map(|turn| turn.is_some()), [true, true, false]);
     }
 }

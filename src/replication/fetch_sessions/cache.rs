@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::Timestamp;
-use parking_lot::Mutex;
 
 use super::INVALID_SESSION_ID;
+use super::index::{Index, SharedSession};
 use super::session::FetchSession;
 
 /// The fetch sessions of a broker. Their number is limited by `max.incremental.fetch.session.cache.slots`.
 #[derive(Debug)]
 pub(super) struct Cache {
     max_sessions: usize,
-    max_partitions: usize,
+    index: Arc<Index>,
     entries: BTreeMap<i32, Entry>,
     by_last_use: BTreeSet<(Timestamp, i32)>,
     /// Sessions that a consumer's session may evict, the least valuable first.
@@ -21,20 +21,15 @@ pub(super) struct Cache {
     /// Sessions that a follower's session may evict.
     evictable_by_privileged: BTreeSet<Value>,
     pub(super) evictions: u64,
-    /// The total number of partitions in all sessions, as of each session's last use.
-    pub(super) partitions: usize,
 }
 
 /// A session with its eviction data. Drop it outside of the cache's lock, since it may be large.
 #[derive(Debug)]
 pub(super) struct Entry {
-    session: Arc<Mutex<FetchSession>>,
+    session: Arc<SharedSession>,
     /// True for a follower's session, which may evict consumer sessions from a full cache.
     privileged: bool,
     created: Timestamp,
-    last_used: Timestamp,
-    /// The number of partitions when the session was last used.
-    size: usize,
 }
 
 /// A session's eviction key: (privileged, number of partitions, session id). The least valuable sessions sort first:
@@ -46,16 +41,15 @@ type Value = (bool, usize, i32);
 pub(super) const EVICTION_MS: i64 = 120_000;
 
 impl Cache {
-    pub(super) fn new(max_sessions: usize, max_partitions: usize) -> Self {
+    pub(super) fn new(max_sessions: usize, index: Arc<Index>) -> Self {
         Self {
             max_sessions,
-            max_partitions,
+            index,
             entries: BTreeMap::new(),
             by_last_use: BTreeSet::new(),
             evictable_by_all: BTreeSet::new(),
             evictable_by_privileged: BTreeSet::new(),
             evictions: 0,
-            partitions: 0,
         }
     }
 
@@ -63,21 +57,12 @@ impl Cache {
         self.entries.len()
     }
 
-    /// Returns the number of partitions that a session had at its last use, or 0 if the session does not exist.
-    pub(super) fn size_of(&self, id: i32) -> usize {
-        self.entries.get(&id).map_or(0, |entry| entry.size)
-    }
-
-    pub(super) fn get(&self, id: i32) -> Option<Arc<Mutex<FetchSession>>> {
-        self.entries.get(&id).map(|entry| entry.session.clone())
-    }
-
     #[must_use = "drop the entry after releasing the lock"]
     pub(super) fn remove(&mut self, id: i32) -> Option<Entry> {
         let entry = self.entries.remove(&id)?;
-        self.partitions -= entry.size;
-        self.by_last_use.remove(&(entry.last_used, id));
-        let value = (entry.privileged, entry.size, id);
+        self.index.remove(id);
+        self.by_last_use.remove(&(entry.session.last_used(), id));
+        let value = (entry.privileged, entry.session.size(), id);
         self.evictable_by_all.remove(&value);
         self.evictable_by_privileged.remove(&value);
         Some(entry)
@@ -85,14 +70,12 @@ impl Cache {
 
     /// Updates the last use of a session, and its number of partitions.
     pub(super) fn touch(&mut self, id: i32, size: usize, now: Timestamp) {
-        let Some(entry) = self.entries.get_mut(&id) else { return };
-        self.by_last_use.remove(&(entry.last_used, id));
-        let before = (entry.privileged, entry.size, id);
+        let Some(entry) = self.entries.get(&id) else { return };
+        self.by_last_use.remove(&(entry.session.last_used(), id));
+        let before = (entry.privileged, entry.session.size(), id);
         self.evictable_by_all.remove(&before);
         self.evictable_by_privileged.remove(&before);
-        entry.last_used = now;
-        self.partitions = self.partitions - entry.size + size;
-        entry.size = size;
+        self.index.note_use(&entry.session, size, now);
         self.by_last_use.insert((now, id));
         let value = (entry.privileged, size, id);
         let protection_expired = now.ms_since(entry.created) > EVICTION_MS;
@@ -102,11 +85,6 @@ impl Cache {
         if protection_expired || !entry.privileged {
             self.evictable_by_privileged.insert(value);
         }
-    }
-
-    /// Returns true if the cache has room for this many more partitions.
-    pub(super) fn has_room_for(&self, partitions: usize) -> bool {
-        self.partitions.saturating_add(partitions) <= self.max_partitions
     }
 
     /// Returns true if a new session of `size` partitions fits, possibly by evicting other sessions.
@@ -127,8 +105,8 @@ impl Cache {
         self.evictions += ids.len() as u64;
         let evicted: Vec<Entry> = ids.into_iter().filter_map(|id| self.remove(id)).collect();
         let id = self.new_id(random);
-        let session = Arc::new(Mutex::new(session));
-        self.entries.insert(id, Entry { session, privileged, created: now, last_used: now, size: 0 });
+        let session = self.index.insert(id, session, now);
+        self.entries.insert(id, Entry { session, privileged, created: now });
         self.touch(id, size, now);
         (id, evicted)
     }
@@ -142,11 +120,11 @@ impl Cache {
             if privileged { (&self.evictable_by_privileged, usize::MAX) } else { (&self.evictable_by_all, 1) };
         let less_valuable = evictable.iter().take_while(|value| (privileged, size, 0) >= **value).take(max_non_stale);
         let mut candidates = stale.map(|(_, id)| *id).chain(less_valuable.map(|(_, _, id)| *id));
-        let (mut ids, mut partitions) = (BTreeSet::new(), self.partitions.saturating_add(size));
-        while self.entries.len() - ids.len() >= self.max_sessions || partitions > self.max_partitions {
+        let (mut ids, mut partitions) = (BTreeSet::new(), self.index.partitions().saturating_add(size));
+        while self.entries.len() - ids.len() >= self.max_sessions || partitions > self.index.max_partitions {
             let id = candidates.next()?;
             if ids.insert(id) {
-                partitions -= self.size_of(id);
+                partitions -= self.entries.get(&id).map_or(0, |entry| entry.session.size());
             }
         }
         Some(ids)

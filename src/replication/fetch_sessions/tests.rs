@@ -55,6 +55,17 @@ fn with_session() -> FetchSessions {
     sessions
 }
 
+#[test]
+fn a_fetch_in_a_session_does_not_need_the_lock_of_the_cache() {
+    let sessions = with_session();
+    let _locked = sessions.cache.lock();
+    assert_eq!(sessions.size_of(7), 3);
+    let mut context = sessions.begin(request(7, 1, &[(1, 6)], &[]), NOW.plus_ms(TOUCH_MS - 1)).unwrap();
+    sessions.rest(&mut context, &[], NOW, |_| None);
+    sessions.resolve_names(7, |_| None);
+    assert_eq!(sessions.finish(&context, &statuses(&context, |_| UNCHANGED), NOW, || 0).session_id, 7);
+}
+
 /// Returns true if the next response would contain partition 1, given that partition's status.
 fn is_sent(status_of_1: PartitionStatus) -> bool {
     let sessions = with_session();

@@ -91,7 +91,7 @@ impl ReplicaManager {
         response: &mut ResponseSize,
     ) -> Result<PartitionRead, ReadFailure> {
         match params.reader {
-            Reader::Consumer { from_followers: true } if partition.keeps_up() => {
+            Reader::Consumer { from_followers: true } if !partition.is_leader() && partition.keeps_up() => {
                 partition.check_epoch(requested.leader_epoch)?;
             }
             Reader::Consumer { .. } | Reader::Follower(..) => partition.check_leads(requested.leader_epoch)?,

@@ -19,11 +19,14 @@ impl Node {
         if !session.is_incremental() || !matches!(params.reader, Reader::Follower(..)) {
             return None;
         }
-        let mut alarms = self.fetches.alarms.lock();
-        if !alarms.contains_key(&session.session_id()) {
-            alarms.retain(|id, _| self.fetches.sessions.has(*id));
+        let id = session.session_id();
+        if let Some(alarm) = self.fetches.alarms.of(&id).lock().get(&id) {
+            return Some(alarm.clone());
         }
-        Some(alarms.entry(session.session_id()).or_default().clone())
+        for shard in self.fetches.alarms.iter() {
+            shard.lock().retain(|id, _| self.fetches.sessions.has(*id));
+        }
+        Some(self.fetches.alarms.of(&id).lock().entry(id).or_default().clone())
     }
 
     /// Adds the partitions whose rest has ended to the fetch, and takes out those that can rest.

@@ -1,0 +1,172 @@
+//! Stand-ins: parked threads, each ready to take over the tasks of one worker.
+//!
+//! `block_in_place` offers a worker's tasks to the blocking pool of the runtime that the thread has entered. Each stand-in
+//! is the only thread of a pool of its own. So a worker's offers take no lock that other workers take, and they wake
+//! nobody while the stand-in is parked. The worker normally takes its tasks back, which leaves a stale offer in the
+//! queue.
+
+use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::runtime::{Builder, Handle, Runtime};
+
+use super::catch_panic;
+use crate::clock::{Instant, monotonic};
+
+/// After the operating system has refused a thread, the next is asked for this many milliseconds later.
+const RETRY_MS: u64 = 1_000;
+/// With this many woken threads that have not run yet, the processors are busy, and another thread would not help.
+const MANY_WAKING: usize = 3;
+/// They get this many chances to run and become free, before one is started all the same.
+const YIELDS: usize = 16;
+/// A pool must not end its thread: it may be unable to start another.
+const FOR_EVER: Duration = Duration::from_secs(u32::MAX as u64);
+
+/// The stand-ins of one runtime. They are started when they are needed, and then kept.
+pub(super) struct StandIns {
+    state: Mutex<State>,
+    limit: usize,
+    /// The number of threads whose gates are open, but which have not passed them.
+    waking: Arc<AtomicUsize>,
+    /// Sets the name and the hooks of a new thread.
+    configure: Box<dyn Fn(&mut Builder) + Send + Sync>,
+    /// Runs on a thread that has ceased to be a worker.
+    on_return: fn(),
+}
+
+#[derive(Default)]
+struct State {
+    pools: Vec<Runtime>,
+    free: Vec<(Handle, Arc<Gate>)>,
+    refused_at: Option<Instant>,
+    is_closed: bool,
+}
+
+/// What a stand-in waits at. It opens once.
+#[derive(Debug, Default)]
+pub(super) struct Gate {
+    opened: OnceLock<()>,
+    waking: Arc<AtomicUsize>,
+}
+
+/// One worker's use of a stand-in. When it is dropped, the stand-in discards the stale offers, and is free again.
+#[derive(Debug)]
+pub(super) struct Lease {
+    /// Enter it to make an offer.
+    pub(super) pool: Handle,
+    pub(super) gate: Arc<Gate>,
+    stand_ins: Arc<StandIns>,
+}
+
+impl Gate {
+    /// Has the stand-in accept the offer that is open.
+    pub(super) fn open(&self) {
+        self.opened.get_or_init(|| _ = self.waking.fetch_add(1, Relaxed));
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.opened.get().is_some()
+    }
+
+    fn pass(&self) {
+        self.opened.wait();
+        self.waking.fetch_sub(1, Relaxed);
+    }
+}
+
+impl StandIns {
+    pub(super) fn new(limit: usize, configure: impl Fn(&mut Builder) + Send + Sync + 'static, on_return: fn()) -> Self {
+        Self { state: Mutex::default(), limit, waking: Arc::default(), configure: Box::new(configure), on_return }
+    }
+
+    /// Returns a free stand-in, or starts one. Returns `None` at the limit, or if the operating system refuses.
+    pub(super) fn lease(self: &Arc<Self>) -> Option<Lease> {
+        let mut state = self.state.lock();
+        for _ in 0..YIELDS {
+            if !state.free.is_empty() || self.waking.load(Relaxed) < MANY_WAKING {
+                break;
+            }
+            MutexGuard::unlocked(&mut state, std::thread::yield_now);
+        }
+        // Take the one that was parked last, so that few threads ever touch memory.
+        let (pool, gate) = state.free.pop().or_else(|| self.start(&mut state))?;
+        Some(Lease { pool, gate, stand_ins: self.clone() })
+    }
+
+    /// Ends the threads that are not leased, and the others once their gates open.
+    pub(super) fn close(&self) {
+        let mut state = self.state.lock();
+        state.is_closed = true;
+        for (_, gate) in state.free.drain(..) {
+            gate.open();
+        }
+        state.pools.drain(..).for_each(Runtime::shutdown_background);
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.state.lock().is_closed
+    }
+
+    #[cfg(test)]
+    pub(super) fn started(&self) -> usize {
+        self.state.lock().pools.len()
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "the job only parks its thread")]
+    fn start(&self, state: &mut State) -> Option<(Handle, Arc<Gate>)> {
+        let was_just_refused = state.refused_at.is_some_and(|at| at.elapsed_ms() < RETRY_MS);
+        if state.is_closed || state.pools.len() >= self.limit || was_just_refused {
+            return None;
+        }
+        let mut builder = Builder::new_current_thread();
+        (self.configure)(builder.max_blocking_threads(1).thread_keep_alive(FOR_EVER));
+        let pool = builder.build().ok()?;
+        let gate = self.new_gate();
+        let awaited = gate.clone();
+        // Tokio panics if it cannot start a pool's first thread.
+        if catch_panic(|| pool.spawn_blocking(move || awaited.pass())).is_err() {
+            state.refused_at = Some(monotonic());
+            pool.shutdown_background();
+            return None;
+        }
+        let handle = pool.handle().clone();
+        state.pools.push(pool);
+        Some((handle, gate))
+    }
+
+    /// Parks the calling thread, which is that of `pool`, as a free stand-in.
+    fn stand_by(&self, pool: Handle) {
+        (self.on_return)();
+        let gate = self.new_gate();
+        let mut state = self.state.lock();
+        if state.is_closed {
+            return;
+        }
+        state.free.push((pool, gate.clone()));
+        drop(state);
+        gate.pass();
+    }
+
+    fn new_gate(&self) -> Arc<Gate> {
+        Arc::new(Gate { opened: OnceLock::new(), waking: self.waking.clone() })
+    }
+}
+
+impl Drop for Lease {
+    /// The job that parks the thread is queued behind all offers, so none is left waiting behind it.
+    #[allow(clippy::disallowed_methods, reason = "the job only parks its thread")]
+    fn drop(&mut self) {
+        let (stand_ins, pool) = (self.stand_ins.clone(), self.pool.clone());
+        drop(self.pool.spawn_blocking(move || stand_ins.stand_by(pool)));
+        self.gate.open();
+    }
+}
+
+impl fmt::Debug for StandIns {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StandIns").field("limit", &self.limit).finish_non_exhaustive()
+    }
+}
