@@ -45,7 +45,7 @@ fn group(number: usize) -> String {
 }
 
 /// Commits `count` offsets. Group number n commits offset n for every partition.
-fn fill(broker: &Running, count: usize) -> Result<()> {
+pub(super) fn fill(broker: &Running, count: usize) -> Result<()> {
     let mut connection = Connection::open(&broker.address())?;
     admin::create(&mut connection, TOPIC, PARTITIONS)?;
     admin::wait_for_all_coordinators(&mut connection)?;

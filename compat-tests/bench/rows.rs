@@ -11,8 +11,8 @@ use super::contender::{Contender, Running, Site};
 use super::latency::Pace;
 use super::sheet::{Aim, Sheet, Unit};
 use super::{
-    beside, compaction, crowd, java_tools, latency, members, mirror, offsets, replicated, scale, share_groups, stall,
-    sustained, throttled, throughput, tiers, tls, transactions, waiting, wide,
+    beside, compaction, crowd, hung, java_tools, latency, members, mirror, offsets, replicated, scale, share_groups,
+    sizing, stall, sustained, throttled, throughput, tiers, tls, transactions, waiting, wide,
 };
 use crate::kit::Stopwatch;
 use crate::kit::process::used_cpu;
@@ -93,11 +93,13 @@ pub enum Row {
     ReplicatedLoad,
     Sustained,
     Crowd,
+    Hung,
+    Sizing,
     Mirror,
 }
 
 impl Row {
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 29] = [
         Self::One,
         Self::Twelve,
         Self::Slow,
@@ -124,6 +126,8 @@ impl Row {
         Self::ReplicatedLoad,
         Self::Sustained,
         Self::Crowd,
+        Self::Hung,
+        Self::Sizing,
         Self::Mirror,
     ];
 
@@ -155,6 +159,8 @@ impl Row {
             Self::ReplicatedLoad => "replicated-load",
             Self::Sustained => "sustained",
             Self::Crowd => "crowd",
+            Self::Hung => "hung",
+            Self::Sizing => "sizing",
             Self::Mirror => "mirror",
         }
     }
@@ -163,7 +169,7 @@ impl Row {
 type Rounds = fn(&Path, &Plan, &[Contender], &mut Sheet) -> Result<()>;
 
 /// The rows that start their own brokers, and play their own rounds.
-const IN_ROUNDS: [(Row, Rounds); 11] = [
+const IN_ROUNDS: [(Row, Rounds); 13] = [
     (Row::Tls, tls::rounds),
     (Row::ReplicatedLoad, replicated::load_rounds),
     (Row::Replicated, replicated::rounds),
@@ -173,6 +179,8 @@ const IN_ROUNDS: [(Row, Rounds); 11] = [
     (Row::Tiers, tiers::rounds),
     (Row::Scale, scale::rounds),
     (Row::Crowd, crowd::rounds),
+    (Row::Hung, hung::rounds),
+    (Row::Sizing, sizing::rounds),
     (Row::Mirror, mirror::rounds),
     (Row::Sustained, sustained::rounds),
 ];
@@ -319,6 +327,8 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         | Row::ReplicatedLoad
         | Row::Sustained
         | Row::Mirror
+        | Row::Hung
+        | Row::Sizing
         | Row::Crowd => (),
         Row::Throttled => {
             let (alone, beside) = throttled::measure(&it.address(), &topic, plan.seconds)?;
