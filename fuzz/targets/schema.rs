@@ -1,7 +1,7 @@
 //! What the targets for the three formats of schemas share. An input is a text; what follows a zero byte in it is a
 //! dependency with the name `d`.
 
-use schemas::{Dependency, Format, Schema, Search};
+use schemas::{Dependency, Format, Schema};
 
 pub fn check(format: Format, data: &[u8]) -> bool {
     let Ok(input) = str::from_utf8(data) else { return false };
@@ -15,11 +15,7 @@ pub fn check_text(format: Format, text: &str, dependencies: &[Dependency<'_>]) -
     // Each of these may exceed a limit, and none may panic.
     if let Ok(stored) = Schema::parse_stored(format, text, dependencies) {
         let _ = (stored.problems_reading(&stored), stored.formatted("serialized"), stored.formatted("resolved"));
-        let _ = (
-            stored.layout(),
-            stored.stored_forms(),
-            stored.sought_forms(Search { normalizes: true, is_look_up: true }),
-        );
+        let _ = (stored.layout(), stored.stored_forms(), stored.sought_forms(true));
     }
     let Ok(schema) = Schema::parse(format, text, dependencies) else { return false };
     let stored = Schema::parse_stored(format, schema.text(), dependencies).expect("a stored text should be readable");

@@ -184,7 +184,8 @@ impl SchemaRegistry {
         self.copy.check_policy()?;
         let answer = if source.leader == metadata.id() {
             let end = self.writer.at_end(&self.copy).await?;
-            let decision = if end.view.is_same(&view) { decision } else { job.decide(end.view.state.clone()).await? };
+            let decision =
+                if end.view.is_same(&view) { decision } else { job.decide_at_once(end.view.state.clone()).await? };
             end.append(&decision.records, job.is_repeatable()).await?;
             success(decision.answer)
         } else if is_forwarded {

@@ -6,15 +6,6 @@
 use crate::protobuf::{Entries, Options};
 use crate::{Parsed, Result, Schema, avro};
 
-/// How a schema is searched for.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Search {
-    /// True with `normalize=true`.
-    pub normalizes: bool,
-    /// True if the client cannot register a version of its own instead.
-    pub is_look_up: bool,
-}
-
 impl Schema {
     /// Returns the forms by which this schema is found once it is stored.
     pub fn stored_forms(&self) -> Result<Vec<String>> {
@@ -27,29 +18,20 @@ impl Schema {
 
     /// Returns the forms to search for, the best match first. As in Confluent's registry, Avro is found with and
     /// without `normalize`, and the others only in the way in which they were registered.
-    pub fn sought_forms(&self, search: Search) -> Result<Vec<String>> {
+    pub fn sought_forms(&self, normalizes: bool) -> Result<Vec<String>> {
         let schema = match &self.parsed {
             Parsed::Avro(schema) => return Ok(vec![avro_form(schema)?]),
-            Parsed::Json(_) if search.normalizes => return Ok(vec![self.normalized()?]),
-            Parsed::Protobuf(schema) if search.normalizes || self.is_descriptor => schema,
+            Parsed::Json(_) if normalizes => return Ok(vec![self.normalized()?]),
+            Parsed::Protobuf(schema) if normalizes || self.is_descriptor => schema,
             Parsed::Json(_) | Parsed::Protobuf(_) => return Ok(vec![self.text.clone()]),
         };
         if !self.is_descriptor {
             return Ok(vec![schema.form(true, Entries::NotCounted, Options::All)?]);
         }
-        let mut entries = vec![Entries::Counted];
-        // Confluent's normal form has no map entries. It shifts the indexes of the messages behind them, so a client
-        // that can register gets a version with its entries.
-        if search.normalizes && search.is_look_up {
-            entries.push(Entries::NotCounted);
-        }
-        let mut forms = Vec::new();
-        for entries in entries {
-            for options in [Options::All, Options::BuiltIn] {
-                forms.push(schema.form(search.normalizes, entries, options)?);
-            }
-        }
-        Ok(forms)
+        // A descriptor's sender counts map entries in its message indexes. It must not find a text that lacks an entry
+        // before a nested message, or its records would be read as the next message.
+        let form = |options| schema.form(normalizes, Entries::Counted, options);
+        Ok(vec![form(Options::All)?, form(Options::BuiltIn)?])
     }
 }
 

@@ -15,7 +15,6 @@ mod protobuf;
 mod tests;
 
 pub use avro::layout as avro_layout;
-pub use forms::Search;
 use limits::{Budget, check_size};
 pub use limits::{MAX_DEPTH, MAX_PROBLEMS, MAX_PROTOBUF_DEPTH, MAX_STEPS, MAX_TEXT_BYTES, MAX_TOTAL_BYTES};
 pub use protobuf::layout as protobuf_layout;

@@ -143,22 +143,8 @@ impl Endpoint {
     }
 }
 
-/// Fetches a document from an `http` or `https` URL; `None` for the status 404. The system must trust the server's
-/// certificate, and `HTTPS_PROXY` and its like name the proxy. This blocks for up to ten seconds.
-///
-/// # Errors
-/// The request fails, or the document is larger than 1 MiB.
-pub fn fetch_if_exists(url: &str) -> Result<Option<String>, String> {
-    let agent = connector::agent(config(url).build(), LoginOptions::default(), JavaProperties::default());
-    match get(&agent, url).map_err(|error| error.to_string())? {
-        response if response.status() == 404 => Ok(None),
-        response if !response.status().is_success() => Err(format!("http status: {}", response.status().as_u16())),
-        response => body(response).map(Some).map_err(|failure| failure.reason),
-    }
-}
-
-/// Sends a request to a REST API, and returns the status and the body of the response. It connects as
-/// [`fetch_if_exists`] does, and blocks.
+/// Sends a request to a REST API, and returns the status and the body of the response. The system must trust the
+/// server's certificate, and `HTTPS_PROXY` and its like name the proxy. This blocks.
 ///
 /// # Errors
 /// There is no response in time, or it is larger than 32 MiB.

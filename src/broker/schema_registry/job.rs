@@ -128,6 +128,15 @@ impl Job {
         }
     }
 
+    /// As [`Job::decide`], for the holder of the writer's lock. It must not wait for memory, because those that queue
+    /// for the lock hold theirs. The next attempt waits instead.
+    pub async fn decide_at_once(self: &Arc<Self>, state: State) -> Result<Decision, Failure> {
+        match self.decide_once(state).await? {
+            (decided, None) => Ok(decided?),
+            (_, Some(_)) => Err(Failure::unavailable("it has changed meanwhile")),
+        }
+    }
+
     /// Also returns the memory that the decision has lacked.
     async fn decide_once(self: &Arc<Self>, state: State) -> Result<(Result<Decision, Error>, Option<usize>), Error> {
         let (job, permit) = (self.clone(), self.deciding.clone().acquire_owned().await);

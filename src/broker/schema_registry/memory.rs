@@ -30,7 +30,7 @@ pub struct Budgets {
 impl Budgets {
     pub fn new() -> Self {
         Self {
-            bodies: Budget::new(64 << 10, 8 << 20, 24 << 20),
+            bodies: Budget::new(64 << 10, 16 << 20, 24 << 20),
             work: Budget::new(8 << 20, 48 << 20, registry::MAX_REQUEST_BYTES),
             answers: Budget::new(64 << 10, 16 << 20, 64 << 20),
         }

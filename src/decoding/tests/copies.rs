@@ -234,6 +234,20 @@ fn a_copy_keeps_its_type_in_another_schema_or_is_refused() {
 }
 
 #[test]
+fn a_nested_message_is_found_in_another_package_but_not_in_another_message() {
+    let file = |package: &str, outer: &str| {
+        format!(
+            "package {package}; message {outer} {{ message Detail {{ optional int32 n = 1; }} }} message Other {{}}"
+        )
+    };
+    let value = [&PREFIX[..], &[4, 0, 0, 8, 1]].concat();
+    let detail = decode("PROTOBUF", &file("shop", "Refund"), &value);
+    let copy = |schema: String| Encoder::new(1, "PROTOBUF", &schema, &[], None).unwrap().encode_copy(&detail, None);
+    assert_eq!(copy(file("store.v2", "Refund")).unwrap(), value);
+    assert!(copy(file("shop", "Payment")).is_err());
+}
+
+#[test]
 fn a_copy_that_is_not_edited_keeps_what_json_does_not_show() {
     // The unknown field 2 has a text that looks like the bits of a number.
     let (schema, value) = ("message M {}", [&PREFIX[..], b"\0\x12\x0a0x0000002a"].concat());

@@ -73,6 +73,7 @@ fn protobuf_takes_the_standard_json_of_well_known_types() {
         {"s":{"5":[null]}} => {"s":{"fields":{"5":{"list_value":{"values":[{"null_value":"NULL_VALUE"}]}}}}}
         {"s":{"fields":{"a":{"bool_value":true}}}}
         {"s":{"fields":1}} => {"s":{"fields":{"fields":{"number_value":1.0}}}}
+        {"s":{"fields":{"a":{"string_value":"x","bool_value":null}}}} => {"s":{"fields":{"a":{"string_value":"x"}}}}
         {"v":null} => {"v":{"null_value":"NULL_VALUE"}}
         {"f":"a.userName,b"} => {"f":{"paths":["a.user_name","b"]}}
         {"a":{"@type":"t/google.type.Money","units":1}} => {"a":{"type_url":"t/google.type.Money","value":"EAE="}}

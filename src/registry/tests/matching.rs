@@ -163,7 +163,7 @@ fn a_sender_that_counts_map_entries_registers_a_version_that_has_them() {
     let (mut registry, compiled) = (Registry::default(), protobuf(&descriptor(sent, &[])));
     let has_entry = |version: &Value| version["schema"].as_str().unwrap().contains("message LabelsEntry");
     assert!(!has_entry(&registry.post("/subjects/s/versions?normalize=true", &protobuf(sent))));
-    assert_eq!(registry.post("/subjects/s?normalize=true", &compiled)["version"], 1);
+    assert_eq!(registry.post("/subjects/s?normalize=true", &compiled)["error_code"], 40403);
     assert!(has_entry(&registry.post("/subjects/s/versions?normalize=true", &compiled)));
     assert_eq!(registry.post("/subjects/s?normalize=true", &compiled)["version"], 2);
     assert_eq!(registry.post("/subjects/s?normalize=true", &protobuf(sent))["version"], 1);

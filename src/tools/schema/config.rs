@@ -9,10 +9,14 @@ use super::settings::{DEFAULT_CONTEXT, path};
 use crate::error::ToolError;
 use crate::report::{Report, lines};
 
+const LEVELS: [&str; 7] =
+    ["NONE", "BACKWARD", "FORWARD", "FULL", "BACKWARD_TRANSITIVE", "FORWARD_TRANSITIVE", "FULL_TRANSITIVE"];
+
 /// The options of `ottla schema config`.
 #[derive(Debug, clap::Args)]
 pub struct ConfigArgs {
     /// The subject, which need not exist, or a context such as :.east:. By default, the default context.
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     subject: Option<String>,
     /// Sets the compatibility level: NONE, BACKWARD, FORWARD or FULL; the last three also with _TRANSITIVE.
     #[arg(long, value_name = "LEVEL")]
@@ -38,6 +42,12 @@ pub struct SchemaConfig {
 
 pub async fn run(registry: &RegistryClient, args: &ConfigArgs) -> Result<Report, ToolError> {
     let scope = args.subject.as_deref().unwrap_or(DEFAULT_CONTEXT);
+    // The mode may be changed first, so refuse a wrong level before that.
+    if let Some(level) = &args.compatibility
+        && !LEVELS.iter().any(|known| known.eq_ignore_ascii_case(level))
+    {
+        return Err(ToolError::Usage(format!("--compatibility must be one of {}", LEVELS.join(", "))));
+    }
     if args.reset {
         registry.set_mode(scope, None).await?;
         if_exists(registry.delete(&path("config", scope)).await)?;

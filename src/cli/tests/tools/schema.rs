@@ -131,7 +131,7 @@ async fn a_level_and_a_mode_are_set_together_and_reset() {
             format!("compatibility: {level}\nmode: {mode}\n")
         );
     }
-    node.expect("schema config s --compatibility some", "", 1, "SOME is not NONE, BACKWARD");
+    node.expect("schema config s --compatibility some", "", 2, "must be one of NONE, BACKWARD");
     node.running.stop().await.unwrap();
 }
 

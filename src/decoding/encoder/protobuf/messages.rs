@@ -6,7 +6,6 @@ use crate::SchemaError;
 use crate::encoder::tree::Json;
 use crate::encoder::{EncodeError, Encoded};
 use crate::protobuf::indexes;
-use crate::types::find_named;
 
 #[derive(Debug)]
 pub struct Messages {
@@ -44,8 +43,22 @@ impl Messages {
         format!("{:.1000}", Vec::from_iter(self.names().map(|(name, _)| name)).join(", "))
     }
 
+    /// Returns the message with this full name, or else the only one that has it in another package. The messages that
+    /// enclose it are part of its name.
     pub fn named(&self, name: &str) -> Option<usize> {
-        find_named(name, self.names())
+        if let Some((_, exact)) = self.names().find(|(own, _)| *own == name) {
+            return Some(exact);
+        }
+        let (first, _) = self.names().next()?;
+        let package_length = first.rfind('.').map_or(0, |dot| dot + 1);
+        let is_namesake = |own: &str| {
+            let within_package = own.get(package_length..).unwrap_or(own);
+            format!(".{name}").ends_with(&format!(".{within_package}")) || own.ends_with(&format!(".{name}"))
+        };
+        match Vec::from_iter(self.names().filter(|(own, _)| is_namesake(own)))[..] {
+            [(_, only)] => Some(only),
+            _ => None,
+        }
     }
 
     /// Returns true unless the user has chosen another message than the one with this name.

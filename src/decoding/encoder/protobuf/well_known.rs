@@ -26,6 +26,21 @@ const WRAPPERS: [&str; 9] = [
 ];
 /// The other types with a form of their own.
 const SPECIAL: [&str; 7] = ["Timestamp", "Duration", "FieldMask", "Struct", "ListValue", "Value", "Any"];
+/// The fields of `Value`, also by their JSON names.
+const VALUE_FIELDS: [&str; 12] = [
+    "null_value",
+    "nullValue",
+    "number_value",
+    "numberValue",
+    "string_value",
+    "stringValue",
+    "bool_value",
+    "boolValue",
+    "struct_value",
+    "structValue",
+    "list_value",
+    "listValue",
+];
 
 /// Returns the encoded message, or `None` if the JSON is not a standard form of a well-known type.
 pub fn encode(layout: &Layout, of: &Message, json: &Json<'_>) -> Encoded<Option<Vec<u8>>> {
@@ -143,14 +158,22 @@ fn write_part(number: u32, content: &[u8], out: &mut Vec<u8>) {
     write_tagged(number, WireType::LengthDelimited, content, out);
 }
 
-/// Returns true for an object that is empty, or whose only member `fits`.
-fn is_plain(json: &Json<'_>, fits: impl Fn(&str, &Json<'_>) -> bool) -> bool {
-    matches!(json, Json::Object(members) if members.len() <= 1 && members.iter().all(|(name, member)| fits(name, member)))
+/// Returns true for an object that is empty, or whose only member `fits`. One of the `fields` that is null is absent.
+fn is_plain(json: &Json<'_>, fields: &[&str], fits: impl Fn(&str, &Json<'_>) -> bool) -> bool {
+    let Json::Object(members) = json else { return false };
+    let mut present =
+        members.iter().filter(|(name, member)| !(matches!(member, Json::Null) && fields.contains(&&name[..])));
+    match (present.next(), present.next()) {
+        (None, _) => true,
+        (Some((name, member)), None) => fits(name, member),
+        (Some(_), Some(_)) => false,
+    }
 }
 
 fn is_plain_struct(json: &Json<'_>) -> bool {
     is_plain(
         json,
+        &["fields"],
         |name, member| matches!((name, member), ("fields", Json::Object(all)) if all.values().all(is_plain_value)),
     )
 }
@@ -158,12 +181,13 @@ fn is_plain_struct(json: &Json<'_>) -> bool {
 fn is_plain_list(json: &Json<'_>) -> bool {
     is_plain(
         json,
+        &["values"],
         |name, member| matches!((name, member), ("values", Json::Array(all)) if all.iter().all(is_plain_value)),
     )
 }
 
 fn is_plain_value(json: &Json<'_>) -> bool {
-    is_plain(json, |name, member| match name {
+    is_plain(json, &VALUE_FIELDS, |name, member| match name {
         "null_value" | "nullValue" | "number_value" | "numberValue" => {
             matches!(member, Json::Number(_) | Json::String(_))
         }
