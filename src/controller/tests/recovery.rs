@@ -68,9 +68,11 @@ fn a_record_of_the_last_leaders_epoch_settles_a_fork_after_its_disk_is_lost() {
             LogSummary { high_watermark: Offset(5), end: Offset(end), epochs, ..LogSummary::default() }
         };
         let logs = [log(&[(0, 0)], 7), LogSummary::default(), log(&[(0, 0), (epoch, 5)], 6), log(&[(0, 0)], 5)];
-        (1..=4).for_each(|broker| send_heartbeat(script, broker));
-        for (broker, log) in (1..).zip(logs) {
-            report_log(script, broker, log);
+        for _ in 0..2 {
+            pass_seconds(script, 20, &[1, 2, 3, 4]);
+            for (broker, log) in (1..).zip(&logs) {
+                report_log(script, broker, log.clone());
+            }
         }
         assert_eq!(partition(script.shard.latest(), "t", 0).leader, leader);
     }
