@@ -19,7 +19,7 @@ pub struct Args {
     #[command(subcommand)]
     pub command: Option<Command>,
     /// Overrides a configuration key, as `key=value`; may be repeated.
-    #[arg(long = "override", value_name = "KEY=VALUE")]
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = crate::usage_error::setting)]
     pub overrides: Vec<String>,
     /// Serves metrics and health checks over HTTP on this address; `--metrics` alone means 127.0.0.1:9404.
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "9404")]
@@ -95,7 +95,7 @@ pub struct Serve {
     #[arg(long, short, value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// Overrides a key of the configuration file, as `key=value`; may be repeated.
-    #[arg(long = "override", value_name = "KEY=VALUE")]
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = crate::usage_error::setting)]
     pub overrides: Vec<String>,
     /// Serves metrics and health checks over HTTP on this address; `--metrics` alone means 127.0.0.1:9404.
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "9404")]

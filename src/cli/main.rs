@@ -15,6 +15,7 @@ mod reference;
 mod released;
 mod run;
 mod serve;
+mod usage_error;
 
 use std::process::ExitCode;
 
@@ -48,8 +49,10 @@ impl From<config::ConfigError> for Failure {
 fn main() -> ExitCode {
     tools::complete(Args::command);
     let args = Args::try_parse_from(tools::with_options_after_tool(std::env::args_os())).unwrap_or_else(|error| {
+        let arguments = Vec::from_iter(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
+        let error = usage_error::without_secrets(error, &arguments);
         // With `--json`, print the usage error as JSON. Parsing failed, so look for the flag in the raw arguments.
-        if error.use_stderr() && std::env::args().any(|argument| argument == "--json") {
+        if error.use_stderr() && arguments.iter().any(|argument| argument == "--json") {
             tools::print_usage_error(&error.to_string());
             std::process::exit(INVALID_USAGE.into());
         }

@@ -135,6 +135,11 @@ impl Cluster {
         i32::try_from(self.patience.for_response().as_millis() * 6 / 7).unwrap_or(i32::MAX)
     }
 
+    /// Returns true if retries that began at `since` have used up the [`Dialer::outage_timeout`].
+    pub fn is_outage_too_long(&self, since: Instant) -> bool {
+        monotonic() >= since.plus(self.dialer.outage_timeout)
+    }
+
     /// Returns true if the bootstrap broker serves this version of an API.
     pub fn supports(&self, key: i16, version: i16) -> bool {
         self.bootstrap.1.serves(key, version)

@@ -23,11 +23,10 @@ pub struct NewUser {
 /// Parses an argument such as `SCRAM-SHA-256=[name=alice,password=secret]`. The salt defaults to `random_salt`.
 ///
 /// # Errors
-/// The argument is invalid; the message says why.
+/// The argument is invalid; the message says why. Unlike Kafka's, it quotes nothing that may be a password.
 pub fn parse(argument: &str, random_salt: Bytes) -> Result<NewUser, String> {
     let argument = java_trim(argument);
-    let (mechanism, settings) =
-        argument.split_once('=').ok_or_else(|| format!("Failed to find equals sign in SCRAM argument '{argument}'"))?;
+    let (mechanism, settings) = argument.split_once('=').ok_or("Failed to find equals sign in SCRAM argument")?;
     let mechanism = ScramMechanism::ALL
         .into_iter()
         .find(|known| known.name() == mechanism)
@@ -36,14 +35,13 @@ pub fn parse(argument: &str, random_salt: Bytes) -> Result<NewUser, String> {
     let settings = settings.strip_suffix(']').ok_or("Expected configuration string to end with ]")?;
     let mut values = BTreeMap::new();
     for setting in settings.split(',') {
-        let (key, value) =
-            setting.split_once('=').ok_or_else(|| format!("No equals sign found in SCRAM component: {setting}"))?;
+        let (key, value) = setting.split_once('=').ok_or("No equals sign found in a SCRAM component")?;
         let unquoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
         values.insert(key, unquoted.unwrap_or(value));
     }
     let name = values.remove("name").ok_or("You must supply 'name' to add-scram")?.to_owned();
     let decode = |what: &str, text: &str| {
-        BASE64.decode(text).map(Bytes::from).map_err(|_| format!("Failed to decode given {what}: {text}"))
+        BASE64.decode(text).map(Bytes::from).map_err(|_| format!("Failed to decode given {what}"))
     };
     let salt = values.remove("salt").map(|salt| decode("salt", salt)).transpose()?;
     let iterations = match values.remove("iterations") {
@@ -95,15 +93,15 @@ mod tests {
         let password = SaltedPassword(Bytes::from_static(b"x"));
         assert_eq!(bob.credential, ScramMechanism::Sha512.credential(Bytes::from_static(b"salt"), &password, 8_192));
         for (argument, error) in [
-            ("alice", "Failed to find equals sign in SCRAM argument 'alice'"),
+            ("alice", "Failed to find equals sign in SCRAM argument"),
             ("PLAIN=[name=a]", "The add-scram mechanism PLAIN is not supported."),
             ("SCRAM-SHA-256=name=a", "Expected configuration string to start with ["),
             ("SCRAM-SHA-256=[name=a", "Expected configuration string to end with ]"),
-            ("SCRAM-SHA-256=[name]", "No equals sign found in SCRAM component: name"),
+            ("SCRAM-SHA-256=[name]", "No equals sign found in a SCRAM component"),
             ("SCRAM-SHA-256=[password=a]", "You must supply 'name' to add-scram"),
             ("SCRAM-SHA-256=[name=a]", "You must supply one of 'password' or 'saltedpassword' to add-scram"),
             ("SCRAM-SHA-256=[name=a,saltedpassword=x]", "You must supply 'salt' with 'saltedpassword' to add-scram"),
-            ("SCRAM-SHA-256=[name=a,password=b,salt=?]", "Failed to decode given salt: ?"),
+            ("SCRAM-SHA-256=[name=a,password=b,salt=?]", "Failed to decode given salt"),
             ("SCRAM-SHA-256=[name=a,password=b,other=c]", "Unknown SCRAM configurations: other"),
             (
                 "SCRAM-SHA-256=[name=a,password=b,iterations=4095]",

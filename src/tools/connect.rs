@@ -16,7 +16,10 @@ pub use settings::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE};
 /// # Errors
 /// No broker is reachable, or an address or a setting is invalid.
 pub async fn connect(options: &Options) -> Result<Cluster, ToolError> {
-    let target = settings::read(options, &|name| std::env::var(name).ok())?;
+    let mut target = settings::read(options, &|name| std::env::var(name).ok())?;
+    if let Some(timeout) = options.timeout {
+        target.dialer.outage_timeout = timeout;
+    }
     Ok(Cluster::start(target.addresses, target.dialer, options.timeout.unwrap_or(DEFAULT_TIMEOUT)).await?)
 }
 

@@ -142,7 +142,9 @@ impl Run for ConsumeArgs {
             cluster.require_complete_results();
         }
         let mut fetcher = Fetcher::new(cluster, starts, ends, is_read_committed);
+        let wanted = left;
         while left > 0 {
+            crate::interruption::record_printed(wanted - left);
             let progress = fetcher
                 .next(|record| {
                     if left > 0 && printer.decoder.matches(&record, &self.filter) {

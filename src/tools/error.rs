@@ -36,12 +36,16 @@ pub enum ToolError {
     /// The output cannot be written.
     #[error("{0}")]
     Output(String),
+    /// A signal has ended the command.
+    #[error("{0}")]
+    Interrupted(String),
 }
 
 /// The JSON form of an error.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct ErrorReport {
-    /// Kafka's name for the error, or one of `INVALID_USAGE`, `CONNECTION_FAILED`, `LOGIN_FAILED` and `OUTPUT_FAILED`.
+    /// Kafka's name for the error, or one of `INVALID_USAGE`, `CONNECTION_FAILED`, `LOGIN_FAILED`, `OUTPUT_FAILED` and
+    /// `INTERRUPTED`.
     pub code: String,
     /// The explanation.
     pub message: String,
@@ -62,7 +66,7 @@ impl ToolError {
     /// Returns true if a retry may succeed: for connection errors, and for codes that [`is_transient`] accepts.
     pub fn is_transient(&self) -> bool {
         match self {
-            Self::Usage(_) | Self::Login(_) | Self::Output(_) => false,
+            Self::Usage(_) | Self::Login(_) | Self::Output(_) | Self::Interrupted(_) => false,
             Self::Kafka { code, .. } => is_transient(*code),
             Self::Connection(_) => true,
         }
@@ -78,7 +82,11 @@ impl ToolError {
     pub fn context(mut self, context: impl std::fmt::Display) -> Self {
         let text = match &mut self {
             Self::Kafka { message, .. } => message.get_or_insert_default(),
-            Self::Usage(text) | Self::Connection(text) | Self::Login(text) | Self::Output(text) => text,
+            Self::Usage(text)
+            | Self::Connection(text)
+            | Self::Login(text)
+            | Self::Output(text)
+            | Self::Interrupted(text) => text,
         };
         *text = if text.is_empty() { context.to_string() } else { format!("{context}: {text}") };
         self
@@ -109,7 +117,7 @@ impl ToolError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Usage(_) => 2,
-            Self::Kafka { .. } | Self::Connection(_) | Self::Login(_) | Self::Output(_) => 1,
+            Self::Kafka { .. } | Self::Connection(_) | Self::Login(_) | Self::Output(_) | Self::Interrupted(_) => 1,
         }
     }
 
@@ -153,6 +161,7 @@ impl From<&ToolError> for ErrorReport {
             ToolError::Connection(_) => "CONNECTION_FAILED".to_owned(),
             ToolError::Login(_) => "LOGIN_FAILED".to_owned(),
             ToolError::Output(_) => "OUTPUT_FAILED".to_owned(),
+            ToolError::Interrupted(_) => "INTERRUPTED".to_owned(),
         };
         Self { code, message: error.with_remedy() }
     }

@@ -9,6 +9,7 @@ use client::cluster::Cluster;
 
 use crate::connect::connect;
 use crate::error::ToolError;
+use crate::interruption;
 use crate::patterns::TopicArguments;
 use crate::report::Report;
 
@@ -29,7 +30,7 @@ pub struct Options {
     #[arg(long = "command-property", short = 'X', global = true, value_name = "KEY=VALUE", value_parser = key_value)]
     pub settings: Vec<(String, String)>,
     /// How long to wait for nodes that do not respond, such as 5s; 30s by default. A command that only reads then
-    /// prints what it knows, and says what is missing.
+    /// prints what it knows, and says what is missing. Without it, producing, consuming and moving wait two minutes.
     #[arg(long, global = true, value_name = "DURATION", value_parser = timeout)]
     pub timeout: Option<Duration>,
     /// Prints the result, or the error, as one JSON object.
@@ -150,16 +151,25 @@ pub fn run(command: impl Run, options: &Options) -> ExitCode {
 
 /// Not generic, so that the runtime's code is compiled once instead of once per command.
 fn block_on(command: Pin<&mut dyn Future<Output = Result<Report, ToolError>>>, as_json: bool) -> ExitCode {
-    let outcome = match host::task::runtime() {
-        Ok(runtime) => {
-            let outcome = runtime.block_on(command);
-            // Do not wait for blocking tasks: after a failure, one may still be reading stdin.
-            runtime.shutdown_background();
-            outcome
+    let runtime = match host::task::runtime() {
+        Ok(runtime) => runtime,
+        Err(error) => {
+            return finish(Err(ToolError::Connection(format!("the runtime cannot be started: {error}"))), as_json);
         }
-        Err(error) => Err(ToolError::Connection(format!("the runtime cannot be started: {error}"))),
     };
-    finish(outcome, as_json)
+    let outcome = runtime.block_on(async {
+        interruption::watch(as_json)?;
+        command.await
+    });
+    interruption::record_finished();
+    let is_interrupted = outcome.as_ref().is_ok_and(|report| matches!(report.error(), Some(ToolError::Interrupted(_))));
+    let code = finish(outcome, as_json);
+    if is_interrupted {
+        interruption::end_if_signalled();
+    }
+    // Do not wait for blocking tasks: after a failure, one may still be reading stdin.
+    runtime.shutdown_background();
+    code
 }
 
 fn finish(outcome: Result<Report, ToolError>, as_json: bool) -> ExitCode {

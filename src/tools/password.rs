@@ -2,7 +2,6 @@
 
 use std::io::{self, BufRead as _, Write as _};
 
-use host::signals::Stop;
 use host::terminal::HiddenInput;
 
 use crate::error::ToolError;
@@ -16,7 +15,7 @@ pub async fn read(user: &str) -> Result<String, ToolError> {
         None => line().await?,
         Some(_hidden) => {
             // Catch signals, so that the process does not exit with terminal echo turned off.
-            let mut stop = Stop::listen().map_err(unreadable)?;
+            let mut stop = crate::interruption::take_over();
             tokio::select! {
                 biased;
                 _ = stop.requested() => {

@@ -46,6 +46,11 @@ fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
+/// Returns true if an address or URL has the form `USER:PASSWORD@HOST`, so that no message may quote it.
+pub fn has_login(text: &str) -> bool {
+    text.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

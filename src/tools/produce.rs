@@ -84,7 +84,7 @@ pub struct Produced {
     /// The number of records that were written.
     records: u64,
     partitions: Vec<ProducedPartition>,
-    /// Only after an error: the lines that are not known to be written.
+    /// Only after an error or a signal: the lines that are not known to be written.
     #[serde(skip_serializing_if = "Option::is_none")]
     rest: Option<Rest>,
 }
@@ -107,7 +107,9 @@ impl Run for ProduceArgs {
         let sender = Sender::start(cluster, &self.topic, self.acks, accumulator).await?;
         let produced =
             |Written { partition, records, first_offset }| ProducedPartition { partition, records, first_offset };
-        let delivery = sender.run(source).await;
+        let mut signals = crate::interruption::take_over();
+        let stop = async { ToolError::Interrupted(format!("interrupted by {}", signals.requested().await)) };
+        let delivery = sender.run(source, stop).await;
         let rest = delivery.failure.is_some().then(|| Rest::of(&delivery));
         let partitions: Vec<_> = delivery.written.into_iter().map(produced).collect();
         let records = partitions.iter().map(|partition| partition.records).sum();

@@ -22,6 +22,16 @@ pub fn parse_size<T: TryFrom<i64>>(text: &str) -> Result<T, String> {
     size.ok_or_else(|| format!("{text} is not a size such as 1048576, 500MB or 10GiB"))
 }
 
+/// Formats a number of bytes, such as `512 B` or `1.5 GiB`.
+pub fn format_size(bytes: i64) -> String {
+    for (unit, shift) in [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)] {
+        if bytes >= 1 << shift {
+            return format!("{:.1} {unit}", bytes as f64 / (1_i64 << shift) as f64);
+        }
+    }
+    format!("{bytes} B")
+}
+
 /// Parses a number of milliseconds, or a duration with units.
 ///
 /// # Errors
@@ -47,8 +57,9 @@ pub fn scaled(number: &str, factor: i64) -> Option<i64> {
 /// # Errors
 /// The unit does not fit the key.
 pub fn config_value(key: &str, value: &str) -> Result<String, ToolError> {
-    let has_unit =
-        value.starts_with(|c: char| c.is_ascii_digit()) && value.ends_with(|c: char| c.is_ascii_alphabetic());
+    let is_iso_duration = key.ends_with(".ms") && value.starts_with(['P', 'p']);
+    let has_unit = (is_iso_duration || value.starts_with(|c: char| c.is_ascii_digit()))
+        && value.ends_with(|c: char| c.is_ascii_alphabetic());
     let scopes = [Scope::Topic, Scope::Broker, Scope::Group, Scope::ClientMetrics];
     let is_known = scopes.into_iter().any(|scope| config::key(scope, key).is_some());
     let is_rate = key.ends_with(".throttled.rate");
@@ -98,6 +109,7 @@ mod tests {
     fn only_keys_in_bytes_or_milliseconds_have_their_units_converted() {
         for (entry, expected) in [
             ("retention.ms=7d", Some("604800000")),
+            ("retention.ms=PT2H30M", Some("9000000")),
             ("retention.ms=-1", Some("-1")),
             ("retention.bytes=10GiB", Some("10737418240")),
             ("log.cleaner.io.max.bytes.per.second=1MB", Some("1000000")),

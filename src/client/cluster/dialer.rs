@@ -17,6 +17,8 @@ use crate::{ChannelBuilder, Connection};
 
 /// The head start that an address gets before the next one is tried too.
 const HEAD_START: Duration = Duration::from_millis(250);
+/// The default of [`Dialer::outage_timeout`] (`delivery.timeout.ms`).
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The settings of new connections.
 #[derive(Clone, Debug)]
@@ -27,12 +29,14 @@ pub struct Dialer {
     pub client_id: String,
     /// Where the settings came from, in the caller's words and for the caller's messages.
     pub origin: Vec<String>,
+    /// How long work that outlasts a restart, such as producing, retries while a leader or coordinator is away.
+    pub outage_timeout: Duration,
 }
 
 impl Dialer {
     /// Returns settings with the default client id.
     pub fn new(channel: ChannelBuilder) -> Self {
-        Self { channel, client_id: "ottla".to_owned(), origin: Vec::new() }
+        Self { channel, client_id: "ottla".to_owned(), origin: Vec::new(), outage_timeout: OUTAGE_TIMEOUT }
     }
 
     /// Connects to the first address that responds. A frozen broker accepts connections, so the others do not wait for

@@ -26,8 +26,6 @@ const MAX_WAIT_MS: i32 = 500;
 const MAX_BYTES: i32 = 16 << 20;
 /// The default fetch size per partition.
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
-/// The time for which failed fetches are retried before the fetcher fails.
-const RETRY_TIMEOUT_MS: u64 = 120_000;
 /// The number of empty responses in a row after which the rest of a partition may be taken for compacted.
 const EMPTY_FETCHES: u32 = 3;
 /// The ListOffsets timestamp that requests the start of the local log (KIP-405).
@@ -393,7 +391,7 @@ impl Fetcher {
             if patience.is_partial() && monotonic() >= since.plus(patience.timeout() / 2) {
                 self.partitions.remove(&key);
                 lost.push(key);
-            } else if since.elapsed_ms() > RETRY_TIMEOUT_MS {
+            } else if self.cluster.is_outage_too_long(since) {
                 return Err(error);
             }
         }

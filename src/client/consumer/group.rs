@@ -22,8 +22,6 @@ use membership::{Assignment, Membership};
 
 /// Time between commits, in milliseconds (`auto.commit.interval.ms`).
 const COMMIT_INTERVAL_MS: u64 = 5_000;
-/// The time limit for retries when the start positions of newly assigned partitions cannot be looked up.
-const RETRY_TIMEOUT_MS: u64 = 120_000;
 
 /// The receiver of the records of a [`GroupConsumer`] or a [`ShareConsumer`](super::ShareConsumer).
 pub trait Sink {
@@ -144,7 +142,7 @@ impl GroupConsumer {
                     new.clear();
                 }
                 // Retry transient errors, such as a leader election or a pending transactional offset commit.
-                Err(error) if error.is_transient() && started_at.elapsed_ms() < RETRY_TIMEOUT_MS => {
+                Err(error) if error.is_transient() && !self.fetcher.cluster().is_outage_too_long(started_at) => {
                     host::task::sleep(RETRY_INTERVAL).await;
                 }
                 Err(error) => return Err(error),

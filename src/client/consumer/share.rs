@@ -27,8 +27,6 @@ use session::Session;
 
 /// The most records that one fetch asks for (`max.poll.records`).
 const MAX_RECORDS: u64 = 500;
-/// The time for which failed fetches and heartbeats are retried.
-const RETRY_TIMEOUT_MS: u64 = 120_000;
 
 /// A partition, as the requests of share groups name it.
 type Key = (TopicId, PartitionIndex);
@@ -242,7 +240,8 @@ impl ShareConsumer {
             return Err(error);
         }
         for key in failed.into_iter().filter(|key| self.assigned.contains(key)) {
-            if self.failing.entry(key).or_insert_with(monotonic).elapsed_ms() > RETRY_TIMEOUT_MS {
+            let since = *self.failing.entry(key).or_insert_with(monotonic);
+            if self.cluster.is_outage_too_long(since) {
                 return Err(error);
             }
         }

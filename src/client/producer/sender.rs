@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::time::Duration;
 
 use host::clock::{Instant, monotonic, now};
 use host::task::JoinSet;
@@ -26,8 +27,8 @@ use crate::protocol::{string, topic_name};
 const MAX_BUFFERED: usize = 64 << 20;
 /// No more batches are added to a request once it exceeds this size.
 const MAX_REQUEST: usize = 8 << 20;
-/// How long batches are retried before the sender fails (`delivery.timeout.ms`).
-const DELIVERY_TIMEOUT_MS: u64 = 120_000;
+/// How long a sender that is told to stop waits for the responses to its requests.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for the broker to auto-create the topic.
 const TOPIC_TIMEOUT_MS: u64 = 10_000;
 /// The errors with which a leader refuses a batch for its size, or for one of its records.
@@ -104,11 +105,11 @@ pub struct Sender<I> {
     idle: BTreeMap<i32, Connection>,
     /// The leaders with a request in flight.
     busy: BTreeSet<i32>,
-    /// The partitions with a batch in flight, perhaps to a former leader.
-    in_flight: BTreeSet<i32>,
+    /// The partitions with a batch in flight, perhaps to a former leader, and the numbers of its records.
+    in_flight: BTreeMap<i32, Vec<u64>>,
     tasks: JoinSet<Event<I>>,
-    /// When the current series of failures began. An acknowledged batch resets it to `None`.
-    failing_since: Option<Instant>,
+    /// When the first attempt to send a partition's next batch began. Progress elsewhere does not renew it.
+    waiting_since: BTreeMap<i32, Instant>,
     is_retry_scheduled: bool,
     written: BTreeMap<i32, Written>,
     last_read: u64,
@@ -158,9 +159,9 @@ impl<I: Input> Sender<I> {
             leaders,
             idle: BTreeMap::new(),
             busy: BTreeSet::new(),
-            in_flight: BTreeSet::new(),
+            in_flight: BTreeMap::new(),
             tasks: JoinSet::new(),
-            failing_since: None,
+            waiting_since: BTreeMap::new(),
             is_retry_scheduled: false,
             written: BTreeMap::new(),
             last_read: 0,
@@ -169,8 +170,39 @@ impl<I: Input> Sender<I> {
         })
     }
 
-    /// Sends the records of the input, up to the first that is invalid or refused, or until delivery times out.
-    pub async fn run(mut self, input: I) -> Delivery<I::Error> {
+    /// Sends the records of the input, up to the first that is invalid or refused, until delivery times out, or until
+    /// `stop` returns the reason to end.
+    pub async fn run(mut self, input: I, stop: impl Future<Output = I::Error>) -> Delivery<I::Error> {
+        let failure = tokio::select! {
+            biased;
+            reason = stop => {
+                // A batch without a response by then is reported as unconfirmed.
+                let _ = host::task::timeout(STOP_TIMEOUT, self.await_responses()).await;
+                Some((reason, None))
+            }
+            failure = self.deliver(input) => failure,
+        };
+        let (unwritten, mut unconfirmed) = self.accumulator.into_rest();
+        unconfirmed.extend(self.in_flight.into_values().flatten());
+        unconfirmed.sort_unstable();
+        let written = self.written.into_values().collect();
+        Delivery { written, last_read: self.last_read, unwritten, unconfirmed, failure }
+    }
+
+    async fn await_responses(&mut self) {
+        while !self.busy.is_empty() {
+            match self.tasks.join_next().await {
+                Some(Ok(Event::Responded(leader, connection, batches, response))) => {
+                    self.handle(leader, *connection, batches, response);
+                }
+                Some(_) => {}
+                None => return,
+            }
+        }
+    }
+
+    /// Returns the [`Delivery::failure`]. May be cancelled: at each await, every batch is buffered or in flight.
+    async fn deliver(&mut self, input: I) -> Option<(I::Error, Option<u64>)> {
         let (mut idle_input, mut input_error) = (Some(input), None);
         loop {
             if let Some(input) =
@@ -203,14 +235,11 @@ impl<I: Input> Sender<I> {
                 Err(error) => self.fatal = Some(ClientError::Connection(error.to_string())),
             }
         }
-        let failure = match (self.fatal, self.refusal) {
+        match (self.fatal.take(), self.refusal.take()) {
             (Some(error), _) => Some((error.into(), None)),
             (None, Some((error, number))) => Some((error.into(), Some(number))),
             (None, None) => input_error.map(|error| (error, None)),
-        };
-        let (unwritten, unconfirmed) = self.accumulator.into_rest();
-        let written = self.written.into_values().collect();
-        Delivery { written, last_read: self.last_read, unwritten, unconfirmed, failure }
+        }
     }
 
     fn has_failed(&self) -> bool {
@@ -239,7 +268,8 @@ impl<I: Input> Sender<I> {
             return;
         }
         let mut by_leader = BTreeMap::<i32, Vec<i32>>::new();
-        for (partition, leader) in self.leaders.iter().filter(|(partition, _)| !self.in_flight.contains(partition)) {
+        for (partition, leader) in self.leaders.iter().filter(|(partition, _)| !self.in_flight.contains_key(partition))
+        {
             by_leader.entry(*leader).or_default().push(*partition);
         }
         for (leader, partitions) in by_leader {
@@ -248,6 +278,7 @@ impl<I: Input> Sender<I> {
             {
                 continue;
             }
+            let started = monotonic();
             let connection = match self.idle.remove(&leader) {
                 Some(connection) => Ok(connection),
                 None if leader < 0 => {
@@ -258,6 +289,11 @@ impl<I: Input> Sender<I> {
             let connection = match connection {
                 Ok(connection) => connection,
                 Err(error) => {
+                    for partition in partitions {
+                        if self.accumulator.has_records(partition) {
+                            self.waiting_since.entry(partition).or_insert(started);
+                        }
+                    }
                     self.retry(error);
                     continue;
                 }
@@ -268,7 +304,8 @@ impl<I: Input> Sender<I> {
                 match batch {
                     Ok(Some(batch)) => {
                         size += batch.bytes.len();
-                        self.in_flight.insert(partition);
+                        self.waiting_since.entry(partition).or_insert(started);
+                        self.in_flight.insert(partition, batch.numbers.clone());
                         batches.insert(partition, batch);
                     }
                     Ok(None) => {}
@@ -320,7 +357,7 @@ impl<I: Input> Sender<I> {
             self.in_flight.remove(&partition);
             match results.remove(&partition).unwrap_or_else(|| Err(unanswered.clone())) {
                 Ok(first_offset) => {
-                    self.failing_since = None;
+                    self.waiting_since.remove(&partition);
                     self.accumulator.acknowledge(&batch);
                     let written = Written { partition, records: 0, first_offset };
                     self.written.entry(partition).or_insert(written).records += batch.numbers.len() as u64;
@@ -350,8 +387,8 @@ impl<I: Input> Sender<I> {
 
     /// Schedules another attempt, or gives up if `error` is not retriable or the delivery timeout has expired.
     fn retry(&mut self, error: ClientError) {
-        let since = *self.failing_since.get_or_insert_with(monotonic);
-        if !error.is_transient() || since.elapsed_ms() > DELIVERY_TIMEOUT_MS {
+        let is_late = self.waiting_since.values().any(|since| self.cluster.is_outage_too_long(*since));
+        if !error.is_transient() || is_late {
             self.fatal.get_or_insert(error);
         } else if !self.is_retry_scheduled {
             self.is_retry_scheduled = true;
@@ -394,7 +431,7 @@ async fn produce<I>(
     mut connection: Connection,
     request: ProduceRequest,
     batches: BTreeMap<i32, ReadyBatch>,
-    timeout: std::time::Duration,
+    timeout: Duration,
 ) -> Event<I> {
     let response = cluster::call(&mut connection, &request, timeout).await;
     Event::Responded(leader, Box::new(connection), batches, response)
@@ -411,7 +448,8 @@ async fn find_topic(cluster: &mut Cluster, name: &str) -> Result<MetadataRespons
     let since = monotonic();
     loop {
         let topic = cluster.metadata(&request).await?.topics.into_iter().next().unwrap_or_default();
-        if !error::is_transient(topic.error_code) || since.elapsed_ms() > TOPIC_TIMEOUT_MS {
+        let is_late = since.elapsed_ms() > TOPIC_TIMEOUT_MS || cluster.is_outage_too_long(since);
+        if !error::is_transient(topic.error_code) || is_late {
             error::check(topic.error_code, Some(&format!("topic {name}")))?;
             return Ok(topic);
         }

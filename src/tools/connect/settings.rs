@@ -26,7 +26,7 @@ type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 #[derive(Debug)]
 pub struct Target {
     pub addresses: Vec<Address>,
-    /// Its `origin` has the options that name the same file for another command, such as `--profile prod`.
+    /// Its `origin` has the options for another command with the same login, such as `--profile prod`, without secrets.
     pub dialer: Dialer,
 }
 
@@ -51,6 +51,8 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
         (None, None) => (run_file.as_ref().map(PathBuf::from), Vec::new()),
     };
     if let Some((key, _)) = options.settings.iter().find(|(key, _)| !is_supported(key.trim())) {
+        // With a mistyped separator, the key runs on into the value.
+        let key = key.trim().split([' ', ':']).next().unwrap_or_default();
         return Err(ToolError::Usage(format!(
             "-X {key} is not supported: the keys are bootstrap.servers, client.id, security.protocol, \
              config.providers, and Kafka's ssl.* and sasl.*"
@@ -86,13 +88,26 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
         }
         ([], None) => (SERVERS_VARIABLE.to_owned(), variable(SERVERS_VARIABLE).unwrap_or(DEFAULT_ADDRESS.to_owned())),
     };
+    if text.contains('@') {
+        return Err(ToolError::Usage(format!("{origin}: an address is HOST:PORT; a login goes into sasl.jaas.config")));
+    }
     let addresses = Address::parse_list(&text).map_err(|reason| ToolError::Usage(format!("{origin}: {reason}")))?;
     let client_id = settings.get("client.id").cloned();
     let java_options = variable("KAFKA_OPTS").unwrap_or_default();
     let mut dialer = Dialer::new(channel::build(settings, &java_options).map_err(invalid)?);
     dialer.client_id = client_id.unwrap_or(dialer.client_id);
     dialer.origin = security_options;
+    for (key, value) in options.settings.iter().filter(|(key, _)| key.trim() != BOOTSTRAP_SERVERS) {
+        let shown = if may_be_secret(key.trim(), value) { "SECRET" } else { value };
+        dialer.origin.extend(["-X".to_owned(), format!("{key}={shown}")]);
+    }
     Ok(Target { addresses, dialer })
+}
+
+/// The parameters of a config provider are not declared, so they count as secrets.
+fn may_be_secret(key: &str, value: &str) -> bool {
+    let is_sensitive = config::key(Scope::Broker, key).is_some_and(config::Key::is_sensitive);
+    is_sensitive || key.contains(".param.") || crate::has_login(value)
 }
 
 /// Returns the file of a profile: `NAME.properties` in `~/.config/ottla`.

@@ -2,7 +2,6 @@
 
 use client::ClientError;
 use client::consumer::{GroupConsumer, ShareConsumer};
-use host::signals::Stop;
 use model::ErrorCode;
 
 use super::printer::Printer;
@@ -62,8 +61,7 @@ pub fn note_unacknowledged(error: &ClientError) {
 /// # Errors
 /// The group or a partition cannot be read, or the last progress cannot be stored.
 pub async fn run(mut consumer: Consumer, max_records: u64, mut printer: Printer) -> Result<Report, ToolError> {
-    let mut stop =
-        Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
+    let mut stop = crate::interruption::take_over();
     let consumed = tokio::select! {
         biased;
         _ = stop.requested() => Ok(()),

@@ -36,8 +36,6 @@ pub struct ExecuteArgs {
 
 /// The polling interval for reassignments in progress.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long the command retries failed polls before it gives up. Giving up does not stop the moves.
-const RETRY_TIMEOUT_MS: u64 = 120_000;
 /// The time allowed for a metadata change to reach every broker.
 pub const METADATA_DELAY: Duration = Duration::from_secs(5);
 
@@ -81,6 +79,11 @@ pub async fn execute(
         .await;
         if outcome.is_ok() {
             state = MoveState::Started;
+            let mut hint = "the moves go on".to_owned();
+            if args.throttle.is_some() {
+                hint += &format!(", and `{}` removes their throttle", command_line(cluster, "partition move --wait"));
+            }
+            crate::interruption::record(|| report(&plan, &dir_moves, state, &errors, false).with_warnings([hint]));
         }
         if outcome.is_err() || !args.no_wait {
             if outcome.is_ok() {
@@ -158,12 +161,13 @@ pub async fn wait(cluster: &mut Cluster, plan: &[Move]) -> Result<(), ToolError>
     let awaited: BTreeSet<Key> = plan.iter().map(key).collect();
     let mut failing_since = None;
     loop {
+        let asked_at = monotonic();
         let ongoing = match state::reassignments(cluster).await {
             Ok(ongoing) => ongoing,
-            // Keep polling through broker restarts and controller elections.
+            // Keep polling through broker restarts and controller elections. Giving up does not stop the moves.
             Err(error) if error.is_transient() => {
-                let since = *failing_since.get_or_insert_with(monotonic);
-                if since.elapsed_ms() > RETRY_TIMEOUT_MS {
+                let since = *failing_since.get_or_insert(asked_at);
+                if cluster.is_outage_too_long(since) {
                     return Err(error);
                 }
                 host::task::sleep(POLL_INTERVAL).await;

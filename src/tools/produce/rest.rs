@@ -1,4 +1,4 @@
-//! What is left to write after `ottla produce` has failed.
+//! What is left to write after `ottla produce` has failed or was interrupted.
 
 use client::producer::Delivery;
 use schemars::JsonSchema;

@@ -4,14 +4,13 @@ mod plan;
 
 use std::path::PathBuf;
 
-use host::signals::Stop;
-
 use super::client::RegistryClient;
 use super::export::ExportedSchemas;
 use super::version::path;
 use crate::changes::Changes;
 use crate::error::ToolError;
 use crate::input;
+use crate::interruption::{self, Signals};
 use crate::report::Report;
 use plan::{Plan, Step};
 
@@ -36,8 +35,7 @@ pub async fn run(registry: &RegistryClient, args: &ImportArgs) -> Result<Report,
         plan.steps.iter().for_each(|step| changes.add(step.name(), Ok(())));
         return Ok(changes.report("imported"));
     }
-    let mut stop =
-        Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
+    let mut stop = interruption::take_over();
     let mut opened = 0;
     let import = async {
         for subject in plan.final_modes.keys() {
@@ -67,7 +65,10 @@ pub async fn run(registry: &RegistryClient, args: &ImportArgs) -> Result<Report,
     }
 }
 
-async fn unless_stopped(stop: &mut Stop, work: impl Future<Output = Result<(), ToolError>>) -> Result<(), ToolError> {
+async fn unless_stopped(
+    stop: &mut Signals,
+    work: impl Future<Output = Result<(), ToolError>>,
+) -> Result<(), ToolError> {
     tokio::select! {
         biased;
         _ = stop.requested() => Err(ToolError::Connection("interrupted".to_owned())),

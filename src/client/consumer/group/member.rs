@@ -15,8 +15,6 @@ use crate::consumer::offsets;
 use crate::error::{self, ClientError};
 use crate::leaders;
 
-/// The time for which failed heartbeats are retried before the member fails.
-const RETRY_TIMEOUT_MS: u64 = 120_000;
 /// The retry interval for resolving assigned topic ids to names.
 const TOPICS_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -160,7 +158,7 @@ impl Task {
             }
             Err(error) => {
                 let since = *self.failing_since.get_or_insert_with(monotonic);
-                if !error.is_transient() || since.elapsed_ms() > RETRY_TIMEOUT_MS {
+                if !error.is_transient() || self.cluster.is_outage_too_long(since) {
                     return Err(error);
                 }
                 self.membership.repeat();

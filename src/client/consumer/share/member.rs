@@ -9,7 +9,7 @@ use model::{ErrorCode, TopicName};
 use tokio::sync::{oneshot, watch};
 use wire::messages::share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::{Key, RETRY_TIMEOUT_MS};
+use super::Key;
 use crate::cluster::{Cluster, CoordinatorType, RETRY_INTERVAL};
 use crate::error::{self, ClientError};
 
@@ -109,7 +109,7 @@ impl Task {
             }
             Err(error) => {
                 let since = *self.failing_since.get_or_insert_with(monotonic);
-                let is_retried = error.is_transient() && since.elapsed_ms() <= RETRY_TIMEOUT_MS;
+                let is_retried = error.is_transient() && !self.cluster.is_outage_too_long(since);
                 return if is_retried { Ok(RETRY_INTERVAL) } else { Err(error) };
             }
         };

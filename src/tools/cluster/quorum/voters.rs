@@ -83,7 +83,7 @@ async fn add(cluster: &mut Cluster, id: i32, address: Option<(String, u16)>, dry
     }
     let request = AddRaftVoterRequest {
         cluster_id: None,
-        timeout_ms: CATCH_UP_MS,
+        timeout_ms: CATCH_UP_MS.min(cluster.timeout_ms()),
         voter_id: NodeId(id),
         voter_directory_id: DirectoryId::from(observer.replica_directory_id),
         listeners,

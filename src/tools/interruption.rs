@@ -1,0 +1,162 @@
+//! Ends a command at SIGINT or SIGTERM, after it has said what it has done.
+//!
+//! A task of its own watches for the signals, because a command may be blocked on stdin or stdout. Commands leave their
+//! progress here, or [`take_over`] to end by themselves. In the console nothing is watched, and nothing is recorded.
+
+use std::os::unix::process::CommandExt as _;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use host::signals::{Kind, Stop};
+use tokio::sync::mpsc;
+
+use crate::changes::Changes;
+use crate::error::ToolError;
+use crate::report::{Report, note};
+
+static STATE: OnceLock<Mutex<State>> = OnceLock::new();
+
+#[derive(Default)]
+struct State {
+    progress: Progress,
+    /// The command that has taken over. The channel closes when it hands back.
+    handler: Option<mpsc::UnboundedSender<&'static str>>,
+    /// The last signal that was passed to it.
+    passed_on: Option<&'static str>,
+}
+
+/// What a command has done so far.
+#[derive(Default)]
+enum Progress {
+    #[default]
+    Nothing,
+    Changes(Changes),
+    Report(Box<Report>),
+    /// The number of records that `consume` has printed.
+    Printed(u64),
+    /// The command prints its own result.
+    Finished,
+}
+
+fn state() -> Option<MutexGuard<'static, State>> {
+    Some(STATE.get()?.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// Starts to watch for signals. Call it inside the runtime.
+///
+/// # Errors
+/// The signal handlers cannot be installed.
+pub fn watch(as_json: bool) -> Result<(), ToolError> {
+    let ignored = ignored_signals();
+    let mut stop =
+        Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
+    STATE.get_or_init(Mutex::default);
+    host::task::spawn(async move {
+        loop {
+            let signal = stop.requested().await;
+            let Some(mut state) = state() else { return };
+            if state.handler.as_ref().is_some_and(|handler| handler.send(signal).is_ok()) {
+                state.passed_on = Some(signal);
+            } else if ignored & (1 << (number(signal) - 1)) == 0 {
+                // The lock stays taken, so the command cannot go on to print a second result.
+                print(std::mem::take(&mut state.progress), signal, as_json);
+                end_by(signal);
+            }
+        }
+    });
+    Ok(())
+}
+
+fn print(progress: Progress, signal: &str, as_json: bool) {
+    let error =
+        ToolError::Interrupted(format!("interrupted by {signal}; a change that was sent may still take effect"));
+    let report = match progress {
+        Progress::Finished => return,
+        Progress::Nothing => return note(error),
+        Progress::Printed(count) => return note(format!("interrupted by {signal} after {count} records")),
+        Progress::Changes(changes) => changes.report("done"),
+        Progress::Report(report) => *report,
+    };
+    if let Err(error) = report.ended_by(Some(error)).print(as_json) {
+        error.print(false);
+    }
+}
+
+/// Sets the output for a signal from here on.
+pub fn record(report: impl FnOnce() -> Report) {
+    if let Some(mut state) = state() {
+        state.progress = Progress::Report(Box::new(report()));
+    }
+}
+
+/// Adds to the changes that a signal reports.
+pub fn record_change(add: impl FnOnce(&mut Changes)) {
+    let Some(mut state) = state() else { return };
+    if matches!(state.progress, Progress::Nothing) {
+        state.progress = Progress::Changes(Changes::new(false));
+    }
+    if let Progress::Changes(changes) = &mut state.progress {
+        add(changes);
+    }
+}
+
+/// Sets the number of records that are printed.
+pub fn record_printed(count: u64) {
+    if let Some(mut state) = state() {
+        state.progress = Progress::Printed(count);
+    }
+}
+
+/// Makes a signal end the process without a word, because the command's own result follows.
+pub fn record_finished() {
+    if let Some(mut state) = state() {
+        state.progress = Progress::Finished;
+    }
+}
+
+/// The signals, for a command that must clean up before it ends.
+pub struct Signals(mpsc::UnboundedReceiver<&'static str>);
+
+/// Passes the signals to the caller, until it drops the result.
+pub fn take_over() -> Signals {
+    let (sender, receiver) = mpsc::unbounded_channel();
+    if let Some(mut state) = state() {
+        state.handler = Some(sender);
+    }
+    Signals(receiver)
+}
+
+impl Signals {
+    /// Waits for the next signal, and returns its name.
+    pub async fn requested(&mut self) -> &'static str {
+        match self.0.recv().await {
+            Some(signal) => signal,
+            None => std::future::pending().await,
+        }
+    }
+}
+
+/// Ends the process by the signal that was passed to the command, if any.
+pub fn end_if_signalled() {
+    if let Some(signal) = state().and_then(|state| state.passed_on) {
+        end_by(signal);
+    }
+}
+
+/// Dies of a signal. An exit code would not do: after Ctrl-C, a shell leaves its loop only if the command was killed.
+fn end_by(signal: &str) -> ! {
+    // Only `exec` restores the default action without unsafe code. It returns if there is no shell.
+    let _ = std::process::Command::new("/bin/sh").args(["-c", &format!("kill -{} $$", number(signal))]).exec();
+    std::process::exit(128 + number(signal))
+}
+
+fn number(signal: &str) -> i32 {
+    if signal == "SIGINT" { Kind::INT.as_raw() } else { Kind::TERM.as_raw() }
+}
+
+/// Returns a bit for each signal that the process was told to ignore, as a script's background jobs ignore Ctrl-C.
+/// Only Linux tells.
+fn ignored_signals() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
+}
