@@ -53,6 +53,7 @@ use Expected::{Complete, Details, Entries, Failure};
 const COMMANDS: &[(&str, &str, [Expected; 2])] = &[
     ("acl list", "User:alice", [Complete; 2]),
     ("acl why User:alice Read topic:other", "allowed", [Complete; 2]),
+    ("broker can-stop GOOD", "cannot stop", [Failure; 2]),
     ("broker list", "rack-BAD", [Details, Complete]),
     ("cluster features list", "metadata.version", [Complete; 2]),
     ("cluster health --max-disk-usage 100", "broker BAD", [Entries, Failure]),
@@ -73,6 +74,7 @@ const COMMANDS: &[(&str, &str, [Expected; 2])] = &[
     ("mirror list", "", [Complete; 2]),
     ("partition list", "spread", [Complete; 2]),
     ("quota list", "alice", [Complete; 2]),
+    ("rule list", "", [Complete; 2]),
     ("schema check s /dev/stdin --type avro", "no schema registry", [Failure; 2]),
     ("schema config s", "no schema registry", [Failure; 2]),
     ("schema diff s", "no schema registry", [Failure; 2]),

@@ -1,5 +1,7 @@
 //! `ottla broker`.
 
+pub mod can_stop;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::ClientError;
@@ -23,6 +25,8 @@ use crate::report::{Report, Table, note};
 pub enum Command {
     /// Lists the registered brokers.
     List,
+    /// Checks whether nodes may stop now. Exits with code 1, and names what would suffer, if they may not.
+    CanStop(can_stop::CanStopArgs),
     /// Moves all replicas off the given brokers, so that the brokers can be decommissioned.
     Drain {
         /// The ids of the brokers.
@@ -40,6 +44,7 @@ impl ClusterCommand for Command {
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::List => list(cluster).await,
+            Self::CanStop(args) => can_stop::run(cluster, &args).await,
             Self::Drain { brokers, cordon, execute } => drain(cluster, &brokers, cordon, &execute).await,
         }
     }
@@ -62,6 +67,8 @@ pub struct ListedBroker {
     pub rack: Option<String>,
     /// True if the broker is fenced: it is down, or has not loaded its logs yet.
     pub is_fenced: bool,
+    /// True if the broker is not fenced, but did not respond. Without an active controller, nobody fences a dead broker.
+    pub is_unreachable: bool,
     /// The number of partitions that it leads.
     pub leaders: usize,
     /// The number of its replicas.
@@ -76,7 +83,7 @@ impl ListedBroker {
     pub(crate) fn new(
         broker: &DescribeClusterBroker,
         partitions: &[state::PartitionState],
-        dirs: Option<&DescribeLogDirsResponse>,
+        dirs: Option<&Result<DescribeLogDirsResponse, ClientError>>,
     ) -> Self {
         let id = broker.broker_id.0;
         Self {
@@ -84,9 +91,10 @@ impl ListedBroker {
             address: if broker.host.is_empty() { String::new() } else { format!("{}:{}", &*broker.host, broker.port) },
             rack: broker.rack.as_ref().map(|rack| rack.to_string()),
             is_fenced: broker.is_fenced,
+            is_unreachable: matches!(dirs, Some(Err(error)) if error.is_transient()),
             leaders: partitions.iter().filter(|partition| partition.leader == Some(id)).count(),
             replicas: partitions.iter().filter(|partition| partition.replicas.contains(&id)).count(),
-            log_bytes: dirs.map(log_bytes),
+            log_bytes: dirs.and_then(|dirs| dirs.as_ref().ok()).map(log_bytes),
         }
     }
 }
@@ -102,7 +110,7 @@ pub async fn brokers(cluster: &mut Cluster) -> Result<Vec<ListedBroker>, ToolErr
     for (id, error) in dirs.iter().filter_map(|(id, dirs)| Some((id, dirs.as_ref().err()?))) {
         cluster.missing().add_detail(format!("the log size of broker {id}"), error);
     }
-    let dirs_of = |broker: &DescribeClusterBroker| dirs.get(&broker.broker_id.0)?.as_ref().ok();
+    let dirs_of = |broker: &DescribeClusterBroker| dirs.get(&broker.broker_id.0);
     Ok(registered.iter().map(|broker| ListedBroker::new(broker, &partitions, dirs_of(broker))).collect())
 }
 
@@ -133,11 +141,16 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
     let brokers = brokers(cluster).await?;
     let mut table = Table::new(["BROKER", "ADDRESS", "RACK", "STATE", "LEADERS", "REPLICAS", "LOG-BYTES"]);
     for broker in &brokers {
+        let state = match (broker.is_fenced, broker.is_unreachable) {
+            (true, _) => "fenced",
+            (false, true) => "unreachable",
+            (false, false) => "running",
+        };
         table.row([
             broker.id.to_string(),
             broker.address.clone(),
             broker.rack.clone().unwrap_or_default(),
-            if broker.is_fenced { "fenced" } else { "running" }.to_owned(),
+            state.to_owned(),
             broker.leaders.to_string(),
             broker.replicas.to_string(),
             broker.log_bytes.map(|bytes| bytes.to_string()).unwrap_or_default(),

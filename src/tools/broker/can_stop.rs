@@ -1,0 +1,90 @@
+//! `ottla broker can-stop`: whether nodes may stop without an outage. What cannot be checked counts as a reason not to.
+
+mod partitions;
+mod voters;
+
+use std::collections::BTreeSet;
+
+use client::cluster::Cluster;
+use client::protocol::joined;
+use model::ErrorCode;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::error::ToolError;
+use crate::partition::state;
+use crate::report::{Report, lines};
+
+/// The options of `ottla broker can-stop`.
+#[derive(Debug, clap::Args)]
+pub struct CanStopArgs {
+    /// The ids of the brokers or controllers that would be down at the same time.
+    #[arg(required = true, value_name = "ID", value_delimiter = ',')]
+    nodes: Vec<i32>,
+    /// Accepts an outage of the topics that match, such as those with one replica; may be repeated.
+    #[arg(long, value_name = "PATTERN", value_parser = crate::patterns::compile)]
+    ignore_topic: Vec<regex::Regex>,
+}
+
+/// The output of `ottla broker can-stop`.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct StopCheck {
+    nodes: Vec<i32>,
+    /// True if there are no obstacles.
+    can_stop: bool,
+    obstacles: Vec<Obstacle>,
+}
+
+/// A reason not to stop.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "StopObstacle")]
+struct Obstacle {
+    /// What would suffer: `quorum`, or a topic or broker such as `topic orders`.
+    subject: String,
+    /// The partitions of that topic.
+    partitions: Vec<i32>,
+    /// The groups whose offsets are in these partitions, as far as they can be listed.
+    groups: Vec<String>,
+    message: String,
+}
+
+impl Obstacle {
+    fn new(subject: impl Into<String>, message: impl Into<String>) -> Self {
+        Self { subject: subject.into(), partitions: Vec::new(), groups: Vec::new(), message: message.into() }
+    }
+}
+
+pub async fn run(cluster: &mut Cluster, args: &CanStopArgs) -> Result<Report, ToolError> {
+    cluster.accept_partial_results();
+    let stopping = BTreeSet::from_iter(args.nodes.iter().copied());
+    let states = state::read_metadata(cluster, None).await?;
+    let brokers = super::registered(cluster, &states).await?;
+    let mut known = BTreeSet::from_iter(brokers.iter().map(|broker| broker.broker_id.0));
+    known.extend(states.iter().flat_map(|partition| &partition.replicas));
+    let mut obstacles = Vec::new();
+    match voters::read(cluster, &stopping).await {
+        Ok(voters) => {
+            known.extend(&voters.nodes);
+            obstacles.extend(voters.obstacle(&stopping));
+        }
+        // A cluster with ZooKeeper has no quorum among its nodes.
+        Err(error) if error.is(ErrorCode::UnsupportedVersion) => {}
+        Err(error) => {
+            known.extend(&stopping);
+            obstacles.push(Obstacle::new("quorum", format!("cannot be checked: {}", error.with_remedy())));
+        }
+    }
+    if let Some(id) = stopping.difference(&known).next() {
+        return Err(ToolError::Usage(format!("there is no node {id}")));
+    }
+    obstacles.extend(partitions::obstacles(cluster, &states, &brokers, &stopping, &args.ignore_topic).await?);
+    // Whatever is missing either is an obstacle, or only leaves the names of groups out.
+    cluster.missing().take();
+
+    let can_stop = obstacles.is_empty();
+    let noun = if stopping.len() == 1 { "node" } else { "nodes" };
+    let verdict = format!("{noun} {} {} stop", joined(&stopping), if can_stop { "can" } else { "cannot" });
+    let text = lines(obstacles.iter().map(|it| format!("{}: {}", it.subject, it.message)).chain([verdict]));
+    let check = StopCheck { nodes: stopping.into_iter().collect(), can_stop, obstacles };
+    Ok(Report::new(text, &check).failed_if(!can_stop))
+}

@@ -1,0 +1,189 @@
+//! The partitions and groups that would suffer if brokers stopped.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::cluster::Cluster;
+use client::protocol::{joined, topic_name};
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{DescribeLogDirsResponse, MetadataRequest};
+use model::{ErrorCode, InternalTopic};
+use regex::Regex;
+
+use super::Obstacle;
+use crate::configs::{self, Resource};
+use crate::error::ToolError;
+use crate::partition::state::PartitionState;
+use crate::report::{counted, first_few};
+
+const MIN_ISR: &str = "min.insync.replicas";
+
+/// What a stop does to a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Harm {
+    /// It has no leader, and may be waiting for this replica.
+    StaysOffline,
+    /// All its replicas stop, so waiting does not help.
+    NoOtherReplica,
+    NoLeader,
+    /// Too few of its replicas would run, even if all were in sync.
+    TooFewReplicas(usize),
+    BelowMinIsr(usize),
+    UnknownMinIsr,
+}
+
+/// The brokers, as the check sees them.
+struct Brokers<'a> {
+    stopping: &'a BTreeSet<i32>,
+    /// Those that have just responded. The ISR still lists a broker for some seconds after its death.
+    responding: BTreeSet<i32>,
+}
+
+pub async fn obstacles(
+    cluster: &mut Cluster,
+    states: &[PartitionState],
+    registered: &[DescribeClusterBroker],
+    stopping: &BTreeSet<i32>,
+    ignored: &[Regex],
+) -> Result<Vec<Obstacle>, ToolError> {
+    let mut obstacles = Vec::new();
+    let mut brokers = Brokers { stopping, responding: BTreeSet::new() };
+    for (id, dirs) in crate::broker::log_dirs(cluster, registered).await {
+        let Ok(dirs) = dirs else { continue };
+        brokers.responding.insert(id);
+        if stopping.contains(&id) {
+            obstacles.extend(hidden_topics(cluster, id, &dirs, states).await?);
+        }
+    }
+    let mut topics = Vec::from_iter(states.chunk_by(|a, b| a.topic == b.topic));
+    topics.retain(|partitions| !ignored.iter().any(|pattern| pattern.is_match(&partitions[0].topic)));
+    topics.retain(|partitions| partitions.iter().flat_map(|it| &it.replicas).any(|id| stopping.contains(id)));
+    let resources = Vec::from_iter(topics.iter().map(|partitions| Resource::topic(&partitions[0].topic)));
+    let described = configs::describe_visible(cluster, &resources, Some(&[MIN_ISR])).await?;
+    for (partitions, described) in topics.into_iter().zip(described) {
+        let min_isr = configs::values(described).get(MIN_ISR).and_then(|value| value.parse().ok());
+        let mut by_harm = BTreeMap::<Harm, Vec<i32>>::new();
+        for partition in partitions {
+            if let Some(harm) = harm(partition, min_isr, &brokers) {
+                by_harm.entry(harm).or_default().push(partition.partition);
+            }
+        }
+        for (harm, harmed) in by_harm {
+            obstacles.push(obstacle(cluster, partitions, harm, harmed).await);
+        }
+    }
+    Ok(obstacles)
+}
+
+fn harm(partition: &PartitionState, min_isr: Option<usize>, brokers: &Brokers<'_>) -> Option<Harm> {
+    let stops = |id: &i32| brokers.stopping.contains(id);
+    if partition.leader.is_none() {
+        let loses_candidate = partition.replicas.iter().any(|id| stops(id) && brokers.responding.contains(id));
+        return if loses_candidate { Some(Harm::StaysOffline) } else { None };
+    }
+    if !partition.isr.iter().any(stops) {
+        return None;
+    }
+    let other_replicas = partition.replicas.iter().filter(|id| !stops(id)).count();
+    let in_sync = partition.isr.iter().filter(|id| !stops(id) && brokers.responding.contains(id)).count();
+    if other_replicas == 0 {
+        return Some(Harm::NoOtherReplica);
+    }
+    if in_sync == 0 {
+        return Some(Harm::NoLeader);
+    }
+    let Some(min_isr) = min_isr else { return Some(Harm::UnknownMinIsr) };
+    // Brokers cap min.insync.replicas at the number of replicas.
+    let needed = min_isr.min(partition.replicas.len());
+    if other_replicas < needed {
+        Some(Harm::TooFewReplicas(min_isr))
+    } else if in_sync < needed {
+        Some(Harm::BelowMinIsr(min_isr))
+    } else {
+        None
+    }
+}
+
+async fn obstacle(cluster: &mut Cluster, all: &[PartitionState], harm: Harm, harmed: Vec<i32>) -> Obstacle {
+    let topic = all[0].topic.as_str();
+    let effect = match harm {
+        Harm::StaysOffline => "no leader, and the election may need this replica".to_owned(),
+        Harm::NoOtherReplica => "would be offline, with no replica on another broker".to_owned(),
+        Harm::NoLeader => "would be offline, with no other replica running and in sync".to_owned(),
+        Harm::TooFewReplicas(min) => format!("would reject acks=all, with too few other replicas for {MIN_ISR}={min}"),
+        Harm::BelowMinIsr(min) => format!("would reject acks=all, with too few replicas in sync for {MIN_ISR}={min}"),
+        Harm::UnknownMinIsr => format!("cannot be checked: reading {MIN_ISR} needs DescribeConfigs on the topic"),
+    };
+    let noun = if harmed.len() == 1 { "partition" } else { "partitions" };
+    let mut message = format!("{noun} {}: {effect}", joined(&harmed));
+    let mut groups = Vec::new();
+    if topic == InternalTopic::Offsets.name() {
+        groups = crate::group::names(cluster).await.unwrap_or_default();
+        groups.retain(|group| harmed.contains(&partition_of(group, all.len())));
+    }
+    if !groups.is_empty() {
+        message += &format!("; these groups could not commit: {}", first_few(&groups));
+    }
+    Obstacle { subject: format!("topic {topic}"), partitions: harmed, groups, message }
+}
+
+/// Returns the partition of `__consumer_offsets` that has a group (`GroupCoordinator.partitionFor`).
+fn partition_of(group: &str, count: usize) -> i32 {
+    let hash = group.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
+    hash.checked_abs().unwrap_or(0) % i32::try_from(count).unwrap_or(i32::MAX)
+}
+
+/// Metadata silently leaves out the topics that the client may not describe, but a broker's log directories show them.
+async fn hidden_topics(
+    cluster: &mut Cluster,
+    id: i32,
+    dirs: &DescribeLogDirsResponse,
+    states: &[PartitionState],
+) -> Result<Option<Obstacle>, ToolError> {
+    let mut unlisted = BTreeSet::from_iter(dirs.results.iter().flat_map(|dir| &dir.topics).map(|it| it.name.as_str()));
+    for partition in states {
+        unlisted.remove(partition.topic.as_str());
+    }
+    if unlisted.is_empty() {
+        return Ok(None);
+    }
+    let named = unlisted.into_iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
+    let request = MetadataRequest::default().with_topics(Some(named.collect())).with_allow_auto_topic_creation(false);
+    let topics = cluster.metadata(&request).await?.topics;
+    let hidden = topics.iter().filter(|topic| topic.error_code == ErrorCode::TopicAuthorizationFailed.code()).count();
+    if hidden == 0 {
+        return Ok(None);
+    }
+    let message = format!("cannot be checked: it has {} that this login may not describe", counted(hidden, "topic"));
+    Ok(Some(Obstacle::new(format!("broker {id}"), message)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_replicas_that_are_in_sync_and_respond_stand_in_for_a_broker() {
+        let brokers = Brokers { stopping: &BTreeSet::from([1]), responding: BTreeSet::from([1, 2, 3]) };
+        for (replicas, isr, min_isr, expected) in [
+            (&[1, 2, 3][..], &[1, 2, 3][..], Some(2), None),
+            (&[1, 2, 3], &[2], Some(2), None),
+            (&[1, 2, 3], &[1, 2], Some(2), Some(Harm::BelowMinIsr(2))),
+            (&[1, 2, 4], &[1, 2, 4], Some(2), Some(Harm::BelowMinIsr(2))),
+            (&[1, 2], &[1, 2], Some(3), Some(Harm::TooFewReplicas(3))),
+            (&[1, 2], &[1], Some(1), Some(Harm::NoLeader)),
+            (&[1], &[1], Some(1), Some(Harm::NoOtherReplica)),
+            (&[1, 2], &[1, 2], None, Some(Harm::UnknownMinIsr)),
+            (&[1, 4], &[], Some(1), Some(Harm::StaysOffline)),
+        ] {
+            let leader = isr.first().copied();
+            let state = PartitionState { leader, replicas: replicas.into(), isr: isr.into(), ..Default::default() };
+            assert_eq!(harm(&state, min_isr, &brokers), expected, "{state:?}");
+        }
+    }
+
+    #[test]
+    fn groups_are_placed_by_javas_hash() {
+        assert_eq!(["g", "billing", "polygenelubricants"].map(|group| partition_of(group, 50)), [3, 9, 0]);
+    }
+}

@@ -1,0 +1,68 @@
+//! Whether the metadata quorum keeps its majority.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use client::cluster::{Cluster, RETRY_INTERVAL};
+use client::protocol::joined;
+use host::clock::monotonic;
+
+use super::Obstacle;
+use crate::cluster::quorum::{self, Role};
+use crate::error::ToolError;
+
+/// How long a voter gets to show that it follows. An idle one does so about twice a second.
+const SIGN_OF_LIFE: Duration = Duration::from_secs(3);
+
+/// The nodes of the quorum.
+pub struct Voters {
+    /// The voters and the observers.
+    pub nodes: Vec<i32>,
+    voters: BTreeSet<i32>,
+    /// The voters that have been caught up since the check began. One that died a moment ago has hardly any lag yet.
+    following: BTreeSet<i32>,
+}
+
+/// Polls the quorum until a majority without `stopping` has been heard of, or the time is up.
+pub async fn read(cluster: &mut Cluster, stopping: &BTreeSet<i32>) -> Result<Voters, ToolError> {
+    let started = monotonic();
+    let deadline = started.plus(SIGN_OF_LIFE.min(cluster.patience.timeout() / 4));
+    loop {
+        let waited_ms = i64::try_from(started.elapsed_ms()).unwrap_or(i64::MAX);
+        let quorum = quorum::read(cluster).await?;
+        let nodes = quorum.nodes.iter().map(|node| node.id).collect();
+        let mut found = Voters { nodes, voters: BTreeSet::new(), following: BTreeSet::new() };
+        for voter in quorum.nodes.iter().filter(|node| node.role != Role::Observer) {
+            found.voters.insert(voter.id);
+            if voter.role == Role::Leader || voter.lag_ms.is_some_and(|lag| lag <= waited_ms) {
+                found.following.insert(voter.id);
+            }
+        }
+        let may_improve = found.voters.difference(stopping).count() >= found.majority();
+        if found.obstacle(stopping).is_none() || !may_improve || monotonic() >= deadline {
+            return Ok(found);
+        }
+        host::task::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+impl Voters {
+    fn majority(&self) -> usize {
+        self.voters.len() / 2 + 1
+    }
+
+    pub fn obstacle(&self, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
+        if self.following.difference(stopping).count() >= self.majority() {
+            return None;
+        }
+        let mut message = format!("needs {} of the voters {}", self.majority(), joined(&self.voters));
+        let others = Vec::from_iter(self.voters.difference(stopping));
+        if others.len() >= self.majority() {
+            let absent = others.into_iter().filter(|id| !self.following.contains(id));
+            message += &format!(", and these are down or behind: {}", joined(absent));
+        } else {
+            message += &format!(", and {} would be left", others.len());
+        }
+        Some(Obstacle::new("quorum", message))
+    }
+}
