@@ -45,7 +45,7 @@ pub struct Run {
     /// Creates a topic before the command starts; may be repeated.
     #[arg(long = "topic", short, value_name = "NAME[:PARTITIONS]")]
     topics: Vec<Topic>,
-    /// Creates the topics, configs, ACLs and quotas of a file before the command starts, as `ottla apply` does.
+    /// Creates the topics, configs, ACLs and quotas of a file or folder before the command starts, as `ottla apply --fit` does.
     #[arg(long, value_name = "FILE")]
     apply: Option<PathBuf>,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub struct Run {
     #[arg(long, value_name = "DIRECTORY")]
     logs: Option<PathBuf>,
     /// Sets a configuration key on all nodes; may be repeated.
-    #[arg(long = "override", value_name = "KEY=VALUE")]
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = crate::usage_error::setting)]
     pub overrides: Vec<String>,
     /// Serves the web console and the metrics of each node on a free port.
     #[arg(long)]
@@ -156,7 +156,7 @@ async fn start(cluster: &mut Cluster, args: &Run, directory: &Path) -> Result<Wa
     cluster.start(&args.topics).await?;
     let warnings = Warnings::open(cluster.nodes()).context("the nodes' logs cannot be read")?;
     if let Some(file) = &args.apply {
-        apply::run(file, &cluster.plaintext_addresses(), directory, args.access.acls).await?;
+        apply::run(file, &cluster.plaintext_addresses(), directory).await?;
         warnings.show();
     }
     for (id, url) in cluster.nodes().filter_map(|node| Some((node.id, node.console_url()?))) {

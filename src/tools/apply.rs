@@ -1,17 +1,25 @@
 //! `ottla apply`: makes a cluster match a file. [`export`] writes such a file.
 //!
 //! The [`File`] is compared with the cluster, which gives a [`plan`] of steps. All are checked before the first is made.
+//! [`fit`] and [`state`] take entries out of the file before that.
 
+mod batches;
 mod current;
 pub mod export;
 mod file;
+mod fit;
 mod keys;
 pub mod outcome;
 mod plan;
+mod preview;
+mod prune;
+mod rules;
+mod sources;
+mod state;
 mod step;
 mod yaml;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use client::cluster::{Cluster, RETRY_INTERVAL};
@@ -19,66 +27,90 @@ use kafka_protocol::messages::MetadataRequest;
 
 use crate::connect::connect;
 use crate::error::ToolError;
-use crate::input;
+use crate::interruption;
 use crate::options::{Options, Run};
 use crate::report::{Report, note};
 use file::File;
-use outcome::Outcome;
+use outcome::{Outcome, Summary};
+use preview::Preview;
+use prune::Prune;
+use state::State;
 
-const MAX_FILE_BYTES: u64 = 16 << 20;
-/// A controller writes at most 10,000 records for a request.
-const STEPS_PER_REQUEST: usize = 1_000;
 /// How long to wait for the brokers to show the changes.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The options of `ottla apply`.
 #[derive(Debug, clap::Args)]
 pub struct ApplyArgs {
-    /// A YAML file, as `ottla export` writes it; `-` for stdin.
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    /// YAML files, as `ottla export` writes them, or folders of them; `-` for stdin.
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
     /// Shows and checks the differences, and changes nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Also deletes what the file lacks, of these kinds. The file must end with the line `...`.
-    #[arg(long, value_name = "KIND,...", value_delimiter = ',')]
-    prune: Vec<Prune>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Prune {
-    Topics,
-    Configs,
-    Acls,
-    Quotas,
+    #[command(flatten)]
+    prune: Prune,
+    /// Adapts the file to a cluster for tests: ignores `cluster_id`, lowers replication factors to the number of
+    /// brokers, and leaves out what needs a feature that is off.
+    #[arg(long, conflicts_with = "prune")]
+    fit: bool,
+    /// Remembers in this file what is applied. Later runs apply only edits, and keep what was changed by other means.
+    #[arg(long, value_name = "FILE", conflicts_with = "prune")]
+    state: Option<PathBuf>,
 }
 
 impl Run for ApplyArgs {
     async fn run(self, options: &Options) -> Result<Report, ToolError> {
-        let file = read(&self.file)?;
-        if !self.prune.is_empty() && !file.has_end_marker {
-            let reason = "the file may be cut off; if it is whole, end it with the line `...`, which --prune needs";
-            return Err(ToolError::file(&self.file, reason));
+        let mut file = sources::read(&self.files)?;
+        if !self.prune.is_empty() {
+            file.check_whole()?;
         }
         let mut cluster = connect(options).await?;
-        let outcomes = self.apply(&mut cluster, &file).await?;
-        if !outcomes.is_empty() && outcomes.iter().all(Outcome::is_done) {
-            let settled = host::task::timeout(SETTLE_TIMEOUT, self.settle(&mut cluster, &file)).await;
-            if settled.is_err() {
+        let mut summary = Summary { is_dry_run: self.dry_run, names_files: file.count > 1, ..Summary::default() };
+        if self.fit {
+            summary.warnings.extend(fit::fit(&mut cluster, &mut file).await?);
+        }
+        check_cluster_id(&mut cluster, &file).await?;
+        let mut new_state = None;
+        if let Some(path) = &self.state {
+            let state = State::of(&file, crate::cluster::read_id(&mut cluster).await?);
+            let previous = state.previous(path);
+            summary.warnings.extend(state::keep_only_edits(&mut cluster, &mut file, previous.as_ref()).await?);
+            if previous.as_ref() != Some(&state) {
+                new_state = Some((state, path));
+            }
+        }
+        let outcomes = self.apply(&mut cluster, &file, &mut summary).await?;
+        if !self.dry_run && outcomes.iter().all(Outcome::is_done) {
+            if let Some((state, path)) = new_state {
+                state.write(path);
+            }
+            let limit = SETTLE_TIMEOUT.min(cluster.patience.timeout());
+            if !outcomes.is_empty() && host::task::timeout(limit, self.settle(&mut cluster, &file)).await.is_err() {
                 note("warning: the changes are made, but not every broker shows them yet");
             }
         }
-        Ok(outcome::report(&outcomes, self.dry_run))
+        Ok(summary.report(&outcomes))
     }
 }
 
-fn read(path: &Path) -> Result<File, ToolError> {
-    File::parse(&input::text_within(path, MAX_FILE_BYTES)?).map_err(|error| ToolError::file(path, error))
+async fn check_cluster_id(cluster: &mut Cluster, file: &File) -> Result<(), ToolError> {
+    let Some((place, wanted)) = &file.cluster_id else { return Ok(()) };
+    let found = crate::cluster::read_id(cluster).await?;
+    if found == *wanted {
+        return Ok(());
+    }
+    place.refuse(format!("the file is for the cluster {wanted}, and this one is {found}"))
 }
 
 impl ApplyArgs {
     /// Plans again if another client is quicker, as when each node of a cluster applies the file at its start.
-    async fn apply(&self, cluster: &mut Cluster, file: &File) -> Result<Vec<Outcome>, ToolError> {
+    async fn apply(
+        &self,
+        cluster: &mut Cluster,
+        file: &File,
+        summary: &mut Summary,
+    ) -> Result<Vec<Outcome>, ToolError> {
         let retries = cluster.patience.start_retries();
         let mut outcomes = Vec::<Outcome>::new();
         loop {
@@ -88,20 +120,27 @@ impl ApplyArgs {
                     error.print(false);
                     return Ok(outcomes);
                 }
-                Err(ToolError::Usage(reason)) => return Err(ToolError::file(&self.file, reason)),
                 Err(error) => return Err(error),
             };
             outcomes.retain(Outcome::is_done);
             steps.retain(|(step, _)| !outcomes.iter().any(|done| done.step == *step));
             let done = outcomes.len();
-            outcomes.extend(steps.into_iter().map(|(step, line)| Outcome { step, line, is_sent: false, error: None }));
-            let open = &mut outcomes[done..];
-            send(cluster, open, true).await;
-            if !self.dry_run && open.iter().all(|outcome| outcome.error.is_none()) {
-                send(cluster, open, false).await;
+            outcomes.extend(steps.into_iter().map(|(step, place)| Outcome::new(step, place)));
+            // Once a step is made, what it has removed cannot be counted again.
+            if done == 0 {
+                summary.preview = Preview::of(cluster, &outcomes).await;
             }
-            let mut failures = open.iter().filter_map(|outcome| Some((&outcome.step, outcome.error.as_ref()?)));
-            if !failures.any(|(step, error)| step.is_overtaken(error)) || !cluster.patience.backs_off(retries).await {
+            let on_progress = |outcomes: &[Outcome]| {
+                if !self.dry_run {
+                    interruption::record(|| summary.report(outcomes));
+                }
+            };
+            batches::send(cluster, &mut outcomes, done, true, on_progress).await;
+            if !self.dry_run && outcomes.iter().all(|outcome| outcome.error.is_none()) {
+                batches::send(cluster, &mut outcomes, done, false, on_progress).await;
+            }
+            let mut failures = outcomes.iter().filter_map(|outcome| Some((&outcome.step, outcome.error.as_ref()?)));
+            if !failures.any(|(step, error)| step.may_pass(error)) || !cluster.patience.backs_off(retries).await {
                 return Ok(outcomes);
             }
         }
@@ -126,20 +165,6 @@ impl ApplyArgs {
     async fn wait_for(&self, cluster: &mut Cluster, file: &File) {
         while plan::plan(cluster, file, &self.prune).await.is_ok_and(|steps| !steps.is_empty()) {
             host::task::sleep(RETRY_INTERVAL).await;
-        }
-    }
-}
-
-/// Makes the steps up to the first that fails. A dry run goes on to find all mistakes, unless the cluster is in trouble.
-async fn send(cluster: &mut Cluster, outcomes: &mut [Outcome], is_dry_run: bool) {
-    let groups = outcomes.chunk_by_mut(|a, b| a.step.goes_with(&b.step));
-    for batch in groups.flat_map(|group| group.chunks_mut(STEPS_PER_REQUEST)) {
-        let results = step::send(cluster, &Vec::from_iter(batch.iter().map(|outcome| &outcome.step)), is_dry_run).await;
-        for (outcome, result) in batch.iter_mut().zip(results) {
-            (outcome.is_sent, outcome.error) = (!is_dry_run, result.err());
-        }
-        if batch.iter().flat_map(|outcome| &outcome.error).any(|error| !is_dry_run || error.is_transient()) {
-            return;
         }
     }
 }

@@ -6,11 +6,11 @@ pub mod quorum;
 mod unregister;
 
 use client::cluster::Cluster;
-use kafka_protocol::messages::DescribeClusterRequest;
+use kafka_protocol::messages::MetadataRequest;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::error::{self, ToolError};
+use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::partition::balance;
 use crate::report::Report;
@@ -57,8 +57,14 @@ pub struct ClusterId {
 }
 
 async fn id(cluster: &mut Cluster) -> Result<Report, ToolError> {
-    let response = cluster.call(&DescribeClusterRequest::default().with_endpoint_type(1)).await?;
-    error::check(response.error_code, response.error_message.as_deref())?;
-    let cluster_id = response.cluster_id.to_string();
+    let cluster_id = read_id(cluster).await?;
     Ok(Report::new(cluster_id.clone(), &ClusterId { cluster_id }))
+}
+
+/// Returns the cluster id.
+pub async fn read_id(cluster: &mut Cluster) -> Result<String, ToolError> {
+    let metadata = cluster.metadata(&MetadataRequest::default().with_topics(Some(Vec::new()))).await?;
+    let id =
+        metadata.cluster_id.ok_or_else(|| ToolError::Connection("the broker does not know its cluster id".into()))?;
+    Ok(id.to_string())
 }

@@ -1,8 +1,9 @@
-//! OTTLA_APPLY: runs `ottla apply` against a node that has just started.
+//! OTTLA_APPLY: runs `ottla apply` against a node that has just started. With `--state`, a restart applies only
+//! the edits of the file, and undoes nothing that an operator has changed since.
 
 use std::env;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -11,12 +12,16 @@ use config::NodeConfig;
 
 const FILE: &str = "OTTLA_APPLY";
 const CLIENT_FILE: &str = "OTTLA_APPLY_CONFIG";
+/// The name of the state in the metadata directory, which lives as long as the node's view of the cluster. Apache Kafka
+/// ignores plain files there.
+const STATE: &str = "ottla-applied.json";
 /// How long a failure is retried, in milliseconds: a topic may need brokers that have yet to start.
 const PATIENCE_MS: u64 = 60_000;
 
-/// A file to apply.
+/// A file or folder to apply.
 pub struct Apply {
     file: PathBuf,
+    state: PathBuf,
     client_file: Option<PathBuf>,
     /// The position of the inter-broker listener among the broker's listeners.
     listener: usize,
@@ -45,7 +50,8 @@ impl Apply {
         let certified = advertised.filter(|_| protocol.has_tls());
         let certified = certified
             .and_then(|it| Some((it.host.clone().or_else(|| host::net::canonical_host_name().ok())?, it.port)));
-        Ok(Some(Self { file, client_file, listener, certified }))
+        let state = Path::new(&config.metadata_log_dir).join(STATE);
+        Ok(Some(Self { file, state, client_file, listener, certified }))
     }
 
     /// Applies the file. `addresses` are those that the broker's listeners are bound to.
@@ -80,6 +86,7 @@ impl Apply {
     async fn attempt(&self, address: &str) -> std::io::Result<ExitStatus> {
         let mut command = Command::new(env::current_exe()?);
         command.args(["apply", "--bootstrap-server", address]).env_remove("OTTLA_PROFILE");
+        command.arg("--state").arg(&self.state);
         if let Some(file) = &self.client_file {
             command.arg("--command-config").arg(file);
         }
@@ -96,6 +103,8 @@ impl Apply {
 
 fn named_file(variable: &str) -> Result<Option<PathBuf>> {
     let Some(file) = env::var_os(variable).filter(|file| !file.is_empty()).map(PathBuf::from) else { return Ok(None) };
-    host::fs::read(&file).with_context(|| format!("{variable}: {} cannot be read", file.display()))?;
+    if !file.is_dir() {
+        host::fs::read(&file).with_context(|| format!("{variable}: {} cannot be read", file.display()))?;
+    }
     Ok(Some(file))
 }

@@ -1,4 +1,4 @@
-//! `ottla run --apply`: runs `ottla apply`, which also waits for its changes to reach the brokers.
+//! `ottla run --apply`: runs `ottla apply --fit`, which also waits for its changes to reach the brokers.
 
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
@@ -12,9 +12,9 @@ use crate::Failure;
 use crate::args::LogFormat;
 
 /// Applies a file. The list of changes is shown only after a failure, and never on stdout, which is the command's.
-pub(super) async fn run(file: &Path, brokers: &[SocketAddr], directory: &Path, has_acls: bool) -> Result<(), Failure> {
+pub(super) async fn run(file: &Path, brokers: &[SocketAddr], directory: &Path) -> Result<(), Failure> {
     let program = std::env::current_exe().context("this program cannot be found")?;
-    let mut words = vec![program.into(), "apply".into()];
+    let mut words = vec![program.into(), "apply".into(), "--fit".into()];
     words.extend(brokers.iter().map(|broker| format!("--bootstrap-server={broker}").into()));
     words.extend(["--".into(), file.into()]);
     let started = launcher::prepare(directory, &words, LogFormat::Text).and_then(|mut command| {
@@ -33,7 +33,6 @@ pub(super) async fn run(file: &Path, brokers: &[SocketAddr], directory: &Path, h
     let error = anyhow!("--apply {} has failed", file.display());
     match output.status.code() == Some(crate::INVALID_USAGE.into()) {
         true => Err(Failure::InvalidUsage(error)),
-        false if has_acls => Err(Failure::Failed(error)),
-        false => Err(Failure::Failed(anyhow!("{error}; if it has ACLs, add --acls and --user"))),
+        false => Err(Failure::Failed(error)),
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
+use config::topic_rule::RULE_PREFIX;
 use model::ErrorCode;
 
 use super::keys;
@@ -51,7 +52,8 @@ pub async fn configs(
     for (resource, result) in resources.into_iter().zip(described) {
         let mut own = OwnConfigs::new();
         for config in result.map_err(|error| error.context(format!("the configuration of {resource}")))? {
-            if configs::is_set_on(&resource, &config) && !mirroring::is_state_key(&config.name) {
+            let is_config = !mirroring::is_state_key(&config.name) && !config.name.starts_with(RULE_PREFIX);
+            if is_config && configs::is_set_on(&resource, &config) {
                 let is_secret = config.is_sensitive || keys::is_secret(&resource, &config.name);
                 own.insert(config.name.to_string(), config.value.filter(|_| !is_secret).map(|value| value.to_string()));
             }

@@ -4,17 +4,19 @@ use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
 use kafka_protocol::messages::ListConfigResourcesRequest;
-use model::ErrorCode;
 use model::acl::{Acl, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
+use model::{ErrorCode, InternalTopic};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::rules::{self, ExportedRule};
 use super::{current, keys, yaml};
 use crate::configs::{self, Configs, Resource};
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::report::{Report, lines, note};
+use crate::schema::client::has_registry;
 use crate::{acl, quota};
 
 /// The options of `ottla export`.
@@ -23,6 +25,9 @@ pub struct ExportArgs {
     /// Only these sections of the file.
     #[arg(long, value_name = "SECTION,...", value_delimiter = ',')]
     only: Vec<Section>,
+    /// Adds the id of the cluster, so that the file cannot be applied to another.
+    #[arg(long)]
+    with_cluster_id: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -33,16 +38,23 @@ enum Section {
     BrokerDefaults,
     Acls,
     Quotas,
+    Rules,
 }
 
 /// The output of `ottla export`, which `ottla apply` reads.
 #[derive(Debug, Default, Serialize, JsonSchema)]
 pub struct Exported {
+    /// Only with `--with-cluster-id`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_id: Option<String>,
     topics: Vec<ExportedTopic>,
     groups: Vec<ExportedGroup>,
     broker_defaults: Configs,
     acls: Vec<ExportedAcls>,
     quotas: Vec<ExportedQuotas>,
+    /// Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    rules: Vec<ExportedRule>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -112,6 +124,9 @@ impl ClusterCommand for ExportArgs {
         let failed =
             |name| move |error: ToolError| error.context(format!("section {name}, which --only can leave out"));
         let mut file = Exported::default();
+        if self.with_cluster_id {
+            file.cluster_id = Some(crate::cluster::read_id(cluster).await?);
+        }
         if wants(Section::Topics) {
             file.topics = topics(cluster).await.map_err(failed("topics"))?;
         }
@@ -119,14 +134,16 @@ impl ClusterCommand for ExportArgs {
             file.groups = groups(cluster).await.map_err(failed("groups"))?;
         }
         if wants(Section::BrokerDefaults) {
-            let defaults = configs(cluster, vec![Resource::broker_defaults()]).await;
-            file.broker_defaults = defaults.map_err(failed("broker_defaults"))?.into_values().flatten().collect();
+            file.broker_defaults = broker_defaults(cluster).await.map_err(failed("broker_defaults"))?;
         }
         if wants(Section::Acls) {
             file.acls = acls(cluster).await.map_err(failed("acls"))?;
         }
         if wants(Section::Quotas) {
             file.quotas = quotas(cluster).await.map_err(failed("quotas"))?;
+        }
+        if wants(Section::Rules) {
+            file.rules = rules::export(cluster).await.map_err(failed("rules"))?;
         }
         // The output is a file to apply, so it has no place for these.
         crate::report::note_missing(&cluster.missing().take());
@@ -152,8 +169,30 @@ async fn configs(cluster: &mut Cluster, resources: Vec<Resource>) -> Result<BTre
     Ok(all)
 }
 
+/// The controller stores `min.insync.replicas` by itself, from its own settings (KIP-966). That value is left out: in
+/// the file of a laptop, it would weaken every topic of the cluster that the file is applied to.
+async fn broker_defaults(cluster: &mut Cluster) -> Result<Configs, ToolError> {
+    const MIN_ISR: &str = "min.insync.replicas";
+    /// `STATIC_BROKER_CONFIG` and `DEFAULT_CONFIG`.
+    const NOT_DYNAMIC: [i8; 2] = [4, 5];
+    let mut defaults =
+        configs(cluster, vec![Resource::broker_defaults()]).await?.into_values().next().unwrap_or_default();
+    let Some(stored) = defaults.get(MIN_ISR) else { return Ok(defaults) };
+    let synonyms = configs::of_bootstrap_broker(cluster, MIN_ISR).await.unwrap_or_default().synonyms;
+    let is_static = synonyms.iter().any(|it| NOT_DYNAMIC.contains(&it.source) && it.value.as_deref() == Some(stored));
+    if is_static || stored == "1" {
+        defaults.remove(MIN_ISR);
+    }
+    Ok(defaults)
+}
+
 async fn topics(cluster: &mut Cluster) -> Result<Vec<ExportedTopic>, ToolError> {
-    let topics = current::topics(cluster).await?;
+    let mut topics = current::topics(cluster).await?;
+    // The brokers' registry creates its topic by itself, with as many replicas as its cluster has room for.
+    let schemas = InternalTopic::Schemas.name();
+    if topics.contains_key(schemas) && has_registry(cluster).await? {
+        topics.remove(schemas);
+    }
     let mut configs = configs(cluster, topics.keys().map(|name| Resource::topic(name)).collect()).await?;
     let exported = |(name, topic): (String, current::Topic)| ExportedTopic {
         partitions: topic.partitions,
@@ -236,8 +275,9 @@ async fn quotas(cluster: &mut Cluster) -> Result<Vec<ExportedQuotas>, ToolError>
 fn block(object: &Value) -> Vec<String> {
     let mut fields = Vec::from_iter(object.as_object().into_iter().flatten());
     fields.sort_by_key(|(key, _)| match key.as_str() {
-        "topics" | "name" | "principal" | "user" | "user_defaults" => 0,
-        "acls" | "quotas" | "pattern" | "host" => 2,
+        "cluster_id" | "name" => -1,
+        "topics" | "principal" | "user" | "user_defaults" => 0,
+        "acls" | "quotas" | "rules" | "pattern" | "host" => 2,
         // An ACL or a quota that is cut off lacks these, and is refused.
         "allow" | "deny" | "limits" | "configs" => 3,
         _ => 1,

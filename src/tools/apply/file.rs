@@ -1,14 +1,19 @@
 //! The file of `ottla apply`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::str::FromStr;
 
+use config::topic_rule::{RULE_PREFIX, TopicRule};
 use model::acl::{Acl, AclPermissionType, CLUSTER, PatternType, ResourceType, WILDCARD};
 
-use super::keys;
 use super::yaml::{self, Invalid, Node};
+use super::{keys, rules};
 use crate::acl::arguments;
 use crate::configs::Resource;
+use crate::error::ToolError;
 use crate::quota::{Entity, EntityPart};
 use crate::{topic, units};
 
@@ -26,61 +31,139 @@ const ACL_RESOURCES: [(&str, ResourceType); 6] = [
 const ENTITIES: [(&str, &str, &str); 3] =
     [("user", "user", "user_defaults"), ("client-id", "client", "client_defaults"), ("ip", "ip", "ip_defaults")];
 
-/// What a file asks for.
+/// A line of a file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    pub path: Rc<PathBuf>,
+    pub line: usize,
+}
+
+impl Place {
+    pub fn refuse<T>(&self, reason: impl fmt::Display) -> Result<T, ToolError> {
+        Err(ToolError::file(&self.path, format!("line {}: {reason}", self.line)))
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {} of {}", self.line, self.path.display())
+    }
+}
+
+/// What all documents of all files ask for.
 #[derive(Debug, Default)]
 pub struct File {
+    /// The only cluster to which they may be applied.
+    pub cluster_id: Option<(Place, String)>,
     /// The topics, the groups and the broker defaults.
     pub resources: BTreeMap<Resource, Declared>,
-    /// The ACLs, each with its line.
-    pub acls: BTreeMap<Acl, usize>,
-    /// The line and the limits of each entity.
-    pub quotas: BTreeMap<Entity, (usize, BTreeMap<String, f64>)>,
-    /// True if the file ends with `...`, so it is not cut off.
-    pub has_end_marker: bool,
-    /// The last line, if it may end in the middle of a value.
-    pub unfinished_line: Option<usize>,
-    /// The line on which the last entry starts, if the last section is a list.
-    pub last_entry: Option<usize>,
+    pub acls: BTreeMap<Acl, Place>,
+    /// The limits of each entity.
+    pub quotas: BTreeMap<Entity, (Place, BTreeMap<String, f64>)>,
+    pub rules: BTreeMap<String, (Place, TopicRule)>,
+    /// The number of files.
+    pub count: usize,
+    /// The file that is being read.
+    path: Rc<PathBuf>,
+    /// The first file that does not show that it is whole, and how to mend it.
+    unmarked: Option<(Rc<PathBuf>, &'static str)>,
+    /// The last lines that may end in the middle of a value.
+    unfinished_lines: BTreeSet<Place>,
+    /// The entries of lists that end on those lines, each with that line.
+    unfinished_entries: BTreeMap<Place, Place>,
 }
 
 /// A resource of the file. Only a topic has partitions and replicas.
 #[derive(Debug, Default)]
 pub struct Declared {
-    pub line: usize,
+    pub place: Place,
     pub partitions: Option<i32>,
     pub replication_factor: Option<i16>,
-    /// The line and the value of each key.
-    pub configs: BTreeMap<String, (usize, String)>,
+    pub configs: BTreeMap<String, (Place, String)>,
 }
 
 impl File {
-    pub fn parse(text: &str) -> Result<Self, Invalid> {
-        let mut contents = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim_end());
-        let mut file = Self {
-            has_end_marker: contents.rfind(|line| !line.is_empty()) == Some("..."),
-            unfinished_line: (!text.ends_with(['\n', '}', ']', '"', '\''])).then(|| text.lines().count()),
-            ..Self::default()
-        };
-        if file.has_end_marker {
-            file.unfinished_line = None;
-        }
-        for (section, node) in yaml::parse(text)?.entries()? {
-            file.last_entry = node.list().unwrap_or_default().last().map(|entry| entry.line);
-            match section.as_str() {
-                "topics" => node.list()?.iter().try_for_each(|entry| file.add_topic(entry))?,
-                "groups" => node.list()?.iter().try_for_each(|entry| file.add_group(entry))?,
-                "acls" => node.list()?.iter().try_for_each(|entry| file.add_acls(entry))?,
-                "quotas" => node.list()?.iter().try_for_each(|entry| file.add_quotas(entry))?,
-                "broker_defaults" if node.entries()?.is_empty() => {}
-                "broker_defaults" => _ = file.declare(Resource::broker_defaults(), node, Some(node))?,
-                extension if extension.starts_with("x-") => {}
-                _ => {
-                    let known = "topics, groups, broker_defaults, acls, quotas";
-                    return node.invalid(format!("unknown key {section:?}; the keys here are {known}"));
-                }
+    /// Adds the documents of a file.
+    pub fn add(&mut self, path: &Path, text: &str) -> Result<(), Invalid> {
+        self.path = Rc::new(path.to_owned());
+        self.count += 1;
+        let mut last_entry = None;
+        for document in yaml::parse(text)? {
+            for (section, node) in document.entries()? {
+                last_entry = node.list().unwrap_or_default().last().map(|entry| self.place(entry));
+                self.add_section(section, node)?;
             }
         }
-        Ok(file)
+        let contents = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim_end());
+        let mut contents = contents.filter(|line| !line.is_empty());
+        let has_end_marker = contents.next_back() == Some("...");
+        if !has_end_marker {
+            let reason = "the file may be cut off; if it is whole, end it with the line `...`, which --prune needs";
+            self.unmarked.get_or_insert((self.path.clone(), reason));
+        } else if contents.any(|line| line == "...") {
+            let reason = "with --prune, only the last line may be `...`, or a part could pass for the whole; use `---`";
+            self.unmarked.get_or_insert((self.path.clone(), reason));
+        }
+        if !has_end_marker && !text.ends_with(['\n', '}', ']', '"', '\'']) {
+            let last_line = Place { path: self.path.clone(), line: text.lines().count() };
+            self.unfinished_entries.extend(last_entry.map(|entry| (entry, last_line.clone())));
+            self.unfinished_lines.insert(last_line);
+        }
+        Ok(())
+    }
+
+    /// Fails if a file may be cut off between two entries.
+    pub fn check_whole(&self) -> Result<(), ToolError> {
+        match &self.unmarked {
+            Some((path, reason)) => Err(ToolError::file(path, reason)),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if a file may be cut off in the value on this line.
+    pub fn check_value(&self, place: &Place) -> Result<(), ToolError> {
+        if self.unfinished_lines.contains(place) {
+            return place.refuse("the file may be cut off in this value; if it is whole, end it with a line break");
+        }
+        Ok(())
+    }
+
+    /// Fails if a file may be cut off in the entry that starts on this line.
+    pub fn check_entry(&self, place: &Place) -> Result<(), ToolError> {
+        self.unfinished_entries.get(place).map_or(Ok(()), |last_line| self.check_value(last_line))
+    }
+
+    fn place(&self, node: &Node) -> Place {
+        Place { path: self.path.clone(), line: node.line }
+    }
+
+    fn add_section(&mut self, section: &str, node: &Node) -> Result<(), Invalid> {
+        match section {
+            "cluster_id" => self.set_cluster_id(node),
+            "topics" => node.list()?.iter().try_for_each(|entry| self.add_topic(entry)),
+            "groups" => node.list()?.iter().try_for_each(|entry| self.add_group(entry)),
+            "acls" => node.list()?.iter().try_for_each(|entry| self.add_acls(entry)),
+            "quotas" => node.list()?.iter().try_for_each(|entry| self.add_quotas(entry)),
+            "rules" => node.list()?.iter().try_for_each(|entry| self.add_rule(entry)),
+            "broker_defaults" if node.entries()?.is_empty() => Ok(()),
+            "broker_defaults" => self.configure(Resource::broker_defaults(), node, Some(node)).map(drop),
+            extension if extension.starts_with("x-") => Ok(()),
+            _ => {
+                let known = "cluster_id, topics, groups, broker_defaults, acls, quotas, rules";
+                node.invalid(format!("unknown key {section:?}; the keys here are {known}"))
+            }
+        }
+    }
+
+    fn set_cluster_id(&mut self, node: &Node) -> Result<(), Invalid> {
+        let id = node.text()?;
+        if let Some((place, first)) = &self.cluster_id
+            && first != id
+        {
+            return node.invalid(format!("{place} names another cluster"));
+        }
+        self.cluster_id = Some((self.place(node), id.to_owned()));
+        Ok(())
     }
 
     fn add_topic(&mut self, entry: &Node) -> Result<(), Invalid> {
@@ -103,17 +186,34 @@ impl File {
 
     fn declare(&mut self, resource: Resource, entry: &Node, configs: Option<&Node>) -> Result<&mut Declared, Invalid> {
         if let Some(first) = self.resources.get(&resource) {
-            return entry.invalid(format!("{resource} is already on line {}", first.line));
+            return entry.invalid(format!("{resource} is already on {}", first.place));
         }
-        let mut declared = Declared { line: entry.line, ..Declared::default() };
+        self.configure(resource, entry, configs)
+    }
+
+    /// Adds configurations to a resource. Several documents may each have some of the broker defaults.
+    fn configure(
+        &mut self,
+        resource: Resource,
+        entry: &Node,
+        configs: Option<&Node>,
+    ) -> Result<&mut Declared, Invalid> {
+        let place = self.place(entry);
+        let declared = self.resources.entry(resource.clone()).or_insert(Declared { place, ..Declared::default() });
         for (key, node) in configs.map(Node::entries).transpose()?.unwrap_or_default() {
+            if key.starts_with(RULE_PREFIX) {
+                return node.invalid("a rule belongs in the section `rules`");
+            }
             if keys::is_secret(&resource, key) {
                 return node.invalid(format!("{key} is a secret, which cannot be compared: use `ottla config set`"));
             }
             let value = units::config_value(key, &node.texts()?.join(",")).or_else(|error| node.invalid(error))?;
-            declared.configs.insert(key.clone(), (node.line, value));
+            let place = Place { path: self.path.clone(), line: node.line };
+            if let Some((first, _)) = declared.configs.insert(key.clone(), (place, value)) {
+                return node.invalid(format!("{key} is already on {first}"));
+            }
         }
-        Ok(self.resources.entry(resource).or_insert(declared))
+        Ok(declared)
     }
 
     fn add_acls(&mut self, entry: &Node) -> Result<(), Invalid> {
@@ -144,9 +244,17 @@ impl File {
                 operation: arguments::operation(name).or_else(|why| operations.invalid(format!("{name}: {why}")))?,
                 permission_type,
             };
-            self.acls.insert(acl, entry.line);
+            self.acls.insert(acl, self.place(entry));
         }
         Ok(())
+    }
+
+    fn add_rule(&mut self, entry: &Node) -> Result<(), Invalid> {
+        let (name, rule) = rules::parse(entry)?;
+        match self.rules.insert(name.to_owned(), (self.place(entry), rule)) {
+            Some((first, _)) => entry.invalid(format!("rule {name} is already on {first}")),
+            None => Ok(()),
+        }
     }
 
     fn add_quotas(&mut self, entry: &Node) -> Result<(), Invalid> {
@@ -173,8 +281,8 @@ impl File {
             }
             limits.insert(key.clone(), value);
         }
-        match self.quotas.insert(entity, (entry.line, limits)) {
-            Some((first, _)) => entry.invalid(format!("these clients already have quotas on line {first}")),
+        match self.quotas.insert(entity, (self.place(entry), limits)) {
+            Some((first, _)) => entry.invalid(format!("these clients already have quotas on {first}")),
             None => Ok(()),
         }
     }
@@ -209,6 +317,11 @@ fn one_of<'a, T: Copy>(entry: &'a Node, choices: &[(&str, T)]) -> Result<(T, &'a
 mod tests {
     use super::*;
 
+    fn parse(text: &str) -> Result<File, Invalid> {
+        let mut file = File::default();
+        file.add(Path::new("f"), text).map(|()| file)
+    }
+
     #[test]
     fn mistakes_are_refused_with_their_line() {
         for (text, expected) in [
@@ -221,25 +334,31 @@ mod tests {
             ("topics:\n- name: !env A", "line 2: tags are not supported"),
             ("topics:\n- name: __consumer_offsets", "line 2: __consumer_offsets is an internal topic"),
             ("topics:\n- {name: a, partitions: 1.5}", "line 2: \"1.5\" is not a count"),
-            ("topics:\n---\nacls:", "line 2: a second document"),
+            ("topics: [{name: a}]\n---\ntopics: [{name: a}]", "line 3: topic a is already on line 1 of f"),
+            ("cluster_id: a\n---\ncluster_id: b", "line 3: line 1 of f names another cluster"),
+            ("broker_defaults: {a: 1}\n---\nbroker_defaults: {a: 2}", "line 3: a is already on line 1"),
             ("broker_defaults:\n  log.retention.ms:\n", "line 2: the value is missing"),
             ("broker_defaults:\n  listener.name.a.plain.sasl.jaas.config: hunter2", "is a secret"),
             ("acls:\n- {principal: User:a, topic: t}", "line 2: the entry needs exactly one of allow, deny"),
             ("acls:\n- {principal: User:a, cluster: false, allow: All}", "line 2: the value must be true"),
             ("acls:\n- {principal: User:a, topic: “*”, deny: All}", "line 2: a typographic quote"),
+            ("rules:\n- {name: a, topics: t}", "line 2: the rule demands nothing"),
+            ("rules:\n- {name: a, topics: t, protected: yes}", "line 2: \"yes\" is not true or false"),
+            ("broker_defaults: {ottla.rule.a: b}", "line 1: a rule belongs in"),
             ("quotas:\n- limits: {producer_byte_rate: 1}", "line 2: a quota needs"),
         ] {
-            let error = File::parse(text).unwrap_err().to_string();
+            let error = parse(text).unwrap_err().to_string();
             assert!(error.contains(expected) && !error.contains("hunter2"), "{text}: {error}");
         }
     }
 
     #[test]
     fn no_part_of_a_file_passes_for_the_whole() {
-        let text = "topics:\n- name: a...\n# ...\n- name: |\n    ...\n- name: c\n...";
-        assert!(File::parse(text).unwrap().has_end_marker);
+        let text = "topics:\n- name: a...\n# ...\n- name: |\n    ...\n---\ntopics:\n- name: c\n...";
+        assert!(parse(text).unwrap().check_whole().is_ok());
+        assert!(parse("topics: []\n...\nacls: []\n...\n").unwrap().check_whole().is_err());
         for end in 0..text.len() {
-            assert!(!File::parse(&text[..end]).is_ok_and(|file| file.has_end_marker), "{end}");
+            assert!(!parse(&text[..end]).is_ok_and(|file| file.check_whole().is_ok()), "{end}");
         }
     }
 }

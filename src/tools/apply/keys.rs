@@ -13,6 +13,11 @@ pub fn retention_with_default(name: &str) -> Option<&'static str> {
     RETENTION.into_iter().find(|key| config::topic_synonyms(key).iter().any(|(synonym, _)| *synonym == name))
 }
 
+/// Returns true if a key of a topic, or a default of the brokers, decides which records are deleted.
+pub fn decides_retention(name: &str) -> bool {
+    RETENTION.contains(&name) || retention_with_default(name).is_some() || name == "remote.storage.enable"
+}
+
 /// Returns the declaration of a key, which may have the prefix of a listener and of a SASL mechanism.
 pub fn declared(resource: &Resource, name: &str) -> Option<&'static Key> {
     let of_broker = |name: &str| config::key(Scope::Broker, name).or(config::own_keys().find(|key| key.name == name));

@@ -4,18 +4,21 @@ use model::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::file::Place;
 use super::keys;
+use super::preview::Preview;
 use super::step::{Difference, Step};
 use crate::configs::{self, Resource};
+use crate::consequences::Removal;
 use crate::error::{ErrorReport, ToolError};
-use crate::report::{Report, lines};
+use crate::report::{Report, counted, lines};
 use crate::{acl, quota};
 
 /// A step, and what has become of it.
 #[derive(Debug)]
 pub struct Outcome {
     pub step: Step,
-    pub line: Option<usize>,
+    pub place: Option<Place>,
     /// True if the change was sent, and not only checked.
     pub is_sent: bool,
     pub error: Option<ToolError>,
@@ -28,6 +31,12 @@ pub struct Applied {
     is_dry_run: bool,
     /// Empty if the cluster matched the file.
     changes: Vec<AppliedChange>,
+    /// The records that the changes remove, for each topic that is deleted or will keep less.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    removals: Vec<Removal>,
+    /// Other consequences that may be unexpected, and what `--fit` and `--state` have left out.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// A difference between the file and the cluster.
@@ -38,6 +47,8 @@ struct AppliedChange {
     resource: String,
     /// The line of its entry in the file; null if it has none.
     line: Option<usize>,
+    /// The file with that line.
+    file: Option<String>,
     values: Vec<Difference>,
     state: ChangeState,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -63,6 +74,10 @@ enum ChangeState {
 }
 
 impl Outcome {
+    pub fn new(step: Step, place: Option<Place>) -> Self {
+        Self { step, place, is_sent: false, error: None }
+    }
+
     pub fn is_done(&self) -> bool {
         self.is_sent && self.error.is_none()
     }
@@ -78,7 +93,9 @@ impl Outcome {
         };
         let (action, resource, values) = describe(&self.step);
         let error = self.error.as_ref().map(ErrorReport::from);
-        AppliedChange { action, resource, line: self.line, values, state, error }
+        let line = self.place.as_ref().map(|place| place.line);
+        let file = self.place.as_ref().map(|place| place.path.display().to_string());
+        AppliedChange { action, resource, line, file, values, state, error }
     }
 }
 
@@ -101,6 +118,16 @@ fn describe(step: &Step) -> (ChangeAction, String, Vec<Difference>) {
             let values = changes.iter().map(|change| number(&change.key, change.old, change.new));
             (Update, format!("quotas of {}", quota::describe(entity)), values.collect())
         }
+        Step::SetRule { name, old, new } => {
+            let action = match (old, new) {
+                (None, _) => Create,
+                (_, None) => Delete,
+                _ => Update,
+            };
+            let text =
+                Difference { key: "rule".to_owned(), old: old.clone(), new: new.as_ref().map(ToString::to_string) };
+            (action, format!("rule {name}"), vec![text])
+        }
         Step::AddAcl(acl) => (Create, format!("acl {}", acl::describe(acl)), Vec::new()),
         Step::RemoveAcl(acl) => (Delete, format!("acl {}", acl::describe(acl)), Vec::new()),
     }
@@ -121,30 +148,55 @@ fn without_secrets(resource: &Resource, changes: &[Difference]) -> Vec<Differenc
     changes
 }
 
-pub fn report(outcomes: &[Outcome], is_dry_run: bool) -> Report {
-    let changes = Vec::from_iter(outcomes.iter().map(Outcome::change));
-    let has_failures = changes.iter().any(|change| change.error.is_some());
-    let done = outcomes.iter().filter(|outcome| outcome.is_done()).count();
-    let all = if changes.len() == 1 { "1 change".to_owned() } else { format!("{} changes", changes.len()) };
-    let summary = match (has_failures, is_dry_run) {
-        _ if changes.is_empty() => "nothing to do".to_owned(),
-        (false, true) => format!("{all} would be made (dry run)"),
-        (false, false) => format!("{all} made"),
-        (true, true) => "nothing would be changed, because of the errors (dry run)".to_owned(),
-        (true, false) => format!("{done} of {all} made"),
-    };
-    let text = lines(changes.iter().flat_map(|change| text(change, is_dry_run)).chain([summary]));
-    Report::new(text, &Applied { is_dry_run, changes }).failed_if(has_failures)
+/// What the output says besides the steps.
+#[derive(Debug, Default)]
+pub struct Summary {
+    pub is_dry_run: bool,
+    /// True if there are several files, so that a line needs the name of its file.
+    pub names_files: bool,
+    pub warnings: Vec<String>,
+    pub preview: Preview,
 }
 
-fn text(change: &AppliedChange, is_dry_run: bool) -> Vec<String> {
+impl Summary {
+    pub fn report(&self, outcomes: &[Outcome]) -> Report {
+        let changes = Vec::from_iter(outcomes.iter().map(Outcome::change));
+        let has_failures = changes.iter().any(|change| change.error.is_some());
+        let done = outcomes.iter().filter(|outcome| outcome.is_done()).count();
+        let all = counted(changes.len(), "change");
+        let last_line = match (has_failures, self.is_dry_run) {
+            _ if changes.is_empty() => "nothing to do".to_owned(),
+            (false, true) => format!("{all} would be made (dry run)"),
+            (true, true) => "nothing would be changed, because of the errors (dry run)".to_owned(),
+            (_, false) if done == changes.len() => format!("{all} made"),
+            (_, false) => format!("{done} of {all} made"),
+        };
+        let text = lines(changes.iter().flat_map(|change| text(change, self)).chain([last_line]));
+
+        let mut effective = Vec::new();
+        for (outcome, change) in outcomes.iter().zip(&changes) {
+            let would_be_made = self.is_dry_run && change.state == ChangeState::Planned;
+            if would_be_made || matches!(change.state, ChangeState::Done | ChangeState::Unconfirmed) {
+                effective.push(&outcome.step);
+            }
+        }
+        let removals = self.preview.removals(&effective);
+        let warnings = [self.warnings.clone(), self.preview.warnings(&effective)].concat();
+        let applied = Applied { is_dry_run: self.is_dry_run, changes, removals, warnings };
+        let removals = applied.removals.iter().filter_map(|removal| removal.warning(self.is_dry_run));
+        let report = Report::new(text, &applied).with_warnings(removals.chain(applied.warnings.iter().cloned()));
+        report.failed_if(has_failures)
+    }
+}
+
+fn text(change: &AppliedChange, summary: &Summary) -> Vec<String> {
     let sign = match change.action {
         ChangeAction::Create => '+',
         ChangeAction::Update => '~',
         ChangeAction::Delete => '-',
     };
     let remark = match change.state {
-        ChangeState::Planned | ChangeState::Failed if !is_dry_run => " (not done)",
+        ChangeState::Planned | ChangeState::Failed if !summary.is_dry_run => " (not done)",
         ChangeState::Unconfirmed => " (may be done)",
         _ => "",
     };
@@ -157,7 +209,11 @@ fn text(change: &AppliedChange, is_dry_run: bool) -> Vec<String> {
         });
     }
     if let Some(error) = &change.error {
-        let place = change.line.map(|line| format!(" in the entry on line {line}")).unwrap_or_default();
+        let place = match (change.line, &change.file) {
+            (Some(line), Some(file)) if summary.names_files => format!(" in the entry on line {line} of {file}"),
+            (Some(line), _) => format!(" in the entry on line {line}"),
+            (None, _) => String::new(),
+        };
         text.push(format!("    error{place}: {}", error.message));
     }
     text

@@ -1,6 +1,7 @@
 //! The changes that `ottla apply` makes, and their requests.
 
 use client::cluster::Cluster;
+use config::topic_rule::TopicRule;
 use model::ErrorCode;
 use model::acl::Acl;
 use schemars::JsonSchema;
@@ -10,7 +11,7 @@ use crate::configs::{self, Resource};
 use crate::error::ToolError;
 use crate::quota::{self, Entity};
 use crate::topic::{self, Outcomes};
-use crate::{acl, rights};
+use crate::{acl, rights, rule};
 
 /// The change of one value.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
@@ -28,30 +29,48 @@ pub enum Step {
     AddPartitions { name: String, from: i32, to: i32 },
     Configure(Resource, Vec<Difference>),
     SetQuotas(Entity, Vec<Difference<f64>>),
+    SetRule { name: String, old: Option<String>, new: Option<TopicRule> },
     AddAcl(Acl),
     RemoveAcl(Acl),
     DeleteTopic(String),
 }
 
 impl Step {
-    /// Returns true if two steps go in one request. ACLs do, because the first alone may lock the client out.
+    /// Returns true if two steps go in one request. ACLs must, because the first alone may lock the client out.
     pub fn goes_with(&self, other: &Self) -> bool {
-        matches!((self, other), (Self::AddAcl(_), Self::AddAcl(_)) | (Self::RemoveAcl(_), Self::RemoveAcl(_)))
-    }
-
-    /// Returns true if `error` may mean that another client has just made this change.
-    pub fn is_overtaken(&self, error: &ToolError) -> bool {
-        match self {
-            Self::CreateTopic { .. } => error.is(ErrorCode::TopicAlreadyExists),
-            Self::AddPartitions { .. } => error.is(ErrorCode::InvalidPartitions),
-            _ => false,
+        match (self, other) {
+            // A controller looks for such a collision only among the topics that exist.
+            (Self::CreateTopic { name: a, .. }, Self::CreateTopic { name: b, .. }) => {
+                a.replace('.', "_") != b.replace('.', "_")
+            }
+            (Self::Configure(a, _), Self::Configure(b, _)) => a.kind == b.kind,
+            (Self::SetRule { .. }, _) => false,
+            _ => std::mem::discriminant(self) == std::mem::discriminant(other),
         }
     }
 
-    fn acl(&self) -> Option<Acl> {
+    /// Estimates the number of metadata records that the step writes. Deletions are slow, so they count for more.
+    pub fn records(&self) -> usize {
+        const USUAL_PARTITIONS: usize = 10;
         match self {
-            Self::AddAcl(acl) | Self::RemoveAcl(acl) => Some(acl.clone()),
-            _ => None,
+            Self::CreateTopic { partitions, configs, .. } => {
+                1 + partitions.map_or(USUAL_PARTITIONS, |count| count as usize) + configs.len()
+            }
+            Self::AddPartitions { from, to, .. } => to.abs_diff(*from) as usize,
+            Self::Configure(_, changes) => changes.len(),
+            Self::SetQuotas(_, changes) => changes.len(),
+            Self::SetRule { .. } | Self::AddAcl(_) | Self::RemoveAcl(_) => 1,
+            Self::DeleteTopic(_) => USUAL_PARTITIONS,
+        }
+    }
+
+    /// Returns true if `error` may mean that another client has just made this change, or that a quota puts it off.
+    pub fn may_pass(&self, error: &ToolError) -> bool {
+        match self {
+            _ if error.is(ErrorCode::ThrottlingQuotaExceeded) => true,
+            Self::CreateTopic { .. } => error.is(ErrorCode::TopicAlreadyExists),
+            Self::AddPartitions { .. } => error.is(ErrorCode::InvalidPartitions),
+            _ => false,
         }
     }
 }
@@ -60,7 +79,7 @@ impl Step {
 pub async fn send(cluster: &mut Cluster, steps: &[&Step], is_dry_run: bool) -> Vec<Result<(), ToolError>> {
     let results = request(cluster, steps, is_dry_run).await;
     let mut results = results.unwrap_or_else(|error| vec![Err(error); steps.len()]);
-    results.resize(steps.len(), Err(ToolError::Connection("the response lacks a result".to_owned())));
+    results.resize(steps.len(), no_result());
     results
 }
 
@@ -70,30 +89,57 @@ async fn request(
     is_dry_run: bool,
 ) -> Result<Vec<Result<(), ToolError>>, ToolError> {
     let Some(first) = steps.first() else { return Ok(Vec::new()) };
-    let acls = Vec::from_iter(steps.iter().filter_map(|step| step.acl()));
-    let results = |outcomes: Outcomes| outcomes.into_values().collect();
+    let mut names = Vec::new();
+    let mut topics = Vec::new();
+    let mut counts = Vec::new();
+    let mut configs = Vec::new();
+    let mut quotas = Vec::new();
+    let mut acls = Vec::new();
+    for step in steps {
+        match step {
+            Step::CreateTopic { name, partitions, replication_factor, configs } => {
+                let configs =
+                    Vec::from_iter(new_values(configs).into_iter().filter_map(|(key, new)| Some((key, new?))));
+                topics.push(topic::creatable(
+                    name,
+                    partitions.unwrap_or(-1),
+                    replication_factor.unwrap_or(-1),
+                    &configs,
+                ));
+                names.push(name.clone());
+            }
+            Step::AddPartitions { name, to, .. } => {
+                counts.push((name.as_str(), *to));
+                names.push(name.clone());
+            }
+            Step::DeleteTopic(name) => names.push(name.clone()),
+            Step::Configure(resource, changes) => configs.push((resource.clone(), new_values(changes))),
+            Step::SetQuotas(entity, changes) => quotas.push((entity.clone(), new_values(changes))),
+            Step::AddAcl(acl) | Step::RemoveAcl(acl) => acls.push(acl.clone()),
+            Step::SetRule { .. } => {}
+        }
+    }
+    let in_order =
+        |mut outcomes: Outcomes| names.iter().map(|name| outcomes.remove(name).unwrap_or_else(no_result)).collect();
     Ok(match first {
-        Step::CreateTopic { name, partitions, replication_factor, configs } => {
-            let configs = Vec::from_iter(new_values(configs).into_iter().filter_map(|(key, new)| Some((key, new?))));
-            let new = topic::creatable(name, partitions.unwrap_or(-1), replication_factor.unwrap_or(-1), &configs);
-            topic::create_all(cluster, vec![new], is_dry_run).await?.into_iter().map(|(_, result)| result).collect()
+        Step::CreateTopic { .. } => {
+            in_order(topic::create_all(cluster, topics, is_dry_run).await?.into_iter().collect())
         }
-        Step::AddPartitions { name, to, .. } => {
-            results(topic::add_partitions(cluster, Some(*to), vec![name.clone()], is_dry_run).await?)
-        }
-        Step::DeleteTopic(name) => results(topic::delete_all(cluster, std::slice::from_ref(name), is_dry_run).await?),
-        Step::Configure(resource, changes) => {
-            vec![configs::alter(cluster, resource, &new_values(changes), is_dry_run).await]
-        }
-        Step::SetQuotas(entity, changes) => {
-            vec![quota::change(cluster, entity, &new_values(changes), is_dry_run).await?]
-        }
+        Step::AddPartitions { .. } => in_order(topic::grow_all(cluster, &counts, is_dry_run).await?),
+        Step::DeleteTopic(_) => in_order(topic::delete_all(cluster, &names, is_dry_run).await?),
+        Step::Configure(..) => configs::alter_all(cluster, &configs, is_dry_run).await?,
+        Step::SetQuotas(..) => quota::change_all(cluster, &quotas, is_dry_run).await?,
         Step::AddAcl(_) | Step::RemoveAcl(_) if is_dry_run => vec![rights::alter_cluster(cluster).await; acls.len()],
+        Step::SetRule { name, new, .. } => vec![rule::store(cluster, name, new.as_ref(), is_dry_run).await],
         Step::AddAcl(_) => acl::create(cluster, &acls).await?,
         Step::RemoveAcl(_) => acl::delete(cluster, &acls).await?,
     })
 }
 
-fn new_values<T: Clone>(changes: &[Difference<T>]) -> Vec<(String, Option<T>)> {
+fn no_result() -> Result<(), ToolError> {
+    Err(ToolError::Connection("the response lacks a result".to_owned()))
+}
+
+pub fn new_values<T: Clone>(changes: &[Difference<T>]) -> Vec<(String, Option<T>)> {
     changes.iter().map(|change| (change.key.clone(), change.new.clone())).collect()
 }

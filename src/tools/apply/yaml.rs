@@ -95,28 +95,23 @@ impl Node {
     }
 }
 
-/// Parses a text with one document.
-pub fn parse(text: &str) -> Result<Node, Invalid> {
+/// Returns the documents of a text, without the empty ones. There is at least one.
+pub fn parse(text: &str) -> Result<Vec<Node>, Invalid> {
     // The parser takes a NUL for the end of the text.
     if let Some(at) = text.lines().position(|line| line.contains('\0')) {
         return invalid(at + 1, "a NUL character: the file is damaged, or is not text");
     }
     let mut reader = Reader { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), size: 0 };
-    let mut root = None;
+    let mut documents = Vec::new();
     loop {
         match reader.next()? {
             (Event::StreamEnd, _) => break,
-            (Event::DocumentStart(_), line) if root.is_some() => {
-                return invalid(line, "a second document: remove the `---` or `...` in the middle of the file");
-            }
-            (Event::DocumentStart(_), _) => root = reader.node(0)?,
+            (Event::DocumentStart(_), _) => documents.extend(reader.node(0)?),
             _ => {}
         }
     }
-    match root {
-        Some(root) if !matches!(*root.value, Value::Null) => Ok(root),
-        _ => invalid(1, "the file is empty"),
-    }
+    documents.retain(|document| !matches!(*document.value, Value::Null));
+    if documents.is_empty() { invalid(1, "the file is empty") } else { Ok(documents) }
 }
 
 struct Reader<'a> {
@@ -237,7 +232,7 @@ mod tests {
     #[test]
     fn no_value_is_changed_by_its_type() {
         let texts = ["no", "007", "1.10", "1e3", "0x1F", "12:30", "2026-01-02", "TRUE", "9223372036854775808"];
-        assert_eq!(parse(&format!("[{}]", texts.join(", "))).unwrap().texts().unwrap(), texts);
+        assert_eq!(parse(&format!("[{}]", texts.join(", "))).unwrap()[0].texts().unwrap(), texts);
     }
 
     #[test]
@@ -245,13 +240,13 @@ mod tests {
         for text in ["", "*", "null", "~", "a:", "a: b #c", " é\\\"", "\0\n...\n\x1b\u{2028}\u{a0}😀", "-1", "User:a"]
         {
             let written = crate::printable(&format!("key: {}", quoted(text)));
-            assert_eq!(parse(&written).unwrap().require("key").unwrap().text().unwrap(), text);
+            assert_eq!(parse(&written).unwrap()[0].require("key").unwrap().text().unwrap(), text);
         }
     }
 
     #[test]
     fn own_keys_override_merged_ones() {
-        let root = parse("a: &a {x: 1, y: 2}\nb: {y: 3, <<: *a}").unwrap();
+        let root = parse("a: &a {x: 1, y: 2}\nb: {y: 3, <<: *a}").unwrap().remove(0);
         let value = |key| root.require("b").unwrap().require(key).unwrap().text().unwrap();
         assert_eq!((value("x"), value("y")), ("1", "3"));
     }

@@ -46,6 +46,20 @@ pub fn url(text: &str) -> Result<String, &'static str> {
     has_scheme.then(|| text.to_owned()).ok_or("it must start with http:// or https://")
 }
 
+/// Returns true if the bootstrap broker serves a schema registry.
+///
+/// # Errors
+/// The broker does not respond.
+pub async fn has_registry(cluster: &mut Cluster) -> Result<bool, ToolError> {
+    if !cluster.supports(ApiKey::DescribeCluster as i16, 0) {
+        return Ok(false);
+    }
+    // Any answer will do, also a refusal.
+    let call = RegistryCall { method: "GET".to_owned(), target: "/".to_owned(), ..RegistryCall::default() };
+    let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&call));
+    Ok(own_fields::get::<RegistryAnswer>(&cluster.call(&request).await?.unknown_tagged_fields).is_some())
+}
+
 /// Turns the error for what does not exist into `None`.
 pub fn if_exists<T>(result: Result<T, ToolError>) -> Result<Option<T>, ToolError> {
     match result {

@@ -1,0 +1,114 @@
+//! What the steps of a plan bring about, besides the values that they set.
+
+use std::collections::BTreeSet;
+
+use client::cluster::Cluster;
+use config::topic_rule::TopicRule;
+
+use super::outcome::Outcome;
+use super::step::{Step, new_values};
+use crate::configs::{self, ResourceType};
+use crate::consequences::{ConfigChanges, Forecast, Removal};
+use crate::{acl, quota};
+
+const MIN_ISR: &str = "min.insync.replicas";
+const DEFAULT_REPLICAS: &str = "default.replication.factor";
+
+/// The consequences of a plan, found out before its first step.
+#[derive(Debug, Default)]
+pub struct Preview {
+    deletions: Vec<Removal>,
+    retention: Vec<Removal>,
+    gap: Option<String>,
+    /// Known only if the plan creates a topic with a replication factor.
+    default_replicas: Option<i16>,
+}
+
+impl Preview {
+    pub async fn of(cluster: &mut Cluster, outcomes: &[Outcome]) -> Self {
+        let mut deleted = Vec::new();
+        let mut configured = ConfigChanges::new();
+        let mut sets_replicas = false;
+        for outcome in outcomes {
+            match &outcome.step {
+                Step::DeleteTopic(name) => deleted.push(name.clone()),
+                Step::Configure(resource, changes) => configured.push((resource.clone(), new_values(changes))),
+                Step::CreateTopic { replication_factor: Some(_), .. } => sets_replicas = true,
+                _ => {}
+            }
+        }
+        let deletions = Forecast::of_deletion(cluster, &deleted).await.removals();
+        let forecast = Forecast::of_configs(cluster, &configured).await;
+        let mut retention = forecast.removals();
+        retention.retain(|removal| !deleted.contains(&removal.topic));
+        let default_replicas = if sets_replicas { default_replicas(cluster).await } else { None };
+        Self { deletions, retention, gap: forecast.warning(), default_replicas }
+    }
+
+    /// Returns what these steps of the plan remove.
+    pub fn removals(&self, steps: &[&Step]) -> Vec<Removal> {
+        let mut deleted = BTreeSet::new();
+        let mut configured = BTreeSet::new();
+        let mut changes_defaults = false;
+        for step in steps {
+            match step {
+                Step::DeleteTopic(name) => _ = deleted.insert(name),
+                Step::Configure(resource, _) if resource.kind == ResourceType::Topic => {
+                    _ = configured.insert(&resource.name)
+                }
+                Step::Configure(resource, _) if resource.kind == ResourceType::Broker => changes_defaults = true,
+                _ => {}
+            }
+        }
+        let retention = self.retention.iter().filter(|it| changes_defaults || configured.contains(&it.topic));
+        retention.chain(self.deletions.iter().filter(|it| deleted.contains(&it.topic))).cloned().collect()
+    }
+
+    /// Returns the warnings for these steps of the plan, besides those for their removals.
+    pub fn warnings(&self, steps: &[&Step]) -> Vec<String> {
+        let mut warnings = Vec::from_iter(steps.iter().filter_map(|step| self.warning(step)));
+        if steps.iter().any(|step| matches!(step, Step::Configure(..))) {
+            warnings.extend(self.gap.clone());
+        }
+        warnings
+    }
+
+    fn warning(&self, step: &Step) -> Option<String> {
+        match step {
+            Step::AddAcl(acl) => acl::reach::warning(acl),
+            Step::SetQuotas(entity, changes) if changes.iter().any(|change| change.new.is_some()) => {
+                quota::warning(entity)
+            }
+            Step::SetRule { name, old: Some(old), new } => {
+                let old = TopicRule::parse(old).ok().filter(|old| old.is_protected)?;
+                let keeps_all = |new: &TopicRule| {
+                    let has_patterns = old.topics.iter().all(|pattern| new.topics.contains(pattern));
+                    new.is_protected && has_patterns && new.except.iter().all(|pattern| old.except.contains(pattern))
+                };
+                if new.as_ref().is_some_and(keeps_all) {
+                    return None;
+                }
+                Some(format!("rule {name}: topics that match {} may lose their protection", old.topics.join(",")))
+            }
+            Step::CreateTopic { name, replication_factor: Some(factor), .. } => {
+                let default = self.default_replicas.filter(|default| default > factor)?;
+                Some(format!("topic {name}: replication_factor {factor} is below the cluster's default of {default}"))
+            }
+            Step::Configure(resource, changes) if resource.kind == ResourceType::Broker => {
+                let change = changes.iter().find(|change| change.key == MIN_ISR)?;
+                let old: u32 = change.old.as_ref()?.parse().ok()?;
+                let new: u32 = change.new.as_ref()?.parse().ok()?;
+                if new >= old {
+                    return None;
+                }
+                Some(format!("{MIN_ISR} falls from {old} to {new} for every topic without a value of its own"))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Returns `None` if the client may not see it.
+async fn default_replicas(cluster: &mut Cluster) -> Option<i16> {
+    configs::of_bootstrap_broker(cluster, DEFAULT_REPLICAS).await?.value?.parse().ok()
+}

@@ -1,0 +1,73 @@
+//! What `--prune` may delete.
+
+use model::acl::{Acl, PatternType, ResourceType};
+use regex::Regex;
+
+use crate::configs::Resource;
+use crate::quota::Entity;
+
+/// The options of `ottla apply` for deleting.
+#[derive(Debug, clap::Args)]
+pub struct Prune {
+    /// Also deletes what the file lacks, of these kinds. Each file must end with the line `...`.
+    #[arg(long, value_name = "KIND,...", value_delimiter = ',')]
+    prune: Vec<Kind>,
+    /// Lets --prune delete only what has a name that matches one of these patterns, such as 'billing-*'.
+    #[arg(long, value_name = "PATTERN,...", value_delimiter = ',', requires = "prune", value_parser = crate::patterns::compile)]
+    scope: Vec<Regex>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Kind {
+    Topics,
+    Configs,
+    Acls,
+    Quotas,
+    Rules,
+}
+
+impl Prune {
+    pub fn is_empty(&self) -> bool {
+        self.prune.is_empty()
+    }
+
+    pub fn has(&self, kind: Kind) -> bool {
+        self.prune.contains(&kind)
+    }
+
+    /// `None` stands for what belongs to everybody, and so to no scope.
+    fn covers(&self, kind: Kind, name: Option<&str>) -> bool {
+        let is_in_scope = name.is_some_and(|name| self.scope.iter().any(|pattern| pattern.is_match(name)));
+        self.has(kind) && (self.scope.is_empty() || is_in_scope)
+    }
+
+    pub fn covers_topic(&self, name: &str) -> bool {
+        !name.starts_with('_') && self.covers(Kind::Topics, Some(name))
+    }
+
+    pub fn covers_configs(&self, resource: &Resource) -> bool {
+        let is_shared = *resource == Resource::broker_defaults();
+        self.covers(Kind::Configs, if is_shared { None } else { Some(&resource.name) })
+    }
+
+    /// An ACL is in the scope if every name that it applies to is.
+    pub fn covers_acl(&self, acl: &Acl) -> bool {
+        if acl.resource_type == ResourceType::Cluster {
+            return self.covers(Kind::Acls, None);
+        }
+        // Only a pattern that ends in `*` matches a name that goes on for longer than any pattern's `?` could.
+        let longer = format!("{}{}", acl.resource_name, "\0".repeat(256));
+        let has_longer_names = acl.pattern_type == PatternType::Prefixed || acl.resource_name == model::acl::WILDCARD;
+        self.covers(Kind::Acls, Some(&acl.resource_name))
+            && (!has_longer_names || self.covers(Kind::Acls, Some(&longer)))
+    }
+
+    pub fn covers_rule(&self, name: &str) -> bool {
+        self.covers(Kind::Rules, Some(name))
+    }
+
+    /// A quota goes by its user, or else by its client id or address.
+    pub fn covers_quota(&self, entity: &Entity) -> bool {
+        self.covers(Kind::Quotas, entity.first().and_then(|part| part.name.as_deref()))
+    }
+}

@@ -1,0 +1,119 @@
+//! The section `rules` of the file: how it is read, compared with a cluster, and exported.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+use client::cluster::Cluster;
+use config::topic_rule::{TopicRule, check_rule_name};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::file::File;
+use super::plan::{Planned, refuse_to_delete_all};
+use super::prune::{Kind, Prune};
+use super::step::Step;
+use super::yaml::{Invalid, Node};
+use crate::error::ToolError;
+use crate::report::note;
+use crate::rule;
+
+/// Returns the name and the rule of an entry.
+pub fn parse(entry: &Node) -> Result<(&str, TopicRule), Invalid> {
+    entry.allow_only(&[
+        "name",
+        "topics",
+        "except",
+        "protected",
+        "min_replicas",
+        "min_isr",
+        "max_partitions",
+        "configs",
+    ])?;
+    let name = entry.require("name")?.text()?;
+    let patterns = |node: &Node| Ok(node.texts()?.into_iter().map(str::to_owned).collect());
+    let mut rule = TopicRule {
+        topics: patterns(entry.require("topics")?)?,
+        except: entry.get("except").map_or(Ok(Vec::new()), patterns)?,
+        is_protected: optional(entry, "protected", "true or false")?.unwrap_or(false),
+        min_replicas: optional(entry, "min_replicas", "a count")?,
+        min_isr: optional(entry, "min_isr", "a count")?,
+        max_partitions: optional(entry, "max_partitions", "a count")?,
+        configs: BTreeMap::new(),
+    };
+    for (key, node) in entry.get("configs").map(Node::entries).transpose()?.unwrap_or_default() {
+        let allowed = rule::allowed(key, &node.texts()?.join("|")).or_else(|reason| node.invalid(reason))?;
+        rule.configs.insert(key.clone(), allowed);
+    }
+    check_rule_name(name).and_then(|()| rule.check()).or_else(|reason| entry.invalid(reason))?;
+    Ok((name, rule))
+}
+
+fn optional<T: FromStr>(entry: &Node, key: &str, expected: &str) -> Result<Option<T>, Invalid> {
+    let Some(node) = entry.get(key) else { return Ok(None) };
+    let text = node.text()?;
+    match text.to_ascii_lowercase().parse() {
+        Ok(value) => Ok(Some(value)),
+        Err(_) => node.invalid(format!("{text:?} is not {expected}")),
+    }
+}
+
+/// Returns true if a stored text means this rule.
+pub fn is_same(stored: Option<&String>, rule: &TopicRule) -> bool {
+    stored.is_some_and(|text| TopicRule::parse(text).as_ref() == Ok(rule))
+}
+
+/// Returns the steps for the rules. An entry replaces the whole rule with its name.
+pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<Vec<Planned>, ToolError> {
+    let mut steps = Vec::new();
+    if file.rules.is_empty() && !prune.has(Kind::Rules) {
+        return Ok(steps);
+    }
+    let mut others = rule::stored(cluster).await.map_err(|error| error.context("the rules"))?;
+    for (name, (place, rule)) in &file.rules {
+        let old = others.remove(name);
+        if !is_same(old.as_ref(), rule) {
+            file.check_entry(place)?;
+            steps.push((Step::SetRule { name: name.clone(), old, new: Some(rule.clone()) }, Some(place.clone())));
+        }
+    }
+    others.retain(|name, _| prune.covers_rule(name));
+    if file.rules.is_empty() && !others.is_empty() {
+        return refuse_to_delete_all("rules");
+    }
+    steps.extend(others.into_iter().map(|(name, old)| (Step::SetRule { name, old: Some(old), new: None }, None)));
+    Ok(steps)
+}
+
+/// A rule for topics.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct ExportedRule {
+    name: String,
+    /// Names and patterns.
+    topics: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    except: Vec<String>,
+    protected: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min_replicas: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min_isr: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max_partitions: Option<u32>,
+    /// The allowed values by config, as `MIN..MAX` or `A|B`.
+    configs: BTreeMap<String, String>,
+}
+
+pub async fn export(cluster: &mut Cluster) -> Result<Vec<ExportedRule>, ToolError> {
+    let mut rules = Vec::new();
+    for (name, text) in rule::stored(cluster).await? {
+        let Ok(rule) = TopicRule::parse(&text) else {
+            note(format!("rule {name} is left out, because the broker hides it, or it cannot be read"));
+            continue;
+        };
+        let TopicRule { topics, except, is_protected: protected, min_replicas, min_isr, max_partitions, configs } =
+            rule;
+        let configs = configs.into_iter().map(|(key, allowed)| (key, allowed.to_string())).collect();
+        rules.push(ExportedRule { name, topics, except, protected, min_replicas, min_isr, max_partitions, configs });
+    }
+    Ok(rules)
+}

@@ -1,0 +1,257 @@
+//! `ottla apply --state`: applies the edits of a file, and leaves alone what was changed by other means.
+//!
+//! The state has what the file said at the last run. For a value that differs between the file and the cluster:
+//!
+//! | the state has | so | result |
+//! |---|---|---|
+//! | the file's value | only the cluster has changed | it stays, with a warning |
+//! | the cluster's value | only the file has changed | the file wins |
+//! | neither | both have changed | the file wins, unless that deletes records and there are several brokers: another may have applied this edit long ago |
+//! | nothing, as on a new disk | either may be newer | the file wins, unless that deletes records or shortens a retention that somebody has set |
+//!
+//! A missing topic is always created. What cannot be done, such as removing partitions, gets a warning.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use client::cluster::Cluster;
+use serde::{Deserialize, Serialize};
+
+use super::current::{self, OwnConfigs};
+use super::file::File;
+use super::{keys, rules};
+use crate::configs::{self, Configs, Resource, ResourceType};
+use crate::consequences::{Forecast, Removal};
+use crate::error::ToolError;
+use crate::report::note;
+use crate::{acl, quota, rule};
+
+/// The key for the text of a rule.
+const RULE: &str = "rule";
+const CHANGED_SINCE: &str =
+    "it was changed after the file was applied: update the file, or run `ottla apply` without --state";
+const MAY_DELETE: &str = "the file may be out of date, and could delete records: check it with `ottla apply --dry-run`";
+
+/// What a file said when it was applied to a cluster.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct State {
+    cluster_id: String,
+    /// The values of each entry, by the name that the output has for it.
+    entries: BTreeMap<String, Configs>,
+}
+
+impl State {
+    pub fn of(file: &File, cluster_id: String) -> Self {
+        let mut entries = BTreeMap::new();
+        for (resource, declared) in &file.resources {
+            let values = declared.configs.iter().map(|(key, (_, value))| (key.clone(), value.clone()));
+            entries.insert(resource.to_string(), values.collect());
+        }
+        for (entity, (_, limits)) in &file.quotas {
+            let values = limits.iter().map(|(key, limit)| (key.clone(), limit.to_string()));
+            entries.insert(quota_name(entity), values.collect());
+        }
+        entries.extend(file.acls.keys().map(|acl| (acl_name(acl), Configs::new())));
+        for (name, (_, rule)) in &file.rules {
+            entries.insert(format!("rule {name}"), Configs::from([(RULE.to_owned(), rule.to_string())]));
+        }
+        Self { cluster_id, entries }
+    }
+
+    /// Returns the state of the last run against the same cluster, if any.
+    pub fn previous(&self, path: &Path) -> Option<Self> {
+        let parsed = match host::fs::read(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return None,
+            Err(error) => Err(error.to_string()),
+            Ok(bytes) => serde_json::from_slice::<Self>(&bytes).map_err(|error| error.to_string()),
+        };
+        match parsed {
+            Ok(previous) if previous.cluster_id == self.cluster_id => Some(previous),
+            Ok(_) => None,
+            Err(reason) => {
+                note(format!("warning: {} is ignored, as it cannot be read: {reason}", path.display()));
+                None
+            }
+        }
+    }
+
+    /// A failure is only a warning: a node must start on a full disk.
+    pub fn write(&self, path: &Path) {
+        if let Err(error) = host::fs::write_atomically(path, &serde_json::to_vec_pretty(self).unwrap_or_default()) {
+            note(format!(
+                "warning: {} cannot be written, so the next run repeats these edits: {error}",
+                path.display()
+            ));
+        }
+    }
+
+    fn value(&self, entry: &str, key: &str) -> Option<&str> {
+        self.entries.get(entry)?.get(key).map(String::as_str)
+    }
+}
+
+fn quota_name(entity: &quota::Entity) -> String {
+    format!("quotas of {}", quota::describe(entity))
+}
+
+fn acl_name(acl: &model::acl::Acl) -> String {
+    format!("acl {}", acl::describe(acl))
+}
+
+/// Takes out of the file what is not to be applied, and returns a warning for each such difference.
+pub async fn keep_only_edits(
+    cluster: &mut Cluster,
+    file: &mut File,
+    previous: Option<&State>,
+) -> Result<Vec<String>, ToolError> {
+    let mut kept = resources(cluster, file, previous).await?;
+    if let Some(previous) = previous {
+        kept.extend(quotas(cluster, file, previous).await?);
+        kept.extend(acls(cluster, file, previous).await?);
+        kept.extend(rules(cluster, file, previous).await?);
+    }
+    Ok(kept)
+}
+
+fn stays(entry: impl std::fmt::Display, key: &str, present: Option<&str>, wanted: &str) -> String {
+    let present = present.map_or("unset".to_owned(), |value| configs::text(Some(value)));
+    format!("{entry}: {key} stays {present}, although the file has {wanted}")
+}
+
+async fn resources(cluster: &mut Cluster, file: &mut File, previous: Option<&State>) -> Result<Vec<String>, ToolError> {
+    let topics = current::topics(cluster).await?;
+    let mut kept = Vec::new();
+    let mut configured = Vec::new();
+    for (resource, declared) in &mut file.resources {
+        if resource.kind == ResourceType::Topic {
+            let Some(topic) = topics.get(&resource.name) else { continue };
+            if let Some(wanted) = declared.partitions.take_if(|wanted| (*wanted as usize) < topic.partitions) {
+                kept.push(stays(resource, "partitions", Some(&topic.partitions.to_string()), &wanted.to_string()));
+            }
+            let factors = &topic.replication_factors;
+            if let Some(wanted) = declared.replication_factor.take_if(|wanted| !factors.contains(&(*wanted as usize))) {
+                let present = factors.first().map(ToString::to_string);
+                kept.push(stays(resource, "replication_factor", present.as_deref(), &wanted.to_string()));
+            }
+        }
+        if !declared.configs.is_empty() {
+            configured.push(resource.clone());
+        }
+    }
+    for (resource, own) in current::configs(cluster, configured).await? {
+        let Some(declared) = file.resources.get_mut(&resource) else { continue };
+        let wanted = Configs::from_iter(declared.configs.iter().map(|(key, (_, value))| (key.clone(), value.clone())));
+        for (key, reason) in held_back(cluster, &resource, &wanted, &own, previous).await? {
+            let present = own.get(&key).and_then(Option::as_deref);
+            kept.push(format!("{}; {reason}", stays(&resource, &key, present, &wanted[&key])));
+            declared.configs.remove(&key);
+        }
+    }
+    Ok(kept)
+}
+
+/// Returns the keys that keep their value, each with the reason.
+async fn held_back(
+    cluster: &mut Cluster,
+    resource: &Resource,
+    wanted: &Configs,
+    own: &OwnConfigs,
+    previous: Option<&State>,
+) -> Result<Vec<(String, &'static str)>, ToolError> {
+    let mut held = Vec::new();
+    let mut edits = Vec::new();
+    let mut doubtful = Vec::new();
+    for (key, value) in wanted {
+        let is_same = |a: &str, b: &str| keys::is_same(resource, key, a, b);
+        let present = own.get(key).and_then(Option::as_deref);
+        if present.is_some_and(|present| is_same(present, value)) {
+            continue;
+        }
+        let last = previous.and_then(|previous| previous.value(&resource.to_string(), key));
+        if last.is_some_and(|last| is_same(last, value)) {
+            held.push((key.clone(), CHANGED_SINCE));
+            continue;
+        }
+        edits.push((key.clone(), Some(value.clone())));
+        let is_untouched = match (present, last) {
+            (Some(present), Some(last)) => is_same(present, last),
+            (present, last) => present == last,
+        };
+        let is_sure = previous.is_some() && (is_untouched || cluster.broker_ids().await?.len() == 1);
+        if !is_sure && keys::decides_retention(key) {
+            doubtful.push(key.clone());
+        }
+    }
+    if doubtful.is_empty() {
+        return Ok(held);
+    }
+    let forecast = Forecast::of_configs(cluster, &vec![(resource.clone(), edits)]).await;
+    let shortened = forecast.removals();
+    let loses_records = forecast.warning().is_some() || shortened.iter().any(Removal::may_lose_records);
+    let was_set = previous.is_none() && doubtful.iter().any(|key| own.contains_key(key));
+    if loses_records || (was_set && !shortened.is_empty()) {
+        // A part of a new retention may delete what the whole keeps, so none of it is applied.
+        for (key, value) in wanted.iter().filter(|(key, _)| keys::decides_retention(key)) {
+            let is_set =
+                own.get(key).and_then(Option::as_deref).is_some_and(|it| keys::is_same(resource, key, it, value));
+            if !is_set && held.iter().all(|(held, _)| held != key) {
+                held.push((key.clone(), MAY_DELETE));
+            }
+        }
+    }
+    Ok(held)
+}
+
+async fn quotas(cluster: &mut Cluster, file: &mut File, previous: &State) -> Result<Vec<String>, ToolError> {
+    let mut kept = Vec::new();
+    if file.quotas.is_empty() {
+        return Ok(kept);
+    }
+    let all = quota::all(cluster).await.map_err(|error| error.context("the quotas"))?;
+    for (entity, (_, limits)) in &mut file.quotas {
+        let name = quota_name(entity);
+        limits.retain(|key, wanted| {
+            let present = all.get(entity).and_then(|limits| limits.get(key)).map(f64::to_string);
+            let wanted = wanted.to_string();
+            let is_edited = previous.value(&name, key) != Some(&wanted);
+            if !is_edited && present.as_ref() != Some(&wanted) {
+                kept.push(format!("{}; {CHANGED_SINCE}", stays(&name, key, present.as_deref(), &wanted)));
+            }
+            is_edited
+        });
+    }
+    Ok(kept)
+}
+
+async fn acls(cluster: &mut Cluster, file: &mut File, previous: &State) -> Result<Vec<String>, ToolError> {
+    let mut kept = Vec::new();
+    if file.acls.is_empty() {
+        return Ok(kept);
+    }
+    let present = acl::all(cluster).await.map_err(|error| error.context("the ACLs"))?;
+    file.acls.retain(|acl, _| {
+        let is_new = !previous.entries.contains_key(&acl_name(acl));
+        if !is_new && present.binary_search(acl).is_err() {
+            kept.push(format!("{} stays removed, although the file has it; {CHANGED_SINCE}", acl_name(acl)));
+        }
+        is_new
+    });
+    Ok(kept)
+}
+
+async fn rules(cluster: &mut Cluster, file: &mut File, previous: &State) -> Result<Vec<String>, ToolError> {
+    let mut kept = Vec::new();
+    if file.rules.is_empty() {
+        return Ok(kept);
+    }
+    let present = rule::stored(cluster).await.map_err(|error| error.context("the rules"))?;
+    file.rules.retain(|name, (_, rule)| {
+        let is_edited = previous.value(&format!("rule {name}"), RULE) != Some(&rule.to_string());
+        if !is_edited && !rules::is_same(present.get(name), rule) {
+            kept.push(format!("rule {name} stays as it is, although the file differs; {CHANGED_SINCE}"));
+        }
+        is_edited
+    });
+    Ok(kept)
+}
