@@ -58,6 +58,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
 .with_activity(node.record_activity())
                         .with_clients(node.clients())
                         .with_mirrors(node.has_mirrors())
+                        .with_controller(node.has_controller())
                         .with_changes(Arc::new(move || history.latest()));
                     node.serve_console(Arc::new(console));
                 }

@@ -140,9 +140,11 @@ fn result_card(visit: &Visit<'_>, action: &Action, report: &Report) -> Markup {
     let request = visit.request;
     let (is_confirmed, has_failed) = (is_confirmed(request), report.has_failures());
     let (next, address) = action.next.as_ref().unwrap_or(&action.back);
+    let is_risky = action.warning.is_some() || !report.warnings().is_empty();
     let content = html! {
         @if !has_failed { (outcome::changes(&action.changes)) }
         (outcome::details(report))
+        (outcome::warnings(report))
         @if let Some(warning) = action.warning.as_ref().filter(|_| !is_confirmed && !has_failed) {
             (layout::notice(Tone::Warn, html! { (warning) }))
         }
@@ -152,7 +154,7 @@ fn result_card(visit: &Visit<'_>, action: &Action, report: &Report) -> Markup {
                 @if is_confirmed { a.button.primary href=(address) { "Go to " (next) } } @else {
                     form method="post" action=(request.path) {
                         (forms::hidden(&layout::parameters(request, &["preview"])))
-                        button class=(if action.warning.is_some() { "danger" } else { "primary" }) { (action.title) }
+                        button class=(if is_risky { "danger" } else { "primary" }) { (action.title) }
                     }
                     (layout::button("Cancel", &action.back.1))
                 }

@@ -1,6 +1,7 @@
 //! `ottla acl` (`AclCommand`).
 
 pub mod arguments;
+pub mod reach;
 pub mod why;
 
 use client::cluster::Cluster;
@@ -164,6 +165,9 @@ async fn read(cluster: &mut Cluster, filter: &AclFilter) -> Result<Vec<Acl>, Too
 async fn add(cluster: &mut Cluster, args: &AddArgs, is_dry_run: bool) -> Result<Report, ToolError> {
     let acls = args.acls().map_err(ToolError::Usage)?;
     let mut changes = Changes::new(is_dry_run);
+    for acl in &acls {
+        changes.warn(reach::warning(acl));
+    }
     if is_dry_run {
         let right = crate::rights::alter_cluster(cluster).await;
         for acl in &acls {

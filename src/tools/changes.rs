@@ -3,7 +3,9 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::consequences::{Forecast, Removal};
 use crate::error::{ErrorReport, ToolError};
+use crate::interruption;
 use crate::report::{Report, lines};
 
 /// The outcome of a command for each resource that it changes.
@@ -12,10 +14,16 @@ pub struct Changes {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
     changes: Vec<Change>,
+    /// The records that the changes remove, for each topic that is deleted or trimmed, or will keep less.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    removals: Vec<Removal>,
+    /// Other consequences that may be unexpected.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// The result for one resource.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 struct Change {
     /// The resource name, such as a topic name.
     name: String,
@@ -30,13 +38,28 @@ struct Change {
 impl Changes {
     /// Creates an empty list of results.
     pub fn new(is_dry_run: bool) -> Self {
-        Self { is_dry_run, changes: Vec::new() }
+        Self { is_dry_run, changes: Vec::new(), removals: Vec::new(), warnings: Vec::new() }
     }
 
     /// Records the result for one resource.
     pub fn add(&mut self, name: impl Into<String>, result: Result<(), ToolError>) {
         let error = result.as_ref().err().map(ErrorReport::from);
-        self.changes.push(Change { name: name.into(), error, skipped: None });
+        let change = Change { name: name.into(), error, skipped: None };
+        if !self.is_dry_run {
+            interruption::record_change(|so_far| so_far.changes.push(change.clone()));
+        }
+        self.changes.push(change);
+    }
+
+    /// Records what the changes remove.
+    pub fn add_forecast(&mut self, forecast: &Forecast) {
+        self.removals.extend(forecast.removals());
+        self.warnings.extend(forecast.warning());
+    }
+
+    /// Records a warning, if there is one.
+    pub fn warn(&mut self, warning: Option<String>) {
+        self.warnings.extend(warning);
     }
 
     /// Records that a resource needs no change.
@@ -61,6 +84,8 @@ impl Changes {
             [] => "nothing to do\n".to_owned(),
             changes => lines(changes.iter().map(line)),
         };
-        Report::new(text, self).failed_if(self.changes.iter().any(|change| change.error.is_some()))
+        let removals = self.removals.iter().filter_map(|removal| removal.warning(self.is_dry_run));
+        let report = Report::new(text, self).with_warnings(removals.chain(self.warnings.iter().cloned()));
+        report.failed_if(self.changes.iter().any(|change| change.error.is_some()))
     }
 }

@@ -14,13 +14,15 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
+use crate::consequences::Forecast;
 use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;
 use crate::report::{Report, Table};
 pub use diff::{ComparedConfig, compared};
 pub use resource::{
-    Configs, Resource, ResourceType, alter, describe, describe_all, describe_each, describe_visible, values,
+    Configs, Resource, ResourceType, alter, alter_all, describe, describe_all, describe_each, describe_visible,
+    of_bootstrap_broker, values,
 };
 
 /// The commands of `ottla config`.
@@ -265,13 +267,25 @@ async fn change(
     changes: &[(String, Option<String>)],
     is_dry_run: bool,
 ) -> Result<Report, ToolError> {
+    let all = resources.iter().map(|resource| (resource.clone(), changes.to_vec())).collect();
+    let mut forecast = Forecast::of_configs(cluster, &all).await;
     let mut results = Changes::new(is_dry_run);
+    let mut is_any_changed = false;
     for resource in resources {
         if changes.is_empty() {
             results.skip(resource.to_string(), "the file has no settings");
             continue;
         }
-        results.add(resource.to_string(), change_one(cluster, resource, changes, is_dry_run).await);
+        let result = change_one(cluster, resource, changes, is_dry_run).await;
+        if result.is_ok() {
+            is_any_changed = true;
+        } else if resource.kind == ResourceType::Topic {
+            forecast.forget_topic(&resource.name);
+        }
+        results.add(resource.to_string(), result);
+    }
+    if is_any_changed {
+        results.add_forecast(&forecast);
     }
     Ok(results.report("changed"))
 }

@@ -19,11 +19,13 @@ mod commands;
 mod completion;
 mod configs;
 mod connect;
+mod consequences;
 mod consume;
 mod error;
 mod escapes;
 mod group;
 mod input;
+mod interruption;
 mod inventory;
 #[cfg(test)]
 mod json_schemas;
@@ -40,6 +42,7 @@ pub mod queries;
 mod quota;
 mod report;
 mod rights;
+mod rule;
 mod schema;
 mod selection;
 mod system_properties;
@@ -64,7 +67,7 @@ pub use error::print_usage_error;
 pub use escapes::shell_word;
 pub use input::{server_properties, without_mark};
 pub use log::verify::MetadataCheck;
-pub use printable::printable;
+pub use printable::{has_login, printable};
 pub use system_properties::SystemProperties;
 
 /// The tools.
@@ -80,9 +83,9 @@ pub enum Tool {
     Consume(Single<consume::ConsumeArgs>),
     /// Lists, registers, checks, compares, deletes and copies the schemas of a schema registry.
     Schema(Single<schema::SchemaArgs>),
-    /// Creates and changes topics, configurations, ACLs and quotas to match a YAML file.
+    /// Creates and changes topics, configurations, ACLs, quotas and rules to match YAML files.
     Apply(Single<apply::ApplyArgs>),
-    /// Prints the topics, configurations, ACLs and quotas of a cluster, as a file for `apply`.
+    /// Prints the topics, configurations, ACLs, quotas and rules of a cluster, as a file for `apply`.
     Export(Single<apply::export::ExportArgs>),
     /// Prints a shell completion script for commands, options, topic names and group names.
     Completion(completion::CompletionArgs),
@@ -94,7 +97,7 @@ pub enum Tool {
     Config(WithOptions<configs::Command>),
     /// Lists partitions, reassigns and verifies their replicas, and elects leaders.
     Partition(WithOptions<partition::Command>),
-    /// Lists brokers, and drains them of replicas.
+    /// Lists brokers, checks whether they can stop, and drains them of replicas.
     Broker(WithOptions<broker::Command>),
     /// Lists, adds and removes SCRAM users.
     User(WithOptions<user::Command>),
@@ -102,6 +105,8 @@ pub enum Tool {
     Acl(WithOptions<acl::Command>),
     /// Lists, sets and removes client quotas.
     Quota(WithOptions<quota::Command>),
+    /// Lists, sets and deletes the rules that topics must follow.
+    Rule(WithOptions<rule::Command>),
     /// Creates, lists, renews and expires delegation tokens.
     Token(WithOptions<token::Command>),
     /// Checks whether a Kafka cluster can move to Ottla.
@@ -134,6 +139,7 @@ impl Tool {
             Self::User(user) => user.run(),
             Self::Acl(acl) => acl.run(),
             Self::Quota(quota) => quota.run(),
+            Self::Rule(rule) => rule.run(),
             Self::Token(token) => token.run(),
             Self::Migrate(migrate) => migrate.run_as(|command| migrate::Migrate(command, startup_check)),
             Self::Mirror(mirror) => mirror.run(),

@@ -162,13 +162,7 @@ async fn read(cluster: &mut Cluster, entity: &EntityArgs, is_strict: bool) -> Re
     let mut quotas = Vec::new();
     for entry in response.entries.unwrap_or_default() {
         for value in &entry.values {
-            let part = |part: &kafka_protocol::messages::describe_client_quotas_response::EntityData| EntityPart {
-                kind: part.entity_type.to_string(),
-                name: part.entity_name.as_ref().map(|name| name.to_string()),
-            };
-            let mut entity: Vec<EntityPart> = entry.entity.iter().map(part).collect();
-            // Sort in descending order, so that `user` comes before `client-id`.
-            entity.sort_by(|a, b| b.cmp(a));
+            let entity = entity_of(entry.entity.iter().map(|part| (&*part.entity_type, part.entity_name.as_deref())));
             quotas.push(ListedQuota { entity, key: value.key.to_string(), value: value.value });
         }
     }
@@ -187,10 +181,14 @@ async fn alter(
     if parts.is_empty() {
         return Err(ToolError::Usage("specify --user, --client, --ip, or one of the --*-defaults options".to_owned()));
     }
-    let part = |(kind, name): (&str, Option<&str>)| EntityPart { kind: kind.to_owned(), name: name.map(str::to_owned) };
-    let entity: Entity = parts.into_iter().map(part).collect();
+    let entity = entity_of(parts);
     let mut changes = Changes::new(is_dry_run);
-    changes.add(describe(&entity), change(cluster, &entity, &quotas, is_dry_run).await?);
+    if quotas.iter().any(|(_, value)| value.is_some()) {
+        changes.warn(warning(&entity));
+    }
+    let name = describe(&entity);
+    let results = change_all(cluster, &[(entity, quotas)], is_dry_run).await?;
+    changes.add(name, results.into_iter().collect());
     Ok(changes.report(past_tense_verb))
 }
 
@@ -203,26 +201,61 @@ pub async fn all(cluster: &mut Cluster) -> Result<BTreeMap<Entity, BTreeMap<Stri
     Ok(all)
 }
 
-/// Sets quotas, or removes those that are `None`. The inner result is the cluster's answer.
-pub async fn change(
+/// The new quotas of an entity; `None` removes one.
+pub type QuotaChanges = (Entity, Vec<(String, Option<f64>)>);
+
+/// Changes the quotas of several entities in one request, and returns their results in order.
+pub async fn change_all(
     cluster: &mut Cluster,
-    entity: &[EntityPart],
-    quotas: &[(String, Option<f64>)],
+    changes: &[QuotaChanges],
     is_dry_run: bool,
-) -> Result<Result<(), ToolError>, ToolError> {
+) -> Result<Vec<Result<(), ToolError>>, ToolError> {
     let part = |part: &EntityPart| {
         EntityData::default().with_entity_type(string(&part.kind)).with_entity_name(part.name.as_deref().map(string))
     };
     let operation = |(key, value): &(String, Option<f64>)| {
         OpData::default().with_key(string(key)).with_value(value.unwrap_or_default()).with_remove(value.is_none())
     };
-    let entry = EntryData::default()
-        .with_entity(entity.iter().map(part).collect())
-        .with_ops(quotas.iter().map(operation).collect());
-    let request = AlterClientQuotasRequest::default().with_entries(vec![entry]).with_validate_only(is_dry_run);
-    let result = cluster.call(&request).await?.entries.pop();
-    let result = result.ok_or_else(|| ToolError::Connection(format!("the response lacks {}", describe(entity))))?;
-    Ok(error::check(result.error_code, result.error_message.as_deref()))
+    let entries = changes.iter().map(|(entity, quotas)| {
+        let entry = EntryData::default().with_entity(entity.iter().map(part).collect());
+        entry.with_ops(quotas.iter().map(operation).collect())
+    });
+    let request = AlterClientQuotasRequest::default().with_entries(entries.collect()).with_validate_only(is_dry_run);
+    let mut results = BTreeMap::new();
+    for entry in cluster.call(&request).await?.entries {
+        let entity = entity_of(entry.entity.iter().map(|part| (&*part.entity_type, part.entity_name.as_deref())));
+        results.insert(entity, error::check(entry.error_code, entry.error_message.as_deref()));
+    }
+    let lacks = |entity| Err(ToolError::Connection(format!("the response lacks {}", describe(entity))));
+    Ok(changes.iter().map(|(entity, _)| results.remove(entity).unwrap_or_else(|| lacks(entity))).collect())
+}
+
+/// Returns the entity with these types and names.
+fn entity_of<'a>(parts: impl IntoIterator<Item = (&'a str, Option<&'a str>)>) -> Entity {
+    let part = |(kind, name): (&str, Option<&str>)| EntityPart { kind: kind.to_owned(), name: name.map(str::to_owned) };
+    let mut entity = Entity::from_iter(parts.into_iter().map(part));
+    // Sort in descending order, so that `user` comes before `client-id`.
+    entity.sort_by(|a, b| b.cmp(a));
+    entity
+}
+
+/// Returns a warning for an entity that almost certainly matches no client. Brokers store it, as Kafka's do.
+pub fn warning(entity: &[EntityPart]) -> Option<String> {
+    let reason = entity.iter().find_map(|part| {
+        let name = part.name.as_deref()?;
+        if name.contains('*') || name == "<default>" {
+            Some("a name matches only itself; quotas have no patterns, but there are defaults for all users, clients or addresses")
+        } else if part.kind == "user" && name.starts_with("User:") {
+            Some("unlike an ACL, a quota names a user without User:")
+        } else if part.kind == "ip" && name.parse().is_ok_and(|address: std::net::IpAddr| address.is_unspecified()) {
+            Some("no client has this address; there is a default for all addresses")
+        } else if name.trim() != name {
+            Some("the name starts or ends with white space, which a client's must have too")
+        } else {
+            None
+        }
+    })?;
+    Some(format!("quotas of {}: {reason}", describe(entity)))
 }
 
 /// Formats a quota entity for display.

@@ -21,6 +21,8 @@ pub struct Report {
     json: Value,
     has_failures: bool,
     missing: Vec<Missing>,
+    /// What the user may not expect of a change. They go to stderr, so that scripts can go on reading stdout.
+    warnings: Vec<String>,
     /// The error that ended the command midway.
     error: Option<ToolError>,
 }
@@ -56,13 +58,14 @@ impl Report {
             json,
             has_failures: false,
             missing: Vec::new(),
+            warnings: Vec::new(),
             error: None,
         }
     }
 
     /// Returns an empty report, for a command that has already printed its output.
     pub fn printed() -> Self {
-        Self { text: String::new(), json: Value::Null, has_failures: false, missing: Vec::new(), error: None }
+        Self::new("", &())
     }
 
     /// Records whether any part of the command failed. If so, the exit code is 1.
@@ -102,6 +105,17 @@ impl Report {
         Self { missing, ..self }
     }
 
+    /// Adds warnings to the text. The JSON object must have the same facts.
+    pub fn with_warnings(mut self, warnings: impl IntoIterator<Item = String>) -> Self {
+        self.warnings.extend(warnings);
+        self
+    }
+
+    /// Returns the warnings, such as how many records a change removes.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
     /// Returns what the output lacks.
     pub fn missing(&self) -> &[Missing] {
         &self.missing
@@ -122,7 +136,7 @@ impl Report {
         &self.json
     }
 
-    /// Prints the output to stdout. What is missing goes to stderr, unless it is part of a JSON object.
+    /// Prints the output to stdout. Warnings and what is missing go to stderr, unless they are part of a JSON object.
     ///
     /// # Errors
     /// As for [`write_stdout`].
@@ -131,6 +145,9 @@ impl Report {
             return print_json(&self.json);
         }
         print(&self.text)?;
+        for warning in &self.warnings {
+            note(format!("warning: {warning}"));
+        }
         note_missing(&self.missing);
         if let Some(error) = &self.error {
             error.print(false);
@@ -189,6 +206,22 @@ fn write_stderr(text: &str) {
 /// Returns one line for each item, with its control characters escaped.
 pub fn lines(items: impl IntoIterator<Item = impl Display>) -> String {
     items.into_iter().map(|item| printable(&item.to_string()) + "\n").collect()
+}
+
+/// Returns a number with its noun, such as `1 record` or `2 records`.
+pub fn counted(count: impl Display, noun: &str) -> String {
+    let count = count.to_string();
+    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
+}
+
+/// Lists the first ten items, and counts the others.
+pub fn first_few(items: impl IntoIterator<Item = impl Display>) -> String {
+    let mut items = items.into_iter();
+    let first = Vec::from_iter(items.by_ref().take(10).map(|item| item.to_string())).join(", ");
+    match items.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
 }
 
 /// A text table: left-aligned columns, two spaces between them, `-` for an empty cell.

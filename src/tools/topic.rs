@@ -19,7 +19,7 @@ use crate::error::{self, ToolError};
 use crate::options::ClusterCommand;
 use crate::patterns::TopicArguments;
 use crate::report::{Report, Table};
-pub use alter::{Outcomes, add_partitions, delete_all};
+pub use alter::{Outcomes, delete_all, grow_all};
 
 /// The commands of `ottla topic`.
 #[derive(Debug, clap::Subcommand)]

@@ -6,9 +6,9 @@ use tools::queries::Report;
 use web::StatusCode;
 
 use crate::layout::table::Table;
-use crate::layout::{self, format};
+use crate::layout::{self, Tone, format};
 
-/// The maximum number of partitions that are listed.
+/// The maximum number of partitions or warnings that are listed.
 const MAX_ROWS: usize = 200;
 
 /// Returns the status of a report with failures.
@@ -32,6 +32,17 @@ pub fn changes(changes: &[(String, Markup, Markup)]) -> Markup {
         .text("Old", |(_, old, _)| html! { div.setting.old { (old) } })
         .text("New", |(.., new)| html! { div.setting.changed { (new) } });
     html! { @if !changes.is_empty() { (table.all(changes)) } }
+}
+
+/// Renders the consequences of a change, such as the records that it removes.
+pub fn warnings(report: &Report) -> Markup {
+    let warnings = report.warnings();
+    html! {
+        @for warning in warnings.iter().take(MAX_ROWS) { (layout::notice(Tone::Warn, html! { (warning) })) }
+        @if warnings.len() > MAX_ROWS {
+            (layout::empty(format!("And {} more.", format::count(warnings.len() - MAX_ROWS))))
+        }
+    }
 }
 
 /// Renders offsets and moves as a table, and any other report as its text.

@@ -11,6 +11,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsRe
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use model::ErrorCode;
 
+use crate::consequences::ConfigChanges;
 use crate::error::{self, ToolError};
 
 /// The maximum number of resources per DescribeConfigs request.
@@ -176,6 +177,12 @@ pub async fn describe(
     Ok(described.into_iter().map(values).collect())
 }
 
+/// Returns a setting of the bootstrap broker; `None` if the client may not see it, or the broker does not respond.
+pub async fn of_bootstrap_broker(cluster: &mut Cluster, key: &str) -> Option<DescribeConfigsResourceResult> {
+    let broker = Resource::broker(cluster.bootstrap_id().await.ok()??);
+    describe_all(cluster, &[broker], Some(&[key])).await.ok()?.pop()?.pop()
+}
+
 /// Returns the values by key, omitting null and secret values.
 pub fn values(configs: Vec<DescribeConfigsResourceResult>) -> Configs {
     let value = |config: DescribeConfigsResourceResult| Some((config.name.to_string(), config.value?.to_string()));
@@ -192,23 +199,43 @@ pub async fn alter(
     changes: &[(String, Option<String>)],
     is_dry_run: bool,
 ) -> Result<(), ToolError> {
+    let results = alter_all(cluster, &vec![(resource.clone(), changes.to_vec())], is_dry_run).await?;
+    results.into_iter().collect()
+}
+
+/// Works like [`alter`] for several resources in one request, and returns their results in order. A single broker must
+/// be the only resource.
+///
+/// # Errors
+/// The broker does not respond.
+pub async fn alter_all(
+    cluster: &mut Cluster,
+    changes: &ConfigChanges,
+    is_dry_run: bool,
+) -> Result<Vec<Result<(), ToolError>>, ToolError> {
+    let Some((first, _)) = changes.first() else { return Ok(Vec::new()) };
     let config = |(key, value): &(String, Option<String>)| {
         AlterableConfig::default()
             .with_name(string(key))
             .with_config_operation(if value.is_some() { 0 } else { 1 })
             .with_value(value.as_deref().map(string))
     };
-    let altered = AlterConfigsResource::default()
-        .with_resource_type(resource.kind as i8)
-        .with_resource_name(string(&resource.name))
-        .with_configs(changes.iter().map(config).collect());
+    let altered = changes.iter().map(|(resource, values)| {
+        AlterConfigsResource::default()
+            .with_resource_type(resource.kind as i8)
+            .with_resource_name(string(&resource.name))
+            .with_configs(values.iter().map(config).collect())
+    });
     let request =
-        IncrementalAlterConfigsRequest::default().with_resources(vec![altered]).with_validate_only(is_dry_run);
-    let response = match resource.broker_id()? {
+        IncrementalAlterConfigsRequest::default().with_resources(altered.collect()).with_validate_only(is_dry_run);
+    let response = match first.broker_id()? {
         Some(id) => cluster.call_broker(id, &request).await?,
         None => cluster.call(&request).await?,
     };
-    let result = response.responses.first();
-    let result = result.ok_or_else(|| ToolError::Connection(format!("the response lacks {resource}")))?;
-    error::check(result.error_code, result.error_message.as_deref())
+    let results = BTreeMap::from_iter(response.responses.iter().map(|it| ((it.resource_type, &*it.resource_name), it)));
+    let result = |resource: &Resource| match results.get(&(resource.kind as i8, resource.name.as_str())) {
+        Some(result) => error::check(result.error_code, result.error_message.as_deref()),
+        None => Err(ToolError::Connection(format!("the response lacks {resource}"))),
+    };
+    Ok(changes.iter().map(|(resource, _)| result(resource)).collect())
 }

@@ -226,7 +226,7 @@ mod tests {
                 return encode(&topic_configs(deleted), version);
             }
             ALTERED.fetch_add(1, Ordering::SeqCst);
-            let result = AlterConfigsResourceResponse::default();
+            let result = AlterConfigsResourceResponse::default().with_resource_type(4).with_resource_name("1".into());
             encode(&IncrementalAlterConfigsResponse::default().with_responses(vec![result]), version)
         };
         let previous = PreviousRates(BTreeMap::from([(1, Configs::new())]));

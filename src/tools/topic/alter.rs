@@ -3,26 +3,21 @@
 use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
-use client::protocol::{string, topic_name};
+use client::protocol::topic_name;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest};
-use model::ErrorCode;
+use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest};
 use model::acl::AclOperation;
+use model::{ErrorCode, InternalTopic};
 
-use super::describe::TOPIC_RESOURCE;
 use crate::changes::Changes;
 use crate::completion;
 use crate::configs::{self, Resource};
+use crate::consequences::{ConfigChanges, Forecast};
 use crate::error::{self, ToolError};
 use crate::report::Report;
-use crate::rights;
-
-/// `AlterConfigOp.OpType.SET`.
-const SET: i8 = 0;
-/// `AlterConfigOp.OpType.DELETE`.
-const DELETE: i8 = 1;
+use crate::schema::client::has_registry;
+use crate::{rights, rule};
 
 /// The options of `ottla topic alter`.
 #[derive(Debug, clap::Args)]
@@ -64,14 +59,18 @@ pub type Outcomes = BTreeMap<String, Result<(), ToolError>>;
 pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, ToolError> {
     let mut outcomes: Outcomes = args.topics.iter().map(|topic| (topic.clone(), Ok(()))).collect();
     let has_configs = !args.config.is_empty() || !args.delete_config.is_empty();
+    let mut forecast = Forecast::default();
+    let mut is_any_configured = false;
     if has_configs {
-        outcomes.extend(add_partitions(cluster, args.partitions, succeeded(&outcomes), true).await?);
-        let topics = succeeded(&outcomes);
-        if !topics.is_empty() {
-            for resource in cluster.call(&config_changes(args, &topics)).await?.responses {
-                let outcome = error::check(resource.error_code, resource.error_message.as_deref());
-                outcomes.insert(resource.resource_name.to_string(), outcome);
+        outcomes.extend(add_partitions(cluster, args.partitions, &succeeded(&outcomes), true).await?);
+        let changes = config_changes(args, &succeeded(&outcomes));
+        forecast = Forecast::of_configs(cluster, &changes).await;
+        for ((topic, _), outcome) in changes.iter().zip(configs::alter_all(cluster, &changes, args.dry_run).await?) {
+            match outcome {
+                Ok(()) => is_any_configured = true,
+                Err(_) => forecast.forget_topic(&topic.name),
             }
+            outcomes.insert(topic.name.clone(), outcome);
         }
     }
     let is_half_done = has_configs && !args.dry_run;
@@ -79,7 +78,7 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
         true => error.context("the configuration was changed, but adding partitions failed"),
         false => error,
     };
-    let added = match add_partitions(cluster, args.partitions, succeeded(&outcomes), args.dry_run).await {
+    let added = match add_partitions(cluster, args.partitions, &succeeded(&outcomes), args.dry_run).await {
         Err(error) if is_half_done => {
             succeeded(&outcomes).into_iter().map(|topic| (topic, Err(error.clone()))).collect()
         }
@@ -88,6 +87,9 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
     outcomes.extend(added.into_iter().map(|(topic, outcome)| (topic, outcome.map_err(explain))));
     let mut changes = Changes::new(args.dry_run);
     outcomes.into_iter().for_each(|(topic, outcome)| changes.add(topic, outcome));
+    if is_any_configured {
+        changes.add_forecast(&forecast);
+    }
     Ok(changes.report("altered"))
 }
 
@@ -96,15 +98,24 @@ fn succeeded(outcomes: &Outcomes) -> Vec<String> {
 }
 
 /// Raises the number of partitions to `count`, if there is one.
-pub async fn add_partitions(
+async fn add_partitions(
     cluster: &mut Cluster,
     count: Option<i32>,
-    topics: Vec<String>,
+    topics: &[String],
     is_dry_run: bool,
 ) -> Result<Outcomes, ToolError> {
-    let Some(count) = count.filter(|_| !topics.is_empty()) else { return Ok(Outcomes::new()) };
-    let topic = |name: &String| {
-        CreatePartitionsTopic::default().with_name(topic_name(name)).with_count(count).with_assignments(None)
+    match count {
+        Some(count) if !topics.is_empty() => {
+            grow_all(cluster, &Vec::from_iter(topics.iter().map(|topic| (topic.as_str(), count))), is_dry_run).await
+        }
+        _ => Ok(Outcomes::new()),
+    }
+}
+
+/// Raises the number of partitions of each topic to its count.
+pub async fn grow_all(cluster: &mut Cluster, topics: &[(&str, i32)], is_dry_run: bool) -> Result<Outcomes, ToolError> {
+    let topic = |(name, count): &(&str, i32)| {
+        CreatePartitionsTopic::default().with_name(topic_name(name)).with_count(*count).with_assignments(None)
     };
     let request = CreatePartitionsRequest::default()
         .with_topics(topics.iter().map(topic).collect())
@@ -114,42 +125,41 @@ pub async fn add_partitions(
     Ok(results.map(|it| (it.name.to_string(), error::check(it.error_code, it.error_message.as_deref()))).collect())
 }
 
-fn config_changes(args: &AlterArgs, topics: &[String]) -> IncrementalAlterConfigsRequest {
-    let config = |name: &str, operation, value: Option<&str>| {
-        AlterableConfig::default()
-            .with_name(string(name))
-            .with_config_operation(operation)
-            .with_value(value.map(string))
-    };
-    let set = args.config.iter().map(|(name, value)| config(name, SET, Some(value)));
-    let deleted = args.delete_config.iter().map(|name| config(name, DELETE, None));
-    let configs: Vec<AlterableConfig> = set.chain(deleted).collect();
-    let resource = |topic: &String| {
-        AlterConfigsResource::default()
-            .with_resource_type(TOPIC_RESOURCE)
-            .with_resource_name(string(topic))
-            .with_configs(configs.clone())
-    };
-    let resources = topics.iter().map(resource).collect();
-    IncrementalAlterConfigsRequest::default().with_resources(resources).with_validate_only(args.dry_run)
+fn config_changes(args: &AlterArgs, topics: &[String]) -> ConfigChanges {
+    let set = args.config.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
+    let values = Vec::from_iter(set.chain(args.delete_config.iter().map(|name| (name.clone(), None))));
+    topics.iter().map(|topic| (Resource::topic(topic), values.clone())).collect()
 }
 
 /// Fails if a broker has `delete.topic.enable=false`. Passes if the client may not see that setting.
 async fn check_deletion_enabled(cluster: &mut Cluster) -> Result<(), ToolError> {
     const KEY: &str = "delete.topic.enable";
-    let broker = Resource::broker(cluster.bootstrap_id().await?.unwrap_or_default());
-    let described = configs::describe(cluster, &[broker], Some(&[KEY])).await.unwrap_or_default();
-    match described.iter().any(|configs| configs.get(KEY).is_some_and(|value| value == "false")) {
-        true => Err(ToolError::kafka(ErrorCode::TopicDeletionDisabled, format!("{KEY} is false"))),
-        false => Ok(()),
+    match configs::of_bootstrap_broker(cluster, KEY).await {
+        Some(config) if config.value.as_deref() == Some("false") => {
+            Err(ToolError::kafka(ErrorCode::TopicDeletionDisabled, format!("{KEY} is false")))
+        }
+        _ => Ok(()),
     }
 }
 
+/// Fails for the topic of the brokers' schema registry.
+async fn check_not_of_registry(cluster: &mut Cluster, topic: &str) -> Result<(), ToolError> {
+    if topic == InternalTopic::Schemas.name() && has_registry(cluster).await? {
+        return Err(ToolError::kafka(ErrorCode::PolicyViolation, "it has the schemas of the brokers' registry"));
+    }
+    Ok(())
+}
+
 pub async fn delete(cluster: &mut Cluster, args: &DeleteArgs) -> Result<Report, ToolError> {
+    let mut forecast = Forecast::of_deletion(cluster, &args.topics).await;
     let mut changes = Changes::new(args.dry_run);
     for (topic, outcome) in delete_all(cluster, &args.topics, args.dry_run).await? {
+        if outcome.is_err() {
+            forecast.forget_topic(&topic);
+        }
         changes.add(topic, outcome);
     }
+    changes.add_forecast(&forecast);
     Ok(changes.report("deleted"))
 }
 
@@ -159,7 +169,9 @@ pub async fn delete_all(cluster: &mut Cluster, topics: &[String], is_dry_run: bo
         let enabled = check_deletion_enabled(cluster).await;
         for topic in topics {
             let right = rights::on_topic(cluster, topic, AclOperation::Delete).await;
-            outcomes.insert(topic.clone(), enabled.clone().and(right));
+            let unused = check_not_of_registry(cluster, topic).await;
+            let unprotected = rule::check_deletion(cluster, topic).await;
+            outcomes.insert(topic.clone(), enabled.clone().and(right).and(unused).and(unprotected));
         }
         return Ok(outcomes);
     }

@@ -20,7 +20,7 @@ use crate::error::{self, ToolError};
 use crate::report::{Report, Table, lines};
 
 /// `ConfigResource.Type.TOPIC`.
-pub const TOPIC_RESOURCE: i8 = 2;
+const TOPIC_RESOURCE: i8 = 2;
 /// `DescribeConfigsResponse.ConfigSource.DEFAULT_CONFIG`.
 const DEFAULT_CONFIG: i8 = 5;
 

@@ -16,10 +16,11 @@ use serde::Deserialize;
 use crate::changes::Changes;
 use crate::completion;
 use crate::configs::{self, Resource};
+use crate::consequences::Forecast;
 use crate::error::ToolError;
 use crate::report::Report;
-use crate::rights;
 use crate::selection::{self, TopicPartitions};
+use crate::{rights, rule};
 
 /// In a DeleteRecords request, this offset stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
@@ -66,13 +67,23 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
             leaders::at(&selected, args.to_offset.unwrap_or(HIGH_WATERMARK))
         }
     };
+    let mut forecast = Forecast::of_trim(cluster, &offsets).await;
+    let results = if args.dry_run { check(cluster, &offsets).await? } else { delete(cluster, &offsets).await? };
     let mut changes = Changes::new(args.dry_run);
-    if args.dry_run {
-        for (partition, result) in check(cluster, &offsets).await? {
-            changes.add(partition.to_string(), result);
+    for (partition, result) in results {
+        if result.is_err() {
+            forecast.forget_partition(&partition);
         }
-        return Ok(changes.report("trimmed"));
+        changes.add(partition.to_string(), result);
     }
+    changes.add_forecast(&forecast);
+    Ok(changes.report("trimmed"))
+}
+
+async fn delete(
+    cluster: &mut Cluster,
+    offsets: &BTreeMap<TopicPartition, i64>,
+) -> Result<BTreeMap<TopicPartition, Result<(), ToolError>>, ToolError> {
     let timeout_ms = cluster.timeout_ms();
     let build_request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topic = |(topic, partitions): (TopicName, Vec<i32>)| {
@@ -95,8 +106,16 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
         results.collect()
     };
     let results = leaders::call_leaders(cluster, offsets.keys().cloned(), build_request, parse_response).await?;
-    results.into_iter().for_each(|(partition, result)| changes.add(partition.to_string(), result.map_err(Into::into)));
-    Ok(changes.report("trimmed"))
+    let mut explained = BTreeMap::new();
+    for (partition, result) in results {
+        let mut result = result.map_err(ToolError::from);
+        // The response has no room for the name of a rule.
+        if result.as_ref().is_err_and(|error| error.is(ErrorCode::PolicyViolation)) {
+            result = rule::check_trim(cluster, &partition.topic).await.and(result);
+        }
+        explained.insert(partition, result);
+    }
+    Ok(explained)
 }
 
 /// Returns what DeleteRecords would answer for each partition.
@@ -125,6 +144,7 @@ async fn check_topic(cluster: &mut Cluster, topic: &TopicName) -> Result<(), Too
     if super::is_internal(topic) {
         return Err(ToolError::kafka(ErrorCode::InvalidTopicException, "internal topics cannot be trimmed"));
     }
+    rule::check_trim(cluster, topic).await?;
     let described = configs::describe_visible(cluster, &[Resource::topic(topic)], Some(&["cleanup.policy"])).await?;
     // An empty policy allows it too (KIP-1161).
     let forbids = |policy: &str| policy.contains("compact") && !policy.contains("delete");

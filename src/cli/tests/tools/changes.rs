@@ -134,7 +134,7 @@ async fn patterns_select_topics_on_the_command_line_only() {
     let cluster = tools::queries::Cluster::open(vec![shell.address()], Default::default()).await.unwrap();
     let from_console = tools::queries::run(cluster, &["topic", "delete", "*"].map(str::to_owned)).await.unwrap();
     assert!(from_console.has_failures());
-    assert_eq!(shell.ok("ottla topic delete '*' a.1"), "a.1: deleted\na.2: deleted\nab1: deleted\n");
+    assert_eq!(shell.ok("ottla topic delete '*' a.1 2> notes"), "a.1: deleted\na.2: deleted\nab1: deleted\n");
     shell.running.stop().await.unwrap();
 }
 
@@ -146,7 +146,7 @@ async fn files_may_be_pipes_and_come_from_any_editor() {
     shell.write("offsets.csv", "\u{feff}g,t,0,2\rg,t,1,1\r");
     assert_eq!(shell.ok("ottla group seek g --from-file - --export < offsets.csv"), "t,0,2\nt,1,1\n");
     shell.write("trim.json", "\u{feff}{\"partitions\": [{\"topic\": \"t\", \"partition\": 0, \"offset\": 1}]}");
-    assert_eq!(shell.ok("ottla topic trim --offset-json-file <(cat trim.json)"), "t-0: trimmed\n");
+    assert_eq!(shell.ok("ottla topic trim --offset-json-file <(cat trim.json) 2> notes"), "t-0: trimmed\n");
     shell.write("dump.json", "\u{feff}{\"value\": \"e\"}\r\n");
     assert_eq!(shell.ok("ottla produce t --from-json < dump.json"), "t: 1 records written\n");
     shell.fails("ottla group seek g t --by-duration P1M", "no months");

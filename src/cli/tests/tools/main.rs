@@ -1,12 +1,16 @@
 //! Runs the commands of `ottla` against a broker.
 
 mod apply;
+mod apply_together;
+mod can_stop;
 mod changes;
 mod commands;
 mod connecting;
+mod consequences;
 mod dropped;
 mod files;
 mod groups;
+mod interruptions;
 mod json;
 mod logs;
 mod migrate;
@@ -22,12 +26,14 @@ mod registry;
 mod routes;
 mod run;
 mod schema;
+mod secrets;
 mod share_groups;
 mod shell;
 mod stand_ins;
 mod startup;
 #[path = "../../../broker/test_port.rs"]
 mod test_port;
+mod warnings;
 
 use std::path::Path;
 

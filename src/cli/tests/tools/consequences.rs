@@ -1,0 +1,87 @@
+//! A change says which records it removes, and who has not read them.
+
+use serde_json::{Value, json};
+
+use super::shell::Shell;
+
+/// Gives the topic `t` 60 records that are three days old and 40 new ones. The group `slow` has read 10.
+async fn start() -> Shell {
+    let shell = Shell::start(&[("log.retention.hours", "48"), ("log.initial.task.delay.ms", "3600000")]).await;
+    let old = json!({"key": "k", "value": "v", "timestamp_ms": host::clock::now().0 - 3 * 86_400_000});
+    shell.write("old", &format!("{old}\n").repeat(60));
+    shell.ok("ottla topic create t --config retention.ms=30d && ottla produce t --from-json -f old");
+    shell.ok("seq 40 | ottla produce t --key k");
+    shell.ok("ottla group seek slow t --to-offset 10 && ottla group seek done t --to-latest");
+    shell
+}
+
+fn removals(shell: &Shell, line: &str) -> Value {
+    serde_json::from_str::<Value>(&shell.run(&format!("ottla {line} --json")).1).unwrap()["removals"].take()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_preview_counts_the_records_that_would_go() {
+    let shell = start().await;
+    shell.write("bare.yaml", "topics: [{name: t}]\n...\n");
+    shell.write("other.yaml", "topics: [{name: u}]\n...\n");
+    for (line, cause, records) in [
+        ("topic delete t", "deletion", 100),
+        ("topic trim t --to-offset 30", "trim", 30),
+        ("topic alter t --config retention.ms=1d", "retention", 60),
+        ("config set --topic t retention.bytes=0", "retention", 100),
+        ("config set --topic t cleanup.policy=compact", "compaction", 100),
+        // The default is in hours, which the topic's own synonyms do not show.
+        ("config unset --topic t retention.ms", "retention", 60),
+        ("config set --broker-defaults log.retention.bytes=0", "retention", 100),
+        ("apply bare.yaml --prune configs", "retention", 60),
+        ("apply other.yaml --prune topics", "deletion", 100),
+    ] {
+        let found = removals(&shell, &format!("{line} --dry-run"));
+        let found = found.as_array().unwrap().iter().find(|removal| removal["topic"] == "t").expect(line);
+        assert_eq!((&found["cause"], &found["records"]), (&json!(cause), &json!(records)), "{line}");
+        assert_eq!(found["unread"], json!([{"group": "slow", "records": records - 10}]), "{line}");
+        assert!(found["bytes"].as_i64() > Some(records), "{line}: {found}");
+    }
+    for harmless in [
+        "config set --topic t retention.ms=60d",
+        "config set --broker-defaults log.retention.ms=1",
+        "config set --topic t retention.ms=1 nonsense=1",
+        "topic trim t --to-offset 101",
+    ] {
+        assert_eq!(removals(&shell, &format!("{harmless} --dry-run")), Value::Null, "{harmless}");
+    }
+
+    let said = shell.ok("ottla topic trim t --to-offset 30 2>&1 > out");
+    assert!(said.starts_with("warning: topic t: the trim removes 30 records (about "), "{said}");
+    assert!(said.ends_with("; not yet read by group slow (20 records)\n"), "{said}");
+    assert_eq!(shell.ok("cat out"), "t-0: trimmed\n");
+    shell.ok("ottla group seek jobs t --to-offset 95 --share");
+    let unread = json!([{"group": "jobs", "records": 5}, {"group": "slow", "records": 70}]);
+    assert_eq!(removals(&shell, "topic delete t")[0]["unread"], unread);
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_acl_or_a_quota_that_matches_nothing_gets_a_warning() {
+    let shell = Shell::start(&[
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS"),
+    ])
+    .await;
+    shell.write("acl.yaml", "acls: [{principal: User:a, topic: t, host: localhost, deny: Read}]\n");
+    shell.write("quota.yaml", "quotas: [{client: 'app-*', limits: {producer_byte_rate: 1}}]\n");
+    for (line, expected) in [
+        ("acl add --deny-principal User:a --topic 'pii-*'", "matches only a *"),
+        ("quota set --user User:a producer_byte_rate=1", "without User:"),
+        ("apply acl.yaml", "matches no client"),
+        ("apply quota.yaml", "no patterns"),
+    ] {
+        for options in ["--dry-run --json", "2>&1 > out"] {
+            let said = shell.ok(&format!("ottla {line} {options}"));
+            assert!(said.contains("warning") && said.contains(expected), "{line}: {said}");
+        }
+    }
+    let said = shell.ok("ottla acl add --deny-principal User:a --topic '*'; ottla quota remove --user User:a");
+    assert!(!said.contains("warning"), "{said}");
+    shell.running.stop().await.unwrap();
+}

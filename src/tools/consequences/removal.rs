@@ -1,0 +1,80 @@
+//! What a change removes from a topic, as JSON and in words.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::report::{counted, first_few};
+use crate::units::format_size;
+
+/// The records that a change removes from a topic.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub struct Removal {
+    pub topic: String,
+    pub cause: Cause,
+    /// The number of offsets, which includes transaction markers and the gaps of compaction; null if it is unknown.
+    pub records: Option<i64>,
+    /// Their size on the leaders and in remote storage; null if it is unknown.
+    pub bytes: Option<i64>,
+    /// True if only a part of a partition is removed, whose size is estimated from the average record.
+    pub is_estimate: bool,
+    /// The groups that have not read all of these records; null if that is unknown.
+    pub unread: Option<Vec<UnreadRecords>>,
+}
+
+/// Why records are removed. For `compaction`, the numbers are upper limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(rename = "RemovalCause")]
+pub enum Cause {
+    Deletion,
+    Trim,
+    Retention,
+    Compaction,
+}
+
+/// The removed records that a group has not read.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub struct UnreadRecords {
+    pub group: String,
+    pub records: i64,
+}
+
+impl Removal {
+    /// Returns true unless it is known that no record is removed.
+    pub fn may_lose_records(&self) -> bool {
+        self.records != Some(0)
+    }
+
+    /// Says what is removed; `None` if nothing is.
+    pub fn warning(&self, is_dry_run: bool) -> Option<String> {
+        if !self.may_lose_records() {
+            return None;
+        }
+        let subject = match self.cause {
+            Cause::Deletion => "the deletion",
+            Cause::Trim => "the trim",
+            Cause::Retention => "the new retention",
+            Cause::Compaction => "compaction keeps only the latest record of each key, and",
+        };
+        let verb = if is_dry_run { "would remove" } else { "removes" };
+        let start = format!("topic {}: {subject} {verb}", self.topic);
+        let Some(records) = self.records else {
+            return Some(format!("{start} an unknown number of records: a leader does not tell its offsets or size"));
+        };
+        let bound = if self.cause == Cause::Compaction { "up to " } else { "" };
+        let size = match self.bytes {
+            Some(bytes) if self.is_estimate => format!("about {}", format_size(bytes)),
+            Some(bytes) => format_size(bytes),
+            None => "size unknown".to_owned(),
+        };
+        let groups = match self.unread.as_deref() {
+            Some([]) => String::new(),
+            Some(unread) => {
+                let groups = unread.iter().map(|it| format!("group {} ({})", it.group, counted(it.records, "record")));
+                format!("; not yet read by {}", first_few(groups))
+            }
+            None => "; it is not known which groups have read them".to_owned(),
+        };
+        Some(format!("{start} {bound}{} ({size}){groups}", counted(records, "record")))
+    }
+}
