@@ -14,7 +14,7 @@ use crate::bad_sectors::troubles;
 use crate::lab::{DIRS, Lab, SECOND, batch, offset_commit};
 
 const OFFSETS: &str = "__consumer_offsets";
-const TIERS: &str = "remote.log.storage.system.enable=true\nottla.remote.storage.url=file:///store\n\
+pub const TIERS: &str = "remote.log.storage.system.enable=true\nottla.remote.storage.url=file:///store\n\
     remote.log.manager.task.interval.ms=500\nlog.retention.check.interval.ms=500\n\
     rlmm.config.remote.log.metadata.topic.num.partitions=1\n";
 

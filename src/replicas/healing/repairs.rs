@@ -74,6 +74,16 @@ impl Healing {
         let Some(from) = restorable_from(log) else { return Ok(()) };
         let own = log.clone();
         let tier_end = on_disk(move || Ok(own.producers_needed_from_tier(now())?)).await?;
+        if tier_end.is_some() {
+            // Batches that only another replica's disk has would count as empty, and their transactions as unknown.
+            if self.check_tiered_head(partition).await.is_none() {
+                let reason = "the producer state is in remote storage, or on a replica that does not answer";
+                return Err(CleanError::Uncleanable(reason.to_owned()));
+            }
+            if restorable_from(log).is_none() {
+                return Ok(());
+            }
+        }
         let start = log.start_offset();
         let below_start = if from < start || tier_end.is_some() {
             let Some(producers) = self.ask_for_producers(partition, log, start).await else { return Ok(()) };

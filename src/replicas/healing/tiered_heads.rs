@@ -1,6 +1,7 @@
 //! Finds tiered logs that have lost their first segments before those were copied to the tier.
 //!
-//! On the disk, that looks like local retention. So after a start each tiered log is compared once with the tier.
+//! On the disk, that looks like local retention. So after a start each tiered log is compared once with the tier,
+//! and again before its producer state is taken from there.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +35,7 @@ impl Healing {
     }
 
     /// Makes a hole of the offsets that only another replica's disk has. Returns `None` if that cannot be told yet.
-    async fn check_tiered_head(&self, partition: &Partition) -> Option<()> {
+    pub(super) async fn check_tiered_head(&self, partition: &Partition) -> Option<()> {
         let log = partition.log();
         let start = log.start_offset();
         let local_start = log.local_start_offset();
