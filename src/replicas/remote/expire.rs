@@ -131,6 +131,7 @@ fn is_deleted_on_disable(Leadership { tier, partition, .. }: &Leadership) -> boo
 }
 
 async fn raise_start(Leadership { tier, partition, .. }: &Leadership, start: Offset) -> Result<(), TierError> {
+    let first = partition.log().start_offset();
     let (failed, raising) = (|error| TierError::Start(start, error), partition.clone());
     let raised = host::task::blocking(move || raising.delete_records(start)).await?.map_err(failed)?;
     raised.map_err(|error| failed(tier.partitions.read_failed(partition, &error)))?;
@@ -140,6 +141,11 @@ async fn raise_start(Leadership { tier, partition, .. }: &Leadership, start: Off
     }
     partition.consumer_fetches.wake();
     partition.end_rests();
-    info!(partition = %partition.id, %start, "raised the log start offset past expired remote segments");
+    let config = partition.log().config();
+    info!(
+        partition = %partition.id, %first, %start,
+        retention.ms = config.retention_ms, retention.bytes = config.retention_bytes,
+        "raised the log start offset past expired remote segments"
+    );
     Ok(())
 }

@@ -88,7 +88,30 @@ impl Log {
                 start = start.max(offset.plus(1));
             }
         }
-        self.apply(&mut writer, Change::Advance(start.min(self.high_watermark())))
+        let reason = format!(
+            "the records exceed retention.ms={} or retention.bytes={}, and a disk is short of space",
+            config.retention_ms, config.retention_bytes
+        );
+        self.expire_up_to(&mut writer, start.min(self.high_watermark()), &reason)
+    }
+
+    /// Raises the start, and logs which records that deletes.
+    fn expire_up_to(&self, writer: &mut Writer, start: Offset, reason: &str) -> Result<(), StorageError> {
+        let first = self.start_offset();
+        let bytes = self.bytes_between(first, start);
+        self.apply(writer, Change::Advance(start))?;
+        if first < start {
+            let last = start.plus(-1);
+            tracing::info!(dir = %self.dir().display(), %first, %last, bytes, reason, "retention deleted records");
+        }
+        Ok(())
+    }
+
+    /// Returns the size of the segments that end after `from`, and at `upto` or before.
+    fn bytes_between(&self, from: Offset, upto: Offset) -> u64 {
+        let segments = self.view.segments_from(from);
+        let ends = segments.iter().skip(1).map(|next| next.base);
+        segments.iter().zip(ends).take_while(|(_, end)| *end <= upto).map(|(segment, _)| segment.size()).sum()
     }
 
     /// Returns by how much the log exceeds a limit. A negative limit is none.
@@ -106,10 +129,15 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let Some(start) = self.expired_below(config.retention_bytes, config.retention_ms, now)? else { return Ok(()) };
+        let is_by_size = self.expired_below(config.retention_bytes, -1, now)? == Some(start);
+        let reason = match is_by_size {
+            true => format!("the log exceeds retention.bytes={}", config.retention_bytes),
+            false => format!("the records are older than retention.ms={}", config.retention_ms),
+        };
         if start == self.end_offset() {
             self.roll_at(&mut writer, start, now)?;
         }
-        self.apply(&mut writer, Change::Advance(start))
+        self.expire_up_to(&mut writer, start, &reason)
     }
 
     /// Deletes the segments that exceed the local retention and are in remote storage; returns their number.
