@@ -1,6 +1,7 @@
 //! Handlers of the broker's APIs, one file per API or family of APIs.
 
 mod admin;
+mod audit;
 mod auto_topic_creation;
 mod groups;
 mod records;

@@ -1,6 +1,7 @@
 //! Runs the schema registry. Each broker answers from its [`SchemasCopy`] of `_schemas`. A request that needs records goes to
 //! that partition's leader, which decides on it again at the end of its log.
 
+mod audit;
 mod copy;
 mod http;
 mod job;
@@ -135,8 +136,13 @@ impl SchemaRegistry {
     }
 
     /// Answers a client of one of the broker's own listeners, with the rights that it has there.
-    pub fn answer_tool(&self, call: RegistryCall, session: &wire::Session) -> BoxFuture<'_, RegistryAnswer> {
-        let call = RegistryCall { user: session.principal.name.clone(), address: session.peer.to_string(), ..call };
+    pub fn answer_tool(&self, call: RegistryCall, context: &wire::Context) -> BoxFuture<'_, RegistryAnswer> {
+        let call = RegistryCall {
+            user: context.session().principal.name.clone(),
+            address: context.session().peer.to_string(),
+            client_id: context.client_id().to_owned(),
+            ..call
+        };
         Box::pin(async move {
             let bytes = call.target.len() + call.body.len();
             let mut share = self.memory.bodies.share();
@@ -186,7 +192,9 @@ impl SchemaRegistry {
             let end = self.writer.at_end(&self.copy).await?;
             let decision =
                 if end.view.is_same(&view) { decision } else { job.decide_at_once(end.view.state.clone()).await? };
+            let changes = audit::PendingChanges::new(&job.caller, &end.view.state, &decision.records);
             end.append(&decision.records, job.is_repeatable()).await?;
+            changes.commit();
             success(decision.answer)
         } else if is_forwarded {
             return Err(Failure::unavailable("its leader has changed"));

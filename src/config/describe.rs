@@ -5,6 +5,7 @@ use model::java_order as order;
 use crate::layers::{Resolved, Settings};
 use crate::synonyms::{broker_synonyms, group_synonym, topic_synonyms};
 use crate::topic::resolve_topic;
+use crate::topic_rule::RULE_PREFIX;
 use crate::{ConfigError, ConfigType, Key, NodeConfig, Scope, dynamic_only, key, keys, valid_overrides};
 
 /// The source of a value, with its number on the wire (`DescribeConfigsResponse.ConfigSource`).
@@ -259,11 +260,16 @@ fn broker_config_type(name: &str) -> Option<ConfigType> {
     direct.or_else(|| broker_synonyms(name, true).iter().find_map(|n| key(Scope::Broker, n)).map(|key| key.kind))
 }
 
+/// Returns true if the value of a broker config is not to be shown: a password, or that of an unknown key.
+pub fn is_secret_broker_config(name: &str) -> bool {
+    !name.starts_with(RULE_PREFIX) && broker_config_type(name).is_none_or(|kind| kind == ConfigType::Password)
+}
+
 /// Describes one broker config. If `all` is true, lists the synonyms from every source; otherwise only the cluster-wide
 /// dynamic defaults.
 fn broker_entry(node: &NodeConfig, name: &str, value: Option<String>, all: bool) -> DescribedConfig {
     let kind = broker_config_type(name);
-    let is_sensitive = kind.is_none_or(|kind| kind == ConfigType::Password);
+    let is_sensitive = is_secret_broker_config(name);
     let mut synonyms = synonyms(node, name, is_sensitive);
     synonyms.retain(|s| all || s.source == ConfigSource::DynamicDefaultBroker);
     DescribedConfig {

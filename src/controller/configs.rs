@@ -15,6 +15,7 @@ use request::{once, parse, repeated, scope, unknown_type};
 pub(crate) use request::ConfigOperation;
 
 use crate::effective_config::to_settings;
+use crate::rules;
 use crate::topics::MAX_RECORDS;
 use crate::{
     AlterConfigs, ApiError, ConfigChange, Controller, Decision, IncrementalAlterConfigs, Reply, batch_too_large,
@@ -22,7 +23,7 @@ use crate::{
 
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
-pub(crate) const LONGEST_VALUE: usize = i16::MAX as usize;
+const LONGEST_VALUE: usize = i16::MAX as usize;
 /// The maximum number of bytes that one request may write as resource names. Each changed key gets its own record, and
 /// each record repeats the resource name, so a name counts once per key.
 const MAX_NAME_BYTES: usize = 8 << 20;
@@ -35,12 +36,14 @@ impl Controller {
         let duplicates = repeated(request.resources.iter().map(|(resource, _)| resource));
         let mut records = Vec::new();
         let mut results = Vec::new();
+        let mut draft = image.clone();
         for (resource, changes) in &request.resources {
             let result = once(&duplicates, resource)
                 .and_then(|()| parse(resource, changes))
                 .and_then(|changes| check_broker_name(resource).map(|()| changes))
-                .and_then(|changes| self.alter_resource(image, resource, &changes, false))
+                .and_then(|changes| self.alter_resource(&draft, resource, &changes, false))
                 .and_then(|more| permitted(image, resource, more, request.may_alter_logins))
+                .inspect(|more| show_to_rules(&mut draft, more))
                 .map(|more| records.extend(more));
             results.push((resource.clone(), result));
         }
@@ -54,6 +57,7 @@ impl Controller {
         let duplicates = repeated(request.resources.iter().map(|(resource, _)| resource));
         let mut records = Vec::new();
         let mut results = Vec::new();
+        let mut draft = image.clone();
         for (resource, configs) in &request.resources {
             let as_changes = |(name, value): &(String, Option<String>)| ConfigChange {
                 name: name.clone(),
@@ -65,12 +69,13 @@ impl Controller {
                 .and_then(|()| parse(resource, &sets))
                 .and_then(|changes| check_broker_name(resource).map(|()| changes))
                 .and_then(|mut changes| {
-                    for (key, _) in image.config(resource).into_iter().flatten().filter(|(key, _)| !is_state_key(key)) {
+                    for (key, _) in image.config(resource).into_iter().flatten().filter(|(key, _)| !is_shielded(key)) {
                         changes.entry(key).or_insert(ConfigOperation::Delete);
                     }
-                    self.alter_resource(image, resource, &changes, false)
+                    self.alter_resource(&draft, resource, &changes, false)
                 })
                 .and_then(|more| permitted(image, resource, more, request.may_alter_logins))
+                .inspect(|more| show_to_rules(&mut draft, more))
                 .map(|more| records.extend(more));
             results.push((resource.clone(), result));
         }
@@ -101,6 +106,7 @@ impl Controller {
         for (key, change) in changes {
             let old = current.get(*key);
             let new = apply_operation(resource, key, old, *change)?;
+            let new = rules::stored_value(key, old, new)?;
             let new = new.map(|value| kafka_spelling(resource, key, &value).unwrap_or(value));
             // Broker configs are written even if they are unchanged, because the record makes the broker reload files
             // such as key stores (KAFKA-14136).
@@ -130,6 +136,10 @@ impl Controller {
         }
         if !is_new && resource.kind == ResourceType::BROKER {
             check_broker_exists(image, &resource.name)?;
+        }
+        rules::check_new_rules(resource, &current, &wanted)?;
+        if !is_new && rules::has_rules(image) {
+            rules::check_configs(&self.effective_config.node_config(image), image, resource, &wanted)?;
         }
         Ok(records)
     }
@@ -204,6 +214,19 @@ pub fn check_logins_unchanged(old: &config::Settings, new: &config::Settings) ->
     let Some(name) = old.keys().chain(new.keys()).find(is_changed_login) else { return Ok(()) };
     let message = format!("{name} decides who may log in, so changing it also needs ALTER permission on the cluster.");
     Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, message))
+}
+
+/// Returns true for a config that AlterConfigs does not remove by leaving it out.
+fn is_shielded(key: &str) -> bool {
+    is_state_key(key) || key.starts_with(config::topic_rule::RULE_PREFIX)
+}
+
+/// Lets the rules judge the next resource of a request together with this one. Without rules, each is judged alone, as
+/// in Apache Kafka.
+fn show_to_rules(draft: &mut Image, records: &[ConfigRecord]) {
+    if rules::has_rules(draft) {
+        records.iter().for_each(|record| draft.replay(&record.clone().into()));
+    }
 }
 
 /// Returns the records of a resource, if the client may write them.

@@ -77,6 +77,8 @@ pub enum Event {
     AlterClientQuotas(AlterClientQuotas),
     /// CreateTopics, DeleteTopics or CreatePartitions, subject to the client's controller mutation quota (KIP-599).
     Limited(LimitedClient, Box<Event>),
+    /// A client's request, whose reply says what it has changed.
+    Audited(Box<Event>),
     /// AllocateProducerIds: a broker needs a block of producer ids (KIP-730).
     AllocateProducerIds(AllocateProducerIds),
     /// Runs the periodic tasks, such as expiring broker sessions and electing preferred leaders. The reply contains the

@@ -18,6 +18,7 @@
 //! 5. Submit all other requests as they arrive. Each one gets exactly one [`Effect::Reply`] with its [`Token`].
 
 mod acls;
+mod audit;
 mod bootstrap;
 mod brokers;
 mod client_quotas;
@@ -34,6 +35,7 @@ mod invariants;
 mod isr;
 mod mirrors;
 mod missing_replicas;
+mod partition_cap;
 mod partition_change;
 mod partition_quota;
 mod periodic_tasks;
@@ -43,6 +45,7 @@ mod reassignment;
 mod recovery;
 mod registration;
 mod reply;
+pub mod rules;
 mod schemas_topic;
 mod scram;
 mod sessions;
@@ -59,6 +62,7 @@ use machine::{EventContext, Machine, Outcome, Scope};
 use metadata::{Image, Record};
 use model::{ClusterId, NodeId};
 
+pub use audit::{AuditedChange, audited_name};
 pub use bootstrap::default_features;
 pub use configs::{altered_configs, check_logins_unchanged};
 pub use delegation_tokens::{ChangeDelegationToken, CreateDelegationToken};
@@ -197,6 +201,7 @@ impl Controller {
             Event::DeleteAcls(filters) => acls::delete_acls(image, &filters),
             Event::AlterClientQuotas(request) => client_quotas::alter_client_quotas(image, request),
             Event::Limited(client, event) => self.decide_limited(image, at, client, *event),
+            Event::Audited(event) => self.decide_audited(image, at, *event),
             Event::Tick => self.tick(image, at),
         }
     }

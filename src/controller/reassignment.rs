@@ -8,6 +8,7 @@ use model::{ErrorCode, NodeId, PartitionIndex};
 
 use crate::draft::Draft;
 use crate::partition_change::{Election, PartitionChange};
+use crate::rules::Size;
 use crate::topics::MAX_RECORDS;
 use crate::topics::assignment::{check_manual, invalid};
 use crate::{
@@ -22,6 +23,7 @@ impl Controller {
         for (name, partitions) in request.topics {
             let mut alter = |wanted: &ReassignedPartition| {
                 let (image, records) = draft.next_step();
+                self.check_fewer_replicas(image, &name, wanted)?;
                 let record = self.reassign(image, &name, wanted, request.allow_replication_factor_change)?;
                 if record.is_some() && records.len() >= MAX_RECORDS {
                     return Err(ApiError::code(ErrorCode::UnknownServerError)); // Kafka's error for too many records.
@@ -33,6 +35,23 @@ impl Controller {
             results.push(ReassignmentResult { topic: name, partitions });
         }
         Decision::atomic(draft.into_records(), Reply::AlterReassignments(results))
+    }
+
+    /// Asks the rules about a reassignment that lowers the replication factor.
+    fn check_fewer_replicas(
+        &mut self,
+        image: &Image,
+        name: &str,
+        wanted: &ReassignedPartition,
+    ) -> Result<(), ApiError> {
+        let Some(target) = &wanted.replicas else { return Ok(()) };
+        let Some(topic) = image.topic(name) else { return Ok(()) };
+        let Some(partition) = topic.partitions.get(&wanted.partition) else { return Ok(()) };
+        let before = Size { replicas: replication_factor(partition), ..Size::of(topic) };
+        if target.len() >= before.replicas {
+            return Ok(());
+        }
+        self.check_new_size(image, topic, before, Size { replicas: target.len(), ..before })
     }
 
     pub(crate) fn reassign(
@@ -180,7 +199,7 @@ pub(crate) fn completed(
 }
 
 /// Returns the replication factor. During a reassignment, this is the number of target replicas.
-fn replication_factor(partition: &Partition) -> usize {
+pub(crate) fn replication_factor(partition: &Partition) -> usize {
     if !partition.is_reassigning() {
         return partition.replicas.len();
     }

@@ -67,6 +67,13 @@ pub enum Reply {
         /// The time in milliseconds for which the client is to be throttled.
         throttle_ms: i64,
     },
+    /// The reply to a client's request, with the lines for the audit log.
+    Audited {
+        /// The event's own reply.
+        reply: Box<Reply>,
+        /// What has changed, and what was refused.
+        changes: Vec<crate::AuditedChange>,
+    },
     /// The allocated block.
     AllocateProducerIds(Result<ProducerIdBlock, ApiError>),
     /// Confirms that the controller has run the periodic tasks that were due.

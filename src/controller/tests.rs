@@ -19,6 +19,7 @@ mod placement;
 mod random;
 mod reassignment;
 mod recovery;
+mod rules;
 mod scale;
 mod scram;
 mod sessions;

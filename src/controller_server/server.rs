@@ -2,6 +2,7 @@
 //! controller's listeners, and the requests that the node's own broker sends.
 
 mod apis;
+mod audit;
 mod handlers;
 mod observers;
 mod partition_quota;

@@ -5,6 +5,7 @@
 //! on: append them as one batch at exactly that position of the log, or decide again.
 
 mod access;
+mod changes;
 mod compatibility;
 mod content;
 mod deletes;
@@ -27,6 +28,7 @@ mod upkeep;
 mod validation;
 
 pub use access::{Access, Caller, Resource};
+pub use changes::Change;
 pub use content::{Content, Guid, Reference, Version};
 pub use error::{Code, Error};
 pub use memory::MAX_REQUEST_BYTES;

@@ -1,4 +1,4 @@
-//! Authorization of requests by the ACLs in the metadata (`AuthHelper`), and the audit log.
+//! Authorization of requests by the ACLs in the metadata (`AuthHelper`), and the log of its decisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,6 +10,8 @@ use model::{ApiError, ErrorCode};
 use security::{Authorizer, Client, Rule};
 use tracing::{Level, debug, enabled, info, trace};
 use wire::{ApiKey, Context, Session};
+
+use crate::audit::{self, Caller};
 
 /// Apache Kafka's class name for the only supported authorizer.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -53,6 +55,8 @@ struct Rights {
     is_loaded: bool,
     client: Client,
     request: ApiKey,
+    /// Who is named in the audit log if the request is denied; `None` unless it is a change.
+    caller: Option<Box<Caller>>,
 }
 
 /// Selects the audit log level of a decision.
@@ -71,11 +75,23 @@ impl Authorization {
     /// Returns the rights of a request's client. Without an authorizer, and for requests that the node sends to itself,
     /// all operations are allowed.
     pub fn new(authorizer: Option<&Arc<Authorizer>>, image: &Image, context: &Context) -> Self {
-        Self::of_session(authorizer, image, context.session(), context.key())
+        let is_audited = authorizer.is_some() && audit::is_change(context.key());
+        let caller = is_audited.then(|| Box::new(Caller::of(context)));
+        Self::with_caller(authorizer, image, context.session(), context.key(), caller)
     }
 
     /// As [`Self::new`], for a request without a [`Context`]. `request` is the API named in the audit log.
     pub fn of_session(authorizer: Option<&Arc<Authorizer>>, image: &Image, session: &Session, request: ApiKey) -> Self {
+        Self::with_caller(authorizer, image, session, request, None)
+    }
+
+    fn with_caller(
+        authorizer: Option<&Arc<Authorizer>>,
+        image: &Image,
+        session: &Session,
+        request: ApiKey,
+        caller: Option<Box<Caller>>,
+    ) -> Self {
         Self(authorizer.filter(|_| !session.is_own).map(|authorizer| {
             Arc::new(Rights {
                 authorizer: authorizer.clone(),
@@ -83,6 +99,7 @@ impl Authorization {
                 is_loaded: image.metadata_version().is_some(),
                 client: Client::new(&session.principal, session.host()),
                 request,
+                caller,
             })
         }))
     }
@@ -210,12 +227,18 @@ impl Authorization {
 }
 
 impl Rights {
-    /// Writes the decision to the audit log.
+    /// Writes the decision to the authorizer's log, and a denied change to the audit log too.
     fn log(&self, operation: AclOperation, resource: (ResourceType, &str), rule: &Rule, audit: Audit) {
         let line = || rule.audit(&self.client, operation, resource, &format!("{:?}", self.request));
         const TARGET: &str = crate::loggers::AUTHORIZER;
         match (rule.is_allowed(), audit) {
-            (false, Audit::Attempt) => info!(target: TARGET, "{}", line()),
+            (false, Audit::Attempt) => {
+                info!(target: TARGET, "{}", line());
+                if let Some(caller) = &self.caller {
+                    let (kind, name) = resource;
+                    caller.refused(&format!("{} {name}", kind.name().to_lowercase()), &audit::denial(kind));
+                }
+            }
             (true, Audit::Attempt | Audit::Alternative) => {
                 if enabled!(target: TARGET, Level::DEBUG) {
                     debug!(target: TARGET, "{}", line());

@@ -3,6 +3,7 @@
 //! - [`Connection`] decodes the header of each request, and passes the response to the `net` crate, which sends it.
 //! - [`Admission`] limits how many expensive requests are handled at a time.
 //! - [`Authorization`] checks the permissions of a request's client.
+//! - [`audit`] logs who has changed what.
 //! - [`authentication`] runs the SASL exchange with clients, with the settings that the `channels` crate reads.
 //! - [`FileSlice`] is a response part that is sent from a file; [`ListResponse`] is a response with one long list.
 //! - [`own_requests`] handles the requests that a node sends to itself.
@@ -11,6 +12,7 @@
 
 pub mod admission;
 pub mod api_versions;
+pub mod audit;
 pub mod authentication;
 mod authorization;
 mod connection;

@@ -1,6 +1,6 @@
 //! The log levels of this process, as the configuration resource BROKER_LOGGER (KIP-412, `RuntimeLoggerManager`).
 //!
-//! A logger is `root`, a crate, the audit log, or whatever else RUST_LOG names. A change applies at once, and lasts
+//! A logger is `root`, a crate, the audit log, the authorizer's log, or whatever else RUST_LOG names. A change applies at once, and lasts
 //! until the process ends.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,13 +14,15 @@ use model::{ErrorCode, NodeId};
 use parking_lot::Mutex;
 use tracing::info;
 use tracing::level_filters::LevelFilter;
+use wire::Context;
 
+use crate::audit::{self, Caller};
 use crate::describe_configs::{ConfigError, broker_id};
 use crate::text::text_or_null;
 
 /// The logger whose level applies to all others that have none.
 pub const ROOT: &str = "root";
-/// The name of the audit log.
+/// The name of the authorizer's log.
 pub(crate) const AUTHORIZER: &str = "kafka.authorizer.logger";
 /// The crates that log.
 const CRATES: [&str; 17] = [
@@ -101,6 +103,7 @@ pub(crate) fn describe(node: NodeId, name: &str) -> Result<Vec<DescribedConfig>,
 /// removes them from it.
 pub fn take(
     node: NodeId,
+    context: &Context,
     request: &mut IncrementalAlterConfigsRequest,
     is_authorized: impl Fn() -> bool,
 ) -> LoggerResults {
@@ -111,7 +114,7 @@ pub fn take(
     let is_authorized = !counts.is_empty() && is_authorized();
     let result = |(index, resource): (usize, &AlterConfigsResource)| {
         let outcome = match counts[resource.resource_name.as_str()] {
-            1 if is_authorized => alter(node, resource, request.validate_only),
+            1 if is_authorized => alter(node, context, resource, request.validate_only),
             1 => Err(ConfigError(ErrorCode::ClusterAuthorizationFailed, None)),
             _ => Err(ConfigError::invalid("Each resource must appear at most once.")),
         };
@@ -147,7 +150,12 @@ impl LoggerResults {
 }
 
 /// Changes all the levels that a resource names, or none.
-fn alter(node: NodeId, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), ConfigError> {
+fn alter(
+    node: NodeId,
+    context: &Context,
+    resource: &AlterConfigsResource,
+    validate_only: bool,
+) -> Result<(), ConfigError> {
     let mut seen = BTreeSet::new();
     if !resource.configs.iter().all(|change| seen.insert(&change.name)) {
         return Err(ConfigError::invalid("Error due to duplicate config keys"));
@@ -168,7 +176,10 @@ fn alter(node: NodeId, resource: &AlterConfigsResource, validate_only: bool) -> 
     }
     // Log first: the new levels may hide the line.
     for (logger, level) in &changes {
-        info!(logger, level = level.map_or("inherited", |level| level.0), "changing a log level");
+        let level = level.map_or("inherited", |level| level.0);
+        info!(logger, level, "changing a log level");
+        let old = format!("{logger}={}", loggers.effective(logger).0);
+        Caller::of(context).changed(&format!("broker logger {node}"), &old, &format!("{logger}={level}"));
     }
     loggers.levels.extend(changes);
     if let Some(apply) = &loggers.apply {
@@ -179,7 +190,7 @@ fn alter(node: NodeId, resource: &AlterConfigsResource, validate_only: bool) -> 
 
 impl Loggers {
     fn names(&self) -> BTreeSet<&str> {
-        self.levels.keys().map(String::as_str).chain(CRATES).chain([ROOT, AUTHORIZER]).collect()
+        self.levels.keys().map(String::as_str).chain(CRATES).chain([ROOT, AUTHORIZER, audit::LOGGER]).collect()
     }
 
     /// Returns the level of the longest name that starts `name`, or else that of the root.

@@ -68,6 +68,7 @@ impl ClusterCommand for Migrate {
         findings.extend(of_brokers.into_iter().chain(of_topics));
         findings.extend(formats::of_partitions(cluster, &partitions).await?);
         findings.extend(of_mirrors(cluster).await);
+        findings.extend(of_topic_rules(cluster).await);
         findings.sort_by_key(|finding| finding.severity);
 
         let is_ready = findings.iter().all(|finding| finding.severity != Severity::Obstacle);
@@ -163,6 +164,15 @@ async fn of_mirrors(cluster: &mut Cluster) -> Vec<Finding> {
         Err(error) if error.is(model::ErrorCode::UnsupportedVersion) => Vec::new(),
         Err(error) => vec![Finding::note("mirrors", format!("they cannot be listed: {error}"))],
     }
+}
+
+/// Rules are kept by Apache Kafka, so they too are notes.
+async fn of_topic_rules(cluster: &mut Cluster) -> Vec<Finding> {
+    let message = "Apache Kafka keeps this rule, but does not enforce it: it holds only while the active controller and \
+                   the leaders of its topics run Ottla";
+    // A client that cannot read them has an obstacle for each broker already.
+    let names = crate::rule::stored(cluster).await.unwrap_or_default().into_keys();
+    names.map(|name| Finding::note(format!("rule {name}"), message)).collect()
 }
 
 /// Returns the visible values that come from the selected sources.

@@ -9,7 +9,7 @@ use host::sync::Mutex;
 use model::SecurityProtocol;
 use model::acl::{AclOperation, CLUSTER, ResourceType};
 use registry::{Access, Caller, Code, Decision, Error, Memo, Request, Resource, State};
-use requests::Authorization;
+use requests::{Authorization, audit};
 use tokio::sync::Semaphore;
 use wire::Session;
 use wire::own_fields::{RegistryAnswer, RegistryCall};
@@ -57,6 +57,8 @@ pub fn success(body: String) -> RegistryAnswer {
 
 pub struct Job {
     pub call: RegistryCall,
+    /// Who the audit log names.
+    pub caller: audit::Caller,
     request: Request,
     rights: Authorization,
     arrived_at: Instant,
@@ -81,6 +83,7 @@ impl Job {
         session.principal.name.clone_from(&call.user);
         let (rights, arrived_at) = (registry.security.registry_authorization(&session), monotonic());
         Ok(Arc::new(Self {
+            caller: audit::Caller::new("AlterSchemas", &session, &call.client_id),
             call,
             request,
             rights,
@@ -173,7 +176,14 @@ impl Caller for Job {
             Resource::Topic(name) => (ResourceType::Topic, name),
             Resource::Cluster => (ResourceType::Cluster, CLUSTER),
         };
-        if is_attempt { self.rights.allows(operation, kind, name) } else { self.rights.lists(operation, kind, name) }
+        if !is_attempt {
+            return self.rights.lists(operation, kind, name);
+        }
+        let is_allowed = self.rights.allows(operation, kind, name);
+        if !is_allowed && operation != AclOperation::Describe {
+            self.caller.refused(&format!("{} {name}", kind.name().to_lowercase()), &audit::denial(kind));
+        }
+        is_allowed
     }
 
     fn has_time(&self) -> bool {

@@ -2,6 +2,7 @@
 
 mod authentication;
 mod bad_sectors;
+mod careless_clients;
 mod client_quotas;
 mod cluster;
 mod damage;
@@ -24,4 +25,5 @@ mod starts;
 mod test_client;
 #[path = "../test_port.rs"]
 mod test_port;
+mod tiered_heads;
 mod transactions;

@@ -8,7 +8,9 @@ use model::{CLUSTER_METADATA, ErrorCode, NodeId, TopicName};
 
 use super::{MAX_PARTITIONS, MAX_RECORDS, assignment, duplicate, policy};
 use crate::configs::ConfigOperation;
+use crate::partition_cap::PartitionRoom;
 use crate::placement::{Random, place};
+use crate::rules::{self, Size};
 use crate::{
     ApiError, Controller, CreateTopicResult, CreateTopics, CreatedConfig, CreatedTopic, Decision, NewTopic, Reply,
     batch_too_large,
@@ -29,8 +31,9 @@ impl Controller {
         let mut random = Random::new(request.seed);
         let mut records = Vec::new();
         let mut results = Vec::new();
+        let mut room = self.partition_room(image);
         for topic in candidates {
-            let result = self.create_topic(image, topic, &mut random).map(|(created, topic_records)| {
+            let result = self.create_topic(image, topic, &mut random, &mut room).map(|(created, topic_records)| {
                 records.extend(topic_records);
                 created
             });
@@ -62,6 +65,7 @@ impl Controller {
         image: &Image,
         topic: &NewTopic,
         random: &mut Random,
+        room: &mut PartitionRoom,
     ) -> Result<(CreatedTopic, Vec<Record>), ApiError> {
         check_name(image, &topic.name)?;
         let configs = self.new_configs(image, topic)?;
@@ -72,11 +76,18 @@ impl Controller {
         if partitions.len() > 1 || topic.configs.is_empty() {
             crate::schemas_topic::guard(image, &topic.name, "must have one partition and cleanup.policy=compact")?;
         }
+        let replicas = partitions.first().map_or(0, |it| it.replicas.len());
+        if rules::has_rules(image) {
+            let node = self.effective_config.node_config(image);
+            let size = Size { partitions: partitions.len(), replicas };
+            rules::check_size(&node, image, (&topic.name, &overrides(topic)), None, size)?;
+        }
         self.partition_quota.take(image, partitions.len())?;
+        room.take(&topic.name, partitions.len())?;
         let created = CreatedTopic {
             id: topic.id,
             partitions: partitions.len() as i32,
-            replication_factor: partitions.first().map_or(0, |it| it.replicas.len() as i16),
+            replication_factor: replicas as i16,
             configs: topic.describable.then(|| self.effective_configs(image, topic)),
         };
         let name = TopicName::from(topic.name.as_str());
@@ -140,9 +151,8 @@ impl Controller {
     }
 
     fn effective_configs(&mut self, image: &Image, topic: &NewTopic) -> Vec<CreatedConfig> {
-        let overrides = topic.configs.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
         let node = self.effective_config.node_config(image);
-        let described = config::describe_new_topic(&node, &overrides).into_iter();
+        let described = config::describe_new_topic(&node, &overrides(topic)).into_iter();
         let created = described.map(|it| CreatedConfig {
             name: it.name,
             value: it.value,
@@ -152,6 +162,10 @@ impl Controller {
         });
         created.collect()
     }
+}
+
+fn overrides(topic: &NewTopic) -> config::Settings {
+    topic.configs.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect()
 }
 
 fn assigned(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionRecord>, ApiError> {

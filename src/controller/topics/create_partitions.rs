@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use metadata::records::PartitionRecord;
 use metadata::{Image, Record};
-use model::{ErrorCode, NodeId};
+use model::{ErrorCode, InternalTopic, NodeId};
 
-use super::{MAX_RECORDS, assignment, create::repeated, duplicate};
+use super::{MAX_RECORDS, assignment, create::repeated, duplicate, policy};
 use crate::partition_quota::PartitionQuota;
 use crate::placement::{Random, place};
+use crate::rules::Size;
 use crate::{ApiError, Controller, CreatePartitions, Decision, NewPartitions, Reply};
 
 impl Controller {
@@ -16,12 +17,15 @@ impl Controller {
         let duplicates = repeated(request.topics.iter().map(|topic| topic.topic.as_str()));
         let short = self.reports.short_of_space(image);
         let mut random = Random::new(request.seed);
+        let mut below_cap = self.partition_room(image);
         let mut records = Vec::new();
         let mut results: Vec<_> = duplicates.iter().map(|name| ((*name).to_owned(), Err(duplicate()))).collect();
         for topic in request.topics.iter().filter(|topic| !duplicates.contains(topic.topic.as_str())) {
             let room = MAX_RECORDS.saturating_sub(records.len());
             let result = crate::mirrors::check_growth(image, &topic.topic)
+                .and_then(|()| self.check_growth(image, topic))
                 .and_then(|()| new_partitions(image, &short, topic, room, &mut random, &mut self.partition_quota))
+                .and_then(|new| below_cap.take(&topic.topic, new.len()).map(|()| new))
                 .map(|new| records.extend(new.into_iter().map(Record::from)));
             results.push((topic.topic.clone(), result));
         }
@@ -29,6 +33,23 @@ impl Controller {
             records.clear();
         }
         Decision::atomic(records, Reply::CreatePartitions(results))
+    }
+
+    /// Refuses more partitions for an internal topic, and more than a rule allows.
+    fn check_growth(&mut self, image: &Image, request: &NewPartitions) -> Result<(), ApiError> {
+        let Some(topic) = image.topic(&request.topic) else { return Ok(()) };
+        let before = Size::of(topic);
+        let partitions = usize::try_from(request.count).unwrap_or_default();
+        if partitions <= before.partitions {
+            return Ok(());
+        }
+        if InternalTopic::named(&topic.name).is_some() {
+            return Err(policy(&format!(
+                "The topic {} cannot get more partitions: the brokers would look for its records in the wrong ones.",
+                topic.name
+            )));
+        }
+        self.check_new_size(image, topic, before, Size { partitions, ..before })
     }
 }
 

@@ -49,6 +49,7 @@ impl Controller {
                     let found = image.topic_by_id(outcome.id);
                     let (name, partitions) = found.map_or(("", 0), |it| (it.name.as_str(), it.partitions.size()));
                     let result = crate::schemas_topic::guard(image, name, "cannot be deleted")
+                        .and_then(|()| crate::rules::check_deletion(image, name))
                         .and_then(|()| self.partition_quota.take(image, partitions));
                     DeleteTopicResult { result, ..outcome }
                 }

@@ -15,7 +15,7 @@ impl ControllerNode {
     /// throttle time.
     pub async fn submit_limited(&self, context: &Context, event: Event) -> (Result<Reply, SubmitError>, Duration) {
         if !has_partition_quotas(&self.image()) {
-            return (self.submit(event).await, Duration::ZERO);
+            return (self.submit_for(context, event).await, Duration::ZERO);
         }
         let client = LimitedClient {
             user: context.session().principal.name.clone(),
@@ -25,7 +25,7 @@ impl ControllerNode {
                 false => Strictness::Permissive,
             },
         };
-        match self.submit(Event::Limited(client, Box::new(event))).await {
+        match self.submit_for(context, Event::Limited(client, Box::new(event))).await {
             Ok(Reply::Limited { reply, throttle_ms }) => {
                 (Ok(*reply), Duration::from_millis(u64::try_from(throttle_ms).unwrap_or(0)))
             }

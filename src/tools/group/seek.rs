@@ -156,6 +156,15 @@ fn read_file(file: &Path, group: &str) -> Result<BTreeMap<TopicPartition, i64>, 
     Ok(offsets)
 }
 
+/// Parses the value of `--to-offsets`.
+fn parse_list(list: &str, group: &str) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
+    let lines = Vec::from_iter(list.split_whitespace()).join("\n");
+    match parse_lines(&lines, group) {
+        Ok(offsets) if !offsets.is_empty() => Ok(offsets),
+        _ => Err(ToolError::Usage(format!("--to-offsets: {list:?} is not a list of TOPIC,PARTITION,OFFSET"))),
+    }
+}
+
 fn parse_lines(text: &str, group: &str) -> Result<BTreeMap<TopicPartition, i64>, String> {
     let (mut offsets, mut width) = (BTreeMap::new(), None);
     for (line, number) in text.lines().zip(1..) {

@@ -18,6 +18,8 @@ schema! {
         user: String, 0+;
         /// The client's IP address. Empty if the sender asks for itself; `user` is then ignored.
         address: String, 0+;
+        /// The `client.id` of a tool, for the audit log.
+        client_id: String, 0+, tag 0;
     }
 
     /// The HTTP response.

@@ -8,9 +8,11 @@ use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsRe
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
 use requests::FileSlice;
+use requests::audit::Caller;
 use wire::own_fields::{self, ReplicaOrders, TaggedFields};
 use wire::{Context, Handle, HandlerResponse};
 
+use crate::handlers::audit;
 use crate::node::Node;
 
 impl Handle<AlterReplicaLogDirsRequest> for Node {
@@ -29,7 +31,11 @@ impl Handle<AlterReplicaLogDirsRequest> for Node {
         }
         let is_authorized = self.authorization(context).cluster(AclOperation::Alter);
         let fields = match own_fields::get::<ReplicaOrders>(&request.unknown_tagged_fields) {
-            Some(orders) if is_authorized => own_fields::with(&Box::pin(self.replicas.healing.obey(orders)).await),
+            Some(orders) if is_authorized => {
+                let obeyed = Box::pin(self.replicas.healing.obey(orders)).await;
+                audit_skips(self, context, &obeyed);
+                own_fields::with(&obeyed)
+            }
             Some(mut orders) => {
                 let all = orders.verify.iter_mut().chain(&mut orders.skip);
                 all.for_each(|order| order.error_code = ErrorCode::ClusterAuthorizationFailed.code());
@@ -38,11 +44,12 @@ impl Handle<AlterReplicaLogDirsRequest> for Node {
             None => TaggedFields::new(),
         };
         let Some(node) = self.me() else { return HandlerResponse::Close };
+        let caller = Caller::of(context);
         let alter = move || {
             let results = target_dirs.into_iter().map(|(topic, partitions)| {
                 let partitions = partitions.into_iter().map(|(index, path)| {
                     let altered = match is_authorized {
-                        true => node.replicas.moves.start(&TopicPartition::new(&**topic, index), &path),
+                        true => start_move(&node, &caller, &TopicPartition::new(&**topic, index), &path),
                         false => Err(ErrorCode::ClusterAuthorizationFailed),
                     };
                     let code = altered.err().unwrap_or(ErrorCode::None).code();
@@ -57,5 +64,29 @@ impl Handle<AlterReplicaLogDirsRequest> for Node {
             Ok(response) => response.with_unknown_tagged_fields(fields).into(),
             Err(_) => HandlerResponse::Close,
         }
+    }
+}
+
+fn start_move(node: &Node, caller: &Caller, id: &TopicPartition, path: &str) -> Result<(), ErrorCode> {
+    let Ok(replica) = node.replicas.partitions.replica_by_name(&id.topic, id.partition) else {
+        // A reassignment asks until the replica exists.
+        return node.replicas.moves.start(id, path);
+    };
+    let dir = replica.log().dir();
+    let old = format!("dir={}", dir.parent().unwrap_or(&dir).display());
+    let started = node.replicas.moves.start(id, path);
+    let code = started.err().unwrap_or(ErrorCode::None);
+    audit::log(caller, code, &format!("partition {id}"), &old, &format!("dir={path}"));
+    started
+}
+
+/// Logs the lost offsets that an operator has given up.
+fn audit_skips(node: &Node, context: &Context, orders: &ReplicaOrders) {
+    for skip in &orders.skip {
+        let Some(replica) = node.replicas.partitions.get(skip.id.topic, skip.id.partition) else { continue };
+        let code = ErrorCode::from_code(skip.error_code).unwrap_or(ErrorCode::UnknownServerError);
+        let caller = Caller::new("SkipRecords", context.session(), context.client_id());
+        let skipped = format!("skipped={}..{}", skip.from, skip.upto);
+        audit::log(&caller, code, &format!("partition {}", replica.id), "", &skipped);
     }
 }

@@ -1,15 +1,18 @@
 //! OffsetDelete v0: deletes committed offsets of topics to which the group is not subscribed (KIP-496).
 
-use coordinator_runtime::coordinator_response;
-use groups::TopicErrors;
+use coordinator_runtime::coordinator_result;
+use groups::{FetchTopic, TopicErrors};
 use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, PartitionIndex, TopicName};
 use requests::FileSlice;
+use requests::audit::Caller;
 use requests::text::topic_name;
 use wire::{Context, Handle, HandlerResponse};
 
+use crate::handlers::audit;
+use crate::handlers::audit::offsets::{OldOffsets, log_deletion};
 use crate::node::Node;
 
 impl Handle<OffsetDeleteRequest> for Node {
@@ -50,20 +53,36 @@ impl Handle<OffsetDeleteRequest> for Node {
                 }
             }
         }
-        let pending = if request.group_id.is_empty() {
-            Err(ErrorCode::InvalidGroupId)
-        } else {
-            let delete = groups::OffsetDelete { group: request.group_id.to_string(), topics };
-            self.groups.send(&request.group_id, delete)
-        };
-        coordinator_response(pending, move |reply| match reply.flatten() {
-            Err(error) => OffsetDeleteResponse::default().with_error_code(error.code()),
-            Ok(deleted) => {
-                for TopicErrors { name, partitions } in deleted {
-                    results.entry(name).or_default().extend(partitions);
+        if request.group_id.is_empty() {
+            return OffsetDeleteResponse::default().with_error_code(ErrorCode::InvalidGroupId.code()).into();
+        }
+        let group = request.group_id.to_string();
+        let to_fetch = |(name, partitions)| FetchTopic { name, id: Default::default(), partitions };
+        let old = OldOffsets::ask(self, &group, Some(topics.iter().cloned().map(to_fetch).collect()));
+        let pending = self.groups.send(&group, groups::OffsetDelete { group: group.clone(), topics });
+        if let Err(error) = &pending {
+            return OffsetDeleteResponse::default().with_error_code(error.code()).into();
+        }
+        let caller = Caller::of(context);
+        audit::to_the_end(async move {
+            let mut old = old.get().await;
+            let deleted = match coordinator_result(pending).await.flatten() {
+                Ok(deleted) => deleted,
+                Err(error) => {
+                    log_deletion(&caller, error, &group, &old);
+                    return OffsetDeleteResponse::default().with_error_code(error.code());
                 }
-                OffsetDeleteResponse::default().with_topics(results.into_iter().map(to_response).collect())
+            };
+            for TopicErrors { name, partitions } in deleted {
+                for (index, _) in partitions.iter().filter(|(_, error)| *error != ErrorCode::None) {
+                    old.remove(&(name.clone(), *index));
+                }
+                results.entry(name).or_default().extend(partitions);
             }
+            if !old.is_empty() {
+                log_deletion(&caller, ErrorCode::None, &group, &old);
+            }
+            OffsetDeleteResponse::default().with_topics(results.into_iter().map(to_response).collect())
         })
     }
 }

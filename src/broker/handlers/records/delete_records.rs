@@ -1,17 +1,22 @@
 //! DeleteRecords v0 to v2: deletes all records below an offset (KIP-107). The response waits until all live replicas
 //! have deleted them (`DelayedDeleteRecords`).
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use config::topic_rule::is_repartition_topic;
 use indexmap::IndexMap;
 use kafka_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, Offset, PartitionIndex};
+use replicas::Partition;
 use replicas::delete_records::DelayedDelete;
-use requests::FileSlice;
+use requests::audit::Caller;
+use requests::{Authorization, FileSlice};
 use wire::{Context, Handle, HandlerResponse};
 
+use crate::handlers::audit;
 use crate::node::Node;
 
 impl Handle<DeleteRecordsRequest> for Node {
@@ -27,16 +32,17 @@ impl Handle<DeleteRecordsRequest> for Node {
             topics.entry(topic.name).or_default().extend(requested);
         }
         let rights = self.authorization(context);
+        let caller = Caller::of(context);
         let mut delayed = Vec::new();
         let mut results: Vec<DeleteRecordsTopicResult> = Vec::with_capacity(topics.len());
         for (name, requested) in topics {
-            let is_authorized = rights.topic(AclOperation::Delete, &name);
+            let permitted = self.may_trim(&rights, &caller, &name);
             let mut partitions = Vec::with_capacity(requested.len());
             for (index, offset) in requested {
                 let mut response = DeleteRecordsPartitionResult::default().with_partition_index(index);
-                let deleted = match is_authorized {
-                    true => self.replicas.delete_before(&name, PartitionIndex(index), offset).await,
-                    false => Err(ErrorCode::TopicAuthorizationFailed),
+                let deleted = match permitted {
+                    Ok(()) => self.trim(&caller, &name, PartitionIndex(index), offset).await,
+                    Err(error) => Err(error),
                 };
                 let low_watermark = deleted.as_ref().map_err(|error| *error).and_then(|(it, _)| it.low_watermark());
                 set_low_watermark(&mut response, low_watermark);
@@ -68,6 +74,41 @@ impl Handle<DeleteRecordsRequest> for Node {
             }
             DeleteRecordsResponse::default().with_topics(results).into()
         }))
+    }
+}
+
+impl Node {
+    fn may_trim(&self, rights: &Authorization, caller: &Caller, topic: &str) -> Result<(), ErrorCode> {
+        if !rights.topic(AclOperation::Delete, topic) {
+            return Err(ErrorCode::TopicAuthorizationFailed);
+        }
+        self.metadata.with_image(|image| controller::rules::check_trim(image, topic)).map_err(|error| {
+            caller.refused(&format!("topic {topic}"), &error);
+            error.code
+        })
+    }
+
+    /// Raises the start of a partition, and writes the audit line.
+    async fn trim(
+        &self,
+        caller: &Caller,
+        topic: &str,
+        index: PartitionIndex,
+        offset: i64,
+    ) -> Result<(Arc<Partition>, Offset), ErrorCode> {
+        let old = self.replicas.partitions.led_by_name(topic, index).map(|partition| partition.log().start_offset());
+        let deleted = self.replicas.delete_before(topic, index, offset).await;
+        let resource = format!("partition {topic}-{index}");
+        match (old, &deleted) {
+            (Ok(old), Ok((_, new))) if *new <= old => {}
+            (_, Ok(_)) if is_repartition_topic(topic) => caller.sum_up(),
+            (old, Ok((_, new))) => {
+                let old = old.map(|old| format!("start={old}")).unwrap_or_default();
+                caller.changed(&resource, &old, &format!("start={new}"));
+            }
+            (_, Err(error)) => audit::log(caller, *error, &resource, "", &format!("start={offset}")),
+        }
+        deleted
     }
 }
 

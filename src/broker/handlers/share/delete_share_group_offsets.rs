@@ -1,16 +1,21 @@
 //! DeleteShareGroupOffsets v0: an empty share group forgets what it has been delivered from some topics.
 
-use coordinator_runtime::coordinator_response;
+use std::collections::BTreeSet;
+
+use coordinator_runtime::coordinator_result;
 use groups::share::{DeleteShareGroupOffsets, TopicResult};
 use model::acl::AclOperation;
 use model::{ApiError, ErrorCode, TopicId};
 use requests::FileSlice;
+use requests::audit::Caller;
 use wire::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic as Topic,
 };
 use wire::{Context, Handle, HandlerResponse};
 
 use super::code_and_message;
+use crate::handlers::audit;
+use crate::handlers::audit::offsets::{log_deletion, share_offsets};
 use crate::node::Node;
 
 impl Handle<DeleteShareGroupOffsetsRequest> for Node {
@@ -21,25 +26,42 @@ impl Handle<DeleteShareGroupOffsetsRequest> for Node {
     ) -> HandlerResponse<DeleteShareGroupOffsetsResponse, FileSlice> {
         let (rights, group) = (self.authorization(context), request.group_id);
         let names = request.topics.into_iter().map(|topic| topic.topic_name);
-        let (topics, hidden) = names.partition(|name| rights.topic(AclOperation::Read, name));
-        let admitted = self.admit_share_admin(&rights, AclOperation::Delete, &group);
-        let pending =
-            admitted.and_then(|()| self.groups.send(&group.clone(), DeleteShareGroupOffsets { group, topics }));
-        coordinator_response(pending, |result| match result.map_err(ApiError::code).flatten() {
-            Ok(results) => {
-                let error = Some(ApiError::code(ErrorCode::TopicAuthorizationFailed));
-                let hidden =
-                    hidden.into_iter().map(|name| TopicResult { name, id: TopicId::ZERO, error: error.clone() });
-                let responses = hidden.chain(results).map(|TopicResult { name, id, error }| {
-                    let (error_code, error_message) = error.map(code_and_message).unwrap_or_default();
-                    Topic { topic_name: name, topic_id: id, error_code, error_message, ..Default::default() }
-                });
-                DeleteShareGroupOffsetsResponse { responses: responses.collect(), ..Default::default() }
+        let (topics, hidden): (BTreeSet<_>, BTreeSet<_>) =
+            names.partition(|name| rights.topic(AclOperation::Read, name));
+        if let Err(error) = self.admit_share_admin(&rights, AclOperation::Delete, &group) {
+            return failed(ApiError::code(error)).into();
+        }
+        let mut old = share_offsets(self, &group, |name| topics.contains(name)).await;
+        let pending = self.groups.send(&group, DeleteShareGroupOffsets { group: group.clone(), topics });
+        if let Err(error) = &pending {
+            return failed(ApiError::code(*error)).into();
+        }
+        let caller = Caller::of(context);
+        audit::to_the_end(async move {
+            let results = match coordinator_result(pending).await.map_err(ApiError::code).flatten() {
+                Ok(results) => results,
+                Err(error) => {
+                    log_deletion(&caller, error.code, &group, &old);
+                    return failed(error);
+                }
+            };
+            let deleted = BTreeSet::from_iter(results.iter().filter(|it| it.error.is_none()).map(|it| &it.name));
+            old.retain(|(name, _), _| deleted.contains(name));
+            if !deleted.is_empty() {
+                log_deletion(&caller, ErrorCode::None, &group, &old);
             }
-            Err(error) => {
-                let (error_code, error_message) = code_and_message(error);
-                DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
-            }
+            let error = Some(ApiError::code(ErrorCode::TopicAuthorizationFailed));
+            let hidden = hidden.into_iter().map(|name| TopicResult { name, id: TopicId::ZERO, error: error.clone() });
+            let responses = hidden.chain(results).map(|TopicResult { name, id, error }| {
+                let (error_code, error_message) = error.map(code_and_message).unwrap_or_default();
+                Topic { topic_name: name, topic_id: id, error_code, error_message, ..Default::default() }
+            });
+            DeleteShareGroupOffsetsResponse { responses: responses.collect(), ..Default::default() }
         })
     }
+}
+
+fn failed(error: ApiError) -> DeleteShareGroupOffsetsResponse {
+    let (error_code, error_message) = code_and_message(error);
+    DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
 }

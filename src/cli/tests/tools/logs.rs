@@ -1,5 +1,7 @@
 //! What a node logs: its levels at run time, and its warning about internal topics.
 
+mod audit;
+
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;

@@ -40,7 +40,7 @@ impl Handle<AlterClientQuotasRequest> for ControllerNode {
         } else {
             let unknown_hosts = unknown_hosts(&alterations).await;
             let event = AlterClientQuotas { alterations, unknown_hosts, validate_only: request.validate_only };
-            match self.submit(Event::AlterClientQuotas(event)).await {
+            match self.submit_for(context, Event::AlterClientQuotas(event)).await {
                 Ok(Reply::AlterClientQuotas(results)) => results,
                 other => reject(submit_error(context, &other)),
             }

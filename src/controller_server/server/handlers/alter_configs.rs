@@ -25,7 +25,7 @@ impl Handle<IncrementalAlterConfigsRequest> for ControllerNode {
     ) -> HandlerResponse<IncrementalAlterConfigsResponse, FileSlice> {
         // As in Apache Kafka, a controller asks for another permission than a broker does.
         let is_authorized = || self.authorization(context).cluster(AclOperation::ClusterAction);
-        let loggers = requests::loggers::take(self.id(), &mut request, is_authorized);
+        let loggers = requests::loggers::take(self.id(), context, &mut request, is_authorized);
         let resources: Vec<_> = request
             .resources
             .into_iter()
@@ -119,7 +119,7 @@ impl ControllerNode {
         let submitted: Vec<ConfigResource> = resources.iter().map(|(resource, _)| resource.clone()).collect();
         let has_broker = submitted.iter().any(|resource| resource.kind == ResourceType::BROKER);
         let may_alter_logins = has_broker && rights.cluster_or_resource(AclOperation::Alter);
-        let results = match self.submit(event(resources, may_alter_logins)).await {
+        let results = match self.submit_for(context, event(resources, may_alter_logins)).await {
             Ok(Reply::AlterConfigs(results)) => results,
             other => {
                 let reject = |resource| (resource, Err(submit_error(context, &other)));

@@ -39,7 +39,7 @@ impl Handle<AlterPartitionReassignmentsRequest> for ControllerNode {
         let response = AlterPartitionReassignmentsResponse::default()
             .with_error_message(None)
             .with_allow_replication_factor_change(allow_replication_factor_change);
-        let results = match self.submit(Event::AlterReassignments(event)).await {
+        let results = match self.submit_for(context, Event::AlterReassignments(event)).await {
             Ok(Reply::AlterReassignments(results)) => results,
             other => return response.with_error_code(submit_error(context, &other).code.code()).into(),
         };

@@ -30,7 +30,7 @@ impl Handle<AlterUserScramCredentialsRequest> for ControllerNode {
         };
         let results = match self.authorization(context).check_cluster(AclOperation::Alter) {
             Err(error) => reject_all(error),
-            Ok(()) => match self.submit(Event::AlterScramCredentials(event(request))).await {
+            Ok(()) => match self.submit_for(context, Event::AlterScramCredentials(event(request))).await {
                 Ok(Reply::AlterScramCredentials(results)) => results,
                 other => reject_all(submit_error(context, &other)),
             },

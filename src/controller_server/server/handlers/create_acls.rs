@@ -34,7 +34,7 @@ impl Handle<CreateAclsRequest> for ControllerNode {
         let checked: Vec<Result<(), ApiError>> = acls.iter().map(check_name).collect();
         let valid = acls.into_iter().zip(&checked).filter(|(_, result)| result.is_ok());
         let valid = valid.map(|(acl, _)| (host::random::uuid(), acl)).collect();
-        match self.submit(Event::CreateAcls(valid)).await {
+        match self.submit_for(context, Event::CreateAcls(valid)).await {
             Ok(Reply::CreateAcls(results)) => {
                 let mut results = results.into_iter();
                 respond(checked.into_iter().map(|it| it.and_then(|()| results.next().unwrap_or(Ok(()))))).into()

@@ -60,7 +60,7 @@ impl Handle<CreateDelegationTokenRequest> for ControllerNode {
                 let token_id = host::random::uuid().to_string();
                 let max_lifetime_ms = request.max_lifetime_ms;
                 let event = CreateDelegationToken { token_id, owner, requester, renewers, max_lifetime_ms };
-                match self.submit(Event::CreateDelegationToken(event)).await {
+                match self.submit_for(context, Event::CreateDelegationToken(event)).await {
                     Ok(Reply::DelegationToken(result)) => result,
                     other => Err(submit_error(context, &other).code),
                 }
@@ -137,7 +137,7 @@ impl ControllerNode {
         }
         let requester = context.session().principal.clone();
         let token_id = self.tokens.find(&self.image(), hmac);
-        match self.submit(to_event(ChangeDelegationToken { token_id, requester, period_ms })).await {
+        match self.submit_for(context, to_event(ChangeDelegationToken { token_id, requester, period_ms })).await {
             Ok(Reply::DelegationTokenExpiration(Ok(expiry))) => (ErrorCode::None, expiry.0),
             Ok(Reply::DelegationTokenExpiration(Err(error))) => (error, 0),
             other => (submit_error(context, &other).code, 0),

@@ -27,7 +27,7 @@ impl Handle<DeleteAclsRequest> for ControllerNode {
             return reject(no_authorizer()).into();
         }
         let filters = request.filters.into_iter().map(to_filter).collect();
-        match self.submit(Event::DeleteAcls(filters)).await {
+        match self.submit_for(context, Event::DeleteAcls(filters)).await {
             Ok(Reply::DeleteAcls(Ok(deleted))) => {
                 let results = deleted.into_iter().map(|acls| match acls {
                     Err(error) => failed(error),

@@ -42,7 +42,7 @@ impl Handle<ElectLeadersRequest> for ControllerNode {
             let indexes = |indexes: Vec<i32>| indexes.into_iter().map(PartitionIndex).collect();
             topics.into_iter().map(|topic| (topic.topic.to_string(), indexes(topic.partitions))).collect()
         });
-        let results = match self.elect(ElectLeaders { kind, partitions }).await {
+        let results = match self.elect(context, ElectLeaders { kind, partitions }).await {
             Ok(Reply::ElectLeaders(results)) => results,
             other => return reject(context, request, &submit_error(context, &other)).into(),
         };
@@ -66,9 +66,9 @@ impl Handle<ElectLeadersRequest> for ControllerNode {
 
 impl ControllerNode {
     /// Runs the elections, and repeats those for a while that lack the report of a replica.
-    async fn elect(&self, request: ElectLeaders) -> Result<Reply, SubmitError> {
+    async fn elect(&self, context: &Context, request: ElectLeaders) -> Result<Reply, SubmitError> {
         let kind = request.kind;
-        let mut reply = self.submit(Event::ElectLeaders(request)).await?;
+        let mut reply = self.submit_for(context, Event::ElectLeaders(request)).await?;
         let Reply::ElectLeaders(results) = &mut reply else { return Ok(reply) };
         for _ in 0..REPORT_ATTEMPTS {
             let (mut partitions, mut outcomes) = (Vec::new(), Vec::new());
@@ -84,7 +84,9 @@ impl ControllerNode {
                 break;
             }
             host::task::sleep(REPORT_PAUSE).await;
-            let again = self.submit(Event::ElectLeaders(ElectLeaders { kind, partitions: Some(partitions) })).await;
+            let again = self
+                .submit_for(context, Event::ElectLeaders(ElectLeaders { kind, partitions: Some(partitions) }))
+                .await;
             let Ok(Reply::ElectLeaders(again)) = again else { break };
             outcomes
                 .into_iter()

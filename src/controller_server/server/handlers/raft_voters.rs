@@ -8,6 +8,7 @@ use model::acl::AclOperation;
 use model::{DirectoryId, ErrorCode, NodeId};
 use quorum::{Endpoint, Reconfiguration, ReplicaKey, SubmitError, VoterChangeError};
 use requests::FileSlice;
+use requests::audit::{Caller, Outcome};
 use wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use wire::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use wire::messages::update_raft_voter::{CurrentLeader, UpdateRaftVoterRequest, UpdateRaftVoterResponse};
@@ -30,7 +31,7 @@ impl Handle<AddRaftVoterRequest> for ControllerNode {
             let key = voter_key("Add", request.voter_id, request.voter_directory_id)?;
             let endpoints = request.listeners.iter().map(|it| endpoint(&it.name, &it.host, it.port)).collect();
             let timeout = Duration::from_millis(request.timeout_ms.max(0).unsigned_abs().into()).min(MAX_CATCH_UP);
-            voters.add(key, endpoints, timeout).await.map_err(|error| api_error(context, &error))
+            self.change_voters(context, key.id, voters.add(key, endpoints, timeout)).await
         };
         let (error_code, error_message) = outcome(added.await);
         AddRaftVoterResponse { error_code, error_message, ..Default::default() }.into()
@@ -46,7 +47,7 @@ impl Handle<RemoveRaftVoterRequest> for ControllerNode {
         let removed = async {
             let voters = self.reconfiguration(context, AclOperation::Alter, request.cluster_id.as_deref())?;
             let key = voter_key("Remove", request.voter_id, request.voter_directory_id)?;
-            voters.remove(key).await.map_err(|error| api_error(context, &error))
+            self.change_voters(context, key.id, voters.remove(key)).await
         };
         let (error_code, error_message) = outcome(removed.await);
         RemoveRaftVoterResponse { error_code, error_message, ..Default::default() }.into()
@@ -78,6 +79,28 @@ impl Handle<UpdateRaftVoterRequest> for ControllerNode {
 }
 
 impl ControllerNode {
+    /// Waits for a change of the voters, and writes its audit line.
+    async fn change_voters(
+        &self,
+        context: &Context,
+        voter: NodeId,
+        change: impl Future<Output = Result<(), VoterChangeError>>,
+    ) -> Result<(), ApiError> {
+        let voters = || format!("voters={}", Vec::from_iter(self.voter_ids().iter().map(NodeId::to_string)).join(","));
+        let old = voters();
+        let result = change.await.map_err(|error| api_error(context, &error));
+        let caller = Caller::of(context);
+        let resource = format!("controller {voter}");
+        match &result {
+            Ok(()) => caller.changed(&resource, &old, &voters()),
+            Err(error) if matches!(error.code, ErrorCode::NotLeaderOrFollower | ErrorCode::RequestTimedOut) => {
+                caller.log(Outcome::Unknown, &resource, &old, "");
+            }
+            Err(error) => caller.refused(&resource, error),
+        }
+        result
+    }
+
     async fn update_voter(&self, context: &Context, request: UpdateRaftVoterRequest) -> Result<(), ApiError> {
         self.check_cluster_id(request.cluster_id.as_deref())?;
         let epoch = self.status.borrow().epoch;

@@ -24,7 +24,7 @@ impl Handle<UnregisterBrokerRequest> for ControllerNode {
                 .into();
         }
         let response = UnregisterBrokerResponse::default().with_error_message(None);
-        match self.submit(Event::UnregisterBroker(NodeId(request.broker_id.0))).await {
+        match self.submit_for(context, Event::UnregisterBroker(NodeId(request.broker_id.0))).await {
             Ok(Reply::UnregisterBroker(Ok(()))) => response,
             Ok(Reply::UnregisterBroker(Err(error))) => {
                 response.with_error_code(error.code.code()).with_error_message(text_or_null(error.message))

@@ -17,7 +17,7 @@ impl Handle<UnregisterControllerRequest> for ControllerNode {
     ) -> HandlerResponse<UnregisterControllerResponse, FileSlice> {
         let result = match self.authorization(context).check_cluster(AclOperation::Alter) {
             Err(error) => Err(error),
-            Ok(()) => match self.submit(Event::UnregisterController(request.controller_id)).await {
+            Ok(()) => match self.submit_for(context, Event::UnregisterController(request.controller_id)).await {
                 Ok(Reply::UnregisterController(result)) => result,
                 other => Err(submit_error(context, &other)),
             },

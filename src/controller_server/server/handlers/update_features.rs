@@ -9,6 +9,7 @@ use model::ErrorCode;
 use model::acl::AclOperation;
 use quorum::VoterChangeError;
 use requests::FileSlice;
+use requests::audit::Caller;
 use requests::text::text_or_null;
 use wire::{Context, Handle, HandlerResponse};
 
@@ -74,13 +75,17 @@ impl ControllerNode {
                 VoterChangeError::TimedOut => ApiError::new(ErrorCode::RequestTimedOut, error.to_string()),
                 _ => controller::invalid_feature_update(KRAFT_VERSION, level, &error.to_string()),
             })?;
+            if !event.validate_only {
+                let old = format!("level={}", event.kraft_version);
+                Caller::of(context).changed(&format!("feature {KRAFT_VERSION}"), &old, &format!("level={level}"));
+            }
             event.kraft_version = level;
         }
         self.submit_features(context, event).await
     }
 
     async fn submit_features(&self, context: &Context, event: UpdateFeatures) -> Result<(), ApiError> {
-        match self.submit(Event::UpdateFeatures(event)).await {
+        match self.submit_for(context, Event::UpdateFeatures(event)).await {
             Ok(Reply::UpdateFeatures(result)) => result,
             other => Err(submit_error(context, &other)),
         }

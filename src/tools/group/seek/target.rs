@@ -8,7 +8,7 @@ use client::leaders::{self, EARLIEST, LATEST};
 use host::clock::now;
 use model::TopicPartition;
 
-use super::{current_offsets, read_file};
+use super::{current_offsets, parse_list, read_file};
 use crate::error::ToolError;
 use crate::group::list;
 use crate::time::{parse_datetime, parse_duration};
@@ -41,6 +41,9 @@ pub struct Target {
     /// Moves to the offsets in a file with lines of TOPIC,PARTITION,OFFSET.
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
+    /// Moves to these offsets, as the audit log has them: 'TOPIC,PARTITION,OFFSET TOPIC,PARTITION,OFFSET ...'.
+    #[arg(long, value_name = "OFFSETS")]
+    to_offsets: Option<String>,
     /// Moves to the offsets of another group, which may be of another type.
     #[arg(long, value_name = "GROUP")]
     from_group: Option<String>,
@@ -49,8 +52,8 @@ pub struct Target {
 impl Target {
     /// Returns the new offsets, clamped to each partition's offset range (except with `--to-current`).
     ///
-    /// `selected` contains the partitions to reset. If it is `None`, the partitions are taken from `--from-file` or
-    /// `--from-group`. Without either option, they are taken from `committed`.
+    /// `selected` contains the partitions to reset. If it is `None`, the partitions are taken from `--from-file`,
+    /// `--to-offsets` or `--from-group`. Without those, they are taken from `committed`.
     ///
     /// # Errors
     /// A partition has no leader, or the chosen option needs a committed offset and the partition has none.
@@ -61,9 +64,10 @@ impl Target {
         selected: Option<BTreeSet<TopicPartition>>,
         committed: &BTreeMap<TopicPartition, i64>,
     ) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
-        let source = match (&self.from_file, &self.from_group) {
-            (Some(file), _) => Some(read_file(file, group)?),
-            (_, Some(other)) => {
+        let source = match (&self.from_file, &self.to_offsets, &self.from_group) {
+            (Some(file), _, _) => Some(read_file(file, group)?),
+            (_, Some(list), _) => Some(parse_list(list, group)?),
+            (_, _, Some(other)) => {
                 let found = list::find(cluster, other).await?;
                 Some(current_offsets(cluster, other, found.as_ref()).await?)
             }

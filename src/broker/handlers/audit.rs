@@ -1,0 +1,29 @@
+//! The audit lines of the changes that a broker decides itself.
+
+pub(super) mod mirrors;
+pub(super) mod offsets;
+
+use model::{ApiError, ErrorCode};
+use requests::audit::{Caller, Outcome};
+use wire::HandlerResponse;
+
+/// Answers with what `work` returns. It runs to its end even if the client goes away, so that its lines are written.
+pub(super) fn to_the_end<T: Send + 'static, S: 'static>(
+    work: impl Future<Output = T> + Send + 'static,
+) -> HandlerResponse<T, S> {
+    let task = host::task::spawn(work);
+    HandlerResponse::Later(Box::pin(async { task.await.map_or(HandlerResponse::Close, HandlerResponse::Now) }))
+}
+
+/// Logs a change that has ended with `code`.
+pub(super) fn log(caller: &Caller, code: ErrorCode, resource: &str, old: &str, new: &str) {
+    match code {
+        ErrorCode::None => caller.changed(resource, old, new),
+        // The client goes to another broker, or tries again.
+        ErrorCode::NotLeaderOrFollower | ErrorCode::CoordinatorLoadInProgress => {}
+        ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable | ErrorCode::RequestTimedOut => {
+            caller.log(Outcome::Unknown, resource, old, new);
+        }
+        code => caller.log(Outcome::Refused(&ApiError::code(code)), resource, old, new),
+    }
+}

@@ -1,0 +1,66 @@
+//! Describes what a client's request has changed, and what was refused, for the audit log.
+//!
+//! The changes are read off the records of the decision, so they have the values that were really replaced.
+
+mod records;
+mod refusals;
+
+use metadata::{ConfigResource, Image, QuotaEntity, ResourceType};
+
+use crate::{ApiError, Controller, Decision, Event, EventContext, Reply};
+
+/// What has happened to one resource.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct AuditedChange {
+    /// Such as `topic orders`.
+    pub resource: String,
+    /// The values before, without secrets.
+    pub old: String,
+    /// The values after, without secrets.
+    pub new: String,
+    /// Why nothing has changed.
+    pub refusal: Option<ApiError>,
+}
+
+impl Controller {
+    /// Processes an event, and adds to the reply what it has changed.
+    pub(crate) fn decide_audited(&mut self, image: &Image, context: EventContext, event: Event) -> Decision {
+        let decision = self.decide_event(image, context, event);
+        let mut changes = records::changes(image, &decision.records, &decision.reply);
+        changes.extend(refusals::of(&decision.reply));
+        Decision { reply: Reply::Audited { reply: Box::new(decision.reply), changes }, ..decision }
+    }
+}
+
+impl Event {
+    /// Returns true if the request only asks whether a change would be accepted.
+    pub fn is_validate_only(&self) -> bool {
+        match self {
+            Self::CreateTopics(request) => request.validate_only,
+            Self::CreatePartitions(request) => request.validate_only,
+            Self::IncrementalAlterConfigs(request) => request.validate_only,
+            Self::AlterConfigs(request) => request.validate_only,
+            Self::UpdateFeatures(request) => request.validate_only,
+            Self::AlterClientQuotas(request) => request.validate_only,
+            Self::Limited(_, event) => event.is_validate_only(),
+            _ => false,
+        }
+    }
+}
+
+/// Returns the name that a resource with configs has in the audit log.
+pub fn audited_name(resource: &ConfigResource) -> String {
+    let name = &resource.name;
+    match resource.kind {
+        ResourceType::BROKER if name.is_empty() => "broker defaults".to_owned(),
+        kind => format!("{} {name}", kind.name().to_lowercase().replace('_', " ")),
+    }
+}
+
+fn quota_name(entity: &QuotaEntity) -> String {
+    let mut name = "quota".to_owned();
+    for (kind, part) in entity {
+        name += &format!(" {kind}={}", part.as_deref().unwrap_or("(default)"));
+    }
+    name
+}

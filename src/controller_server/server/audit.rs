@@ -1,0 +1,38 @@
+//! Submits the changes that clients ask for, and writes their lines to the audit log.
+
+use controller::{Event, Reply};
+use quorum::SubmitError;
+use requests::audit::{Caller, Outcome};
+use wire::Context;
+
+use super::ControllerNode;
+
+impl ControllerNode {
+    /// As [`ControllerNode::submit`], for a client's request.
+    pub async fn submit_for(&self, context: &Context, event: Event) -> Result<Reply, SubmitError> {
+        let Some(quorum) = self.quorum.clone() else { return self.submit(event).await };
+        if event.is_validate_only() {
+            return self.submit(event).await;
+        }
+        let caller = Caller::of(context);
+        let was_active = self.is_active();
+        // In a task of its own, so that a client cannot avoid the lines by closing its connection.
+        let audited = host::task::spawn(async move {
+            let result = quorum.submit(Event::Audited(Box::new(event))).await;
+            match result {
+                Ok(Reply::Audited { reply, changes }) => {
+                    for change in changes {
+                        let outcome = change.refusal.as_ref().map_or(Outcome::Done, Outcome::Refused);
+                        caller.log(outcome, &change.resource, &change.old, &change.new);
+                    }
+                    return Ok(*reply);
+                }
+                Err(SubmitError::TooLarge) => caller.refused("cluster", &controller::batch_too_large()),
+                Err(_) if was_active => caller.log(Outcome::Unknown, "cluster", "", ""),
+                _ => {}
+            }
+            result
+        });
+        audited.await.unwrap_or(Err(SubmitError::ShutDown))
+    }
+}

@@ -1,0 +1,206 @@
+//! The audit log: a line for each change that a client makes or attempts, with its caller and the old and new values.
+//!
+//! Each value is a field of its own, which the logger quotes, so no text of a client can pass for another field or line.
+
+mod budget;
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use host::system::PerProcess;
+use model::acl::ResourceType;
+use model::{ApiError, ErrorCode};
+use parking_lot::Mutex;
+use tracing::info;
+use wire::{ApiKey, Context, Session};
+
+use budget::{Budgets, Kind, Source};
+
+/// The name of the logger.
+pub const LOGGER: &str = "audit";
+/// The most bytes of a name, and of the values on one side of a change.
+const MAX_NAME_BYTES: usize = 300;
+const MAX_VALUES_BYTES: usize = 8 << 10;
+/// About what the time and the names of the fields take.
+const LINE_BYTES: usize = 150;
+/// The time for which changes without a line of their own are summed up.
+const SUMMARY_INTERVAL: Duration = Duration::from_secs(300);
+
+static BUDGETS: PerProcess<Mutex<Budgets>> = PerProcess::new(Mutex::default);
+
+/// Who asks for a change, and by which API.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    action: String,
+    principal: String,
+    address: IpAddr,
+    client_id: String,
+}
+
+/// How an attempt has ended.
+#[derive(Clone, Copy, Debug)]
+pub enum Outcome<'a> {
+    /// The change is committed.
+    Done,
+    /// Nothing has changed.
+    Refused(&'a ApiError),
+    /// The change was begun, and this node cannot tell whether it will be committed.
+    Unknown,
+}
+
+impl Caller {
+    /// Returns the sender of a request. That of a forwarded request is the client, not the broker.
+    pub fn of(context: &Context) -> Self {
+        Self::new(&format!("{:?}", context.key()), context.session(), context.client_id())
+    }
+
+    /// Returns a caller whose action is not one of Kafka's APIs.
+    pub fn new(action: &str, session: &Session, client_id: &str) -> Self {
+        let principal = if session.is_own { "(this node)".to_owned() } else { session.principal.to_string() };
+        Self {
+            action: action.to_owned(),
+            principal: cut(&principal, MAX_NAME_BYTES),
+            address: session.peer,
+            client_id: cut(client_id, MAX_NAME_BYTES),
+        }
+    }
+
+    /// Logs a committed change.
+    pub fn changed(&self, resource: &str, old: &str, new: &str) {
+        self.log(Outcome::Done, resource, old, new);
+    }
+
+    /// Logs a refusal.
+    pub fn refused(&self, resource: &str, error: &ApiError) {
+        self.log(Outcome::Refused(error), resource, "", "");
+    }
+
+    /// Logs an attempt, or only counts it if the caller has used up its share of the log.
+    pub fn log(&self, outcome: Outcome<'_>, resource: &str, old: &str, new: &str) {
+        let (kind, outcome, reason) = match outcome {
+            Outcome::Done => (Kind::Changed, "done", None),
+            Outcome::Unknown => (Kind::Changed, "unknown", None),
+            // The message of any other error may quote a secret.
+            Outcome::Refused(error) if error.code == ErrorCode::PolicyViolation => {
+                (Kind::Refused, error.code.name(), error.message.as_deref())
+            }
+            Outcome::Refused(error) => (Kind::Refused, error.code.name(), None),
+        };
+        let resource = cut(resource, MAX_NAME_BYTES);
+        let old = cut(old, MAX_VALUES_BYTES);
+        let new = cut(new, MAX_VALUES_BYTES);
+        let reason = reason.map(|reason| cut(reason, MAX_VALUES_BYTES));
+        let texts = [&self.principal, &self.client_id, &resource, &old, &new].into_iter().chain(&reason);
+        let bytes = LINE_BYTES + texts.map(|text| escaped_len(text)).sum::<usize>();
+        let is_within_budget = BUDGETS.get().lock().take(&self.source(kind), bytes, host::clock::uptime());
+        if !is_within_budget {
+            return self.count(kind);
+        }
+        info!(
+            target: LOGGER,
+            action = self.action.as_str(),
+            resource = resource.as_str(),
+            outcome,
+            principal = self.principal.as_str(),
+            address = %self.address,
+            client_id = self.client_id.as_str(),
+            old = non_empty(&old),
+            new = non_empty(&new),
+            reason = reason.as_deref(),
+            "audit"
+        );
+    }
+
+    /// Counts a change of a kind that clients make all the time.
+    pub fn sum_up(&self) {
+        self.count(Kind::Routine);
+    }
+
+    fn count(&self, kind: Kind) {
+        let is_first = BUDGETS.get().lock().count(self.source(kind), &self.client_id);
+        if is_first {
+            host::task::spawn(async {
+                host::task::sleep(SUMMARY_INTERVAL).await;
+                write_summaries();
+            });
+        }
+    }
+
+    fn source(&self, kind: Kind) -> Source {
+        Source { action: self.action.clone(), kind, client: Some((self.principal.clone(), self.address)) }
+    }
+}
+
+fn write_summaries() {
+    let counts = BUDGETS.get().lock().take_counts();
+    for (source, count) in counts {
+        let (principal, address) = source.client.unzip();
+        info!(
+            target: LOGGER,
+            action = source.action.as_str(),
+            outcome = if source.kind == Kind::Refused { "refused" } else { "done" },
+            principal = principal.as_deref().unwrap_or("(others)"),
+            address = address.map(tracing::field::display),
+            client_id = count.last_client_id.as_str(),
+            count = count.changes,
+            reason = if source.kind == Kind::Routine { "routine" } else { "too many lines" },
+            "audit summary"
+        );
+    }
+}
+
+/// Returns true for the APIs whose every use is a change that the audit log should have, also if it is denied.
+pub(crate) fn is_change(api: ApiKey) -> bool {
+    matches!(
+        api,
+        ApiKey::CreateTopics
+            | ApiKey::DeleteTopics
+            | ApiKey::CreatePartitions
+            | ApiKey::DeleteRecords
+            | ApiKey::AlterConfigs
+            | ApiKey::IncrementalAlterConfigs
+            | ApiKey::CreateAcls
+            | ApiKey::DeleteAcls
+            | ApiKey::AlterClientQuotas
+            | ApiKey::AlterUserScramCredentials
+            | ApiKey::CreateDelegationToken
+            | ApiKey::ElectLeaders
+            | ApiKey::AlterPartitionReassignments
+            | ApiKey::AlterReplicaLogDirs
+            | ApiKey::DeleteGroups
+            | ApiKey::OffsetDelete
+            | ApiKey::AlterShareGroupOffsets
+            | ApiKey::DeleteShareGroupOffsets
+            | ApiKey::UpdateFeatures
+            | ApiKey::UnregisterBroker
+            | ApiKey::UnregisterController
+            | ApiKey::AddRaftVoter
+            | ApiKey::RemoveRaftVoter
+    )
+}
+
+/// Returns the outcome of a change that the ACLs of a resource do not allow.
+pub fn denial(resource_type: ResourceType) -> ApiError {
+    ApiError::code(match resource_type {
+        ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
+        ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
+        ResourceType::User => ErrorCode::DelegationTokenAuthorizationFailed,
+        _ => ErrorCode::ClusterAuthorizationFailed,
+    })
+}
+
+fn cut(text: &str, max_bytes: usize) -> String {
+    if text.len() <= max_bytes {
+        return text.to_owned();
+    }
+    format!("{}...", &text[..text.floor_char_boundary(max_bytes)])
+}
+
+/// A control character takes several bytes in the log.
+fn escaped_len(text: &str) -> usize {
+    text.escape_debug().map(char::len_utf8).sum()
+}
+
+fn non_empty(text: &str) -> Option<&str> {
+    if text.is_empty() { None } else { Some(text) }
+}

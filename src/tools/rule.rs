@@ -1,0 +1,288 @@
+//! `ottla rule`: the rules that topics must follow, which are stored among the defaults of all brokers.
+
+mod effects;
+
+use std::collections::BTreeMap;
+
+use client::cluster::Cluster;
+use config::topic_rule::{Allowed, RULE_PREFIX, TopicRule, check_rule_name, stored_rules};
+use model::ErrorCode;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::changes::Changes;
+use crate::configs::{self, Resource};
+use crate::error::ToolError;
+use crate::options::{self, ClusterCommand};
+use crate::report::{Report, Table, lines};
+use crate::units;
+
+/// The commands of `ottla rule`.
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Lists the rules.
+    List,
+    /// Creates a rule, or replaces the one with this name. Existing topics stay as they are.
+    Set {
+        /// The name of the rule, which clients see when it refuses them.
+        name: String,
+        #[command(flatten)]
+        rule: RuleArgs,
+        /// Only shows which topics the rule would cover, and which of them break it.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Deletes a rule, which lifts its protection.
+    Delete {
+        /// The name of the rule.
+        name: String,
+        /// Only checks whether the rule could be deleted.
+        #[arg(long)]
+        dry_run: bool,
+    },
+}
+
+/// The options that make up a rule.
+#[derive(Debug, clap::Args)]
+pub struct RuleArgs {
+    /// The topics, by name or by a pattern such as 'orders-*'. May be repeated.
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',', required = true)]
+    topics: Vec<String>,
+    /// The topics to leave out. May be repeated.
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    except: Vec<String>,
+    /// Nobody may delete or trim the topics, shorten their retention or change their cleanup policy.
+    #[arg(long)]
+    protected: bool,
+    /// The least replication factor.
+    #[arg(long, value_name = "NUMBER")]
+    min_replicas: Option<u32>,
+    /// The least min.insync.replicas.
+    #[arg(long, value_name = "NUMBER")]
+    min_isr: Option<u32>,
+    /// The most partitions of one topic.
+    #[arg(long, value_name = "NUMBER")]
+    max_partitions: Option<u32>,
+    /// The values that a config may have, such as retention.ms=1d..30d, max.message.bytes=..8MiB or
+    /// 'compression.type=lz4|zstd'. May be repeated.
+    #[arg(long, value_name = "KEY=VALUES", value_parser = options::key_value)]
+    allow: Vec<(String, String)>,
+}
+
+impl RuleArgs {
+    fn into_rule(self) -> Result<TopicRule, String> {
+        let mut configs = BTreeMap::new();
+        for (key, text) in &self.allow {
+            if configs.insert(key.clone(), allowed(key, text)?).is_some() {
+                return Err(format!("{key} is given twice"));
+            }
+        }
+        let Self { topics, except, protected, min_replicas, min_isr, max_partitions, .. } = self;
+        let rule =
+            TopicRule { topics, except, is_protected: protected, min_replicas, min_isr, max_partitions, configs };
+        rule.check().map(|()| rule)
+    }
+}
+
+/// The output of `ottla rule list`.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct RuleList {
+    rules: Vec<ListedRule>,
+}
+
+/// A rule for topics.
+#[derive(Debug, Serialize, JsonSchema)]
+struct ListedRule {
+    name: String,
+    /// Names and patterns.
+    topics: Vec<String>,
+    /// The names and patterns that are left out.
+    except: Vec<String>,
+    is_protected: bool,
+    min_replicas: Option<u32>,
+    min_isr: Option<u32>,
+    max_partitions: Option<u32>,
+    /// The allowed values by config, as `MIN..MAX` or `A|B`.
+    configs: BTreeMap<String, String>,
+    /// Why the stored text cannot be read. Such a rule protects all topics.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<String>,
+}
+
+/// The output of `ottla rule set`.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct RuleSet {
+    /// True if `--dry-run` was given, so nothing was changed.
+    is_dry_run: bool,
+    rule: ListedRule,
+    /// The text of the rule that had this name before, if any.
+    replaced: Option<String>,
+    /// The number of existing topics that it covers, of those that the client may see.
+    covered_topics: usize,
+    /// Existing topics that break the rule, and brokers that do not enforce it.
+    warnings: Vec<String>,
+}
+
+impl ListedRule {
+    fn new(name: String, rule: TopicRule) -> Self {
+        let TopicRule { topics, except, is_protected, min_replicas, min_isr, max_partitions, configs } = rule;
+        let configs = configs.into_iter().map(|(key, allowed)| (key, allowed.to_string())).collect();
+        Self { name, topics, except, is_protected, min_replicas, min_isr, max_partitions, configs, problem: None }
+    }
+
+    fn demands(&self) -> String {
+        let mut demands = Vec::new();
+        if self.is_protected {
+            demands.push("protected".to_owned());
+        }
+        demands.extend(self.min_replicas.map(|count| format!("min-replicas={count}")));
+        demands.extend(self.min_isr.map(|count| format!("min-isr={count}")));
+        demands.extend(self.max_partitions.map(|count| format!("max-partitions={count}")));
+        demands.extend(self.configs.iter().map(|(key, allowed)| format!("{key}={allowed}")));
+        demands.extend(self.problem.iter().map(|problem| format!("(because it cannot be read: {problem})")));
+        demands.join(" ")
+    }
+}
+
+impl ClusterCommand for Command {
+    async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
+        match self {
+            Self::List => list(cluster).await,
+            Self::Set { name, rule, dry_run } => {
+                set(cluster, name, rule.into_rule().map_err(ToolError::Usage)?, dry_run).await
+            }
+            Self::Delete { name, dry_run } => {
+                if !stored(cluster).await?.contains_key(&name) {
+                    return Err(ToolError::Usage(format!("there is no rule {name}")));
+                }
+                let mut changes = Changes::new(dry_run);
+                changes.add(format!("rule {name}"), store(cluster, &name, None, dry_run).await);
+                Ok(changes.report("deleted"))
+            }
+        }
+    }
+}
+
+async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
+    let texts = stored(cluster).await?;
+    if texts.values().any(String::is_empty) {
+        let names = Vec::from_iter(texts.into_keys()).join(", ");
+        let message = format!("this broker does not know rules, and hides the text of those that it keeps: {names}");
+        return Err(ToolError::kafka(ErrorCode::UnsupportedVersion, message));
+    }
+    let mut table = Table::new(["RULE", "TOPICS", "EXCEPT", "DEMANDS"]);
+    let mut rules = Vec::new();
+    for (name, rule) in parsed(&texts) {
+        let problem = TopicRule::parse(&texts[&name]).err();
+        let rule = ListedRule { problem, ..ListedRule::new(name, rule) };
+        table.row([rule.name.clone(), rule.topics.join(","), rule.except.join(","), rule.demands()]);
+        rules.push(rule);
+    }
+    Ok(Report::new(table.to_string(), &RuleList { rules }))
+}
+
+async fn set(cluster: &mut Cluster, name: String, rule: TopicRule, is_dry_run: bool) -> Result<Report, ToolError> {
+    let replaced = stored(cluster).await?.remove(&name);
+    let (covered_topics, mut warnings) = effects::on_topics(cluster, &rule).await?;
+    store(cluster, &name, Some(&rule), is_dry_run).await?;
+    if !is_dry_run {
+        warnings.extend(effects::on_brokers(cluster, &name).await);
+    }
+    let mut text = match is_dry_run {
+        true => format!("rule {name}: would be set (dry run); topics that it covers: {covered_topics}\n"),
+        false => format!("rule {name}: set; topics that it covers: {covered_topics}\n"),
+    };
+    if let Some(old) = replaced.as_ref().filter(|old| **old != rule.to_string()) {
+        text += &format!("before: {old}\n");
+    }
+    text += &lines(warnings.iter().map(|warning| format!("warning: {warning}")));
+    let rule = ListedRule::new(name, rule);
+    Ok(Report::new(text, &RuleSet { is_dry_run, rule, replaced, covered_topics, warnings }))
+}
+
+/// Parses the values that a config may have. They may have units, as in `1d..30d`.
+pub fn allowed(key: &str, text: &str) -> Result<Allowed, String> {
+    let separator = if text.contains("..") { ".." } else { "|" };
+    let mut values = Vec::new();
+    for value in text.split(separator).map(str::trim) {
+        match value {
+            "" => values.push(String::new()),
+            value => values.push(units::config_value(key, value).map_err(|error| error.to_string())?),
+        }
+    }
+    Allowed::parse(key, &values.join(separator))
+}
+
+/// Returns the stored text of each rule, by name. It is empty where the broker hides it, as Apache Kafka does.
+pub async fn stored(cluster: &mut Cluster) -> Result<BTreeMap<String, String>, ToolError> {
+    let mut texts = BTreeMap::new();
+    for config in configs::describe_all(cluster, &[Resource::broker_defaults()], None).await?.concat() {
+        if let Some(name) = config.name.strip_prefix(RULE_PREFIX) {
+            texts.insert(name.to_owned(), config.value.as_deref().unwrap_or_default().to_owned());
+        }
+    }
+    Ok(texts)
+}
+
+/// Stores a rule, or deletes it.
+///
+/// # Errors
+/// Also if the controller would store the rule without enforcing it.
+pub async fn store(
+    cluster: &mut Cluster,
+    name: &str,
+    rule: Option<&TopicRule>,
+    is_dry_run: bool,
+) -> Result<(), ToolError> {
+    if rule.is_some() {
+        check_rule_name(name).map_err(ToolError::Usage)?;
+    }
+    let key = format!("{RULE_PREFIX}{name}");
+    let defaults = Resource::broker_defaults();
+    // Only a controller that knows rules refuses one without topics.
+    let is_enforced = match configs::alter(cluster, &defaults, &[(key.clone(), Some("topics=".to_owned()))], true).await
+    {
+        Ok(()) => false,
+        Err(error) if error.is(ErrorCode::InvalidConfig) => true,
+        Err(error) => return Err(error),
+    };
+    let value = match rule {
+        Some(_) if !is_enforced => {
+            let message = "the active controller does not enforce rules: it runs Apache Kafka, or an older Ottla";
+            return Err(ToolError::kafka(ErrorCode::UnsupportedVersion, message));
+        }
+        Some(rule) => Some(rule.to_string()),
+        // This is the only way in which such a controller deletes a rule.
+        None if is_enforced => Some(String::new()),
+        None => None,
+    };
+    configs::alter(cluster, &defaults, &[(key, value)], is_dry_run).await
+}
+
+/// Says beforehand whether a rule protects a topic from deletion. Finds none if the client may not read the rules.
+pub async fn check_deletion(cluster: &mut Cluster, topic: &str) -> Result<(), ToolError> {
+    check_protection(cluster, topic, TopicRule::protects, "deleted").await
+}
+
+/// As [`check_deletion`], for trimming. The response to DeleteRecords has no room for the rule's name.
+pub async fn check_trim(cluster: &mut Cluster, topic: &str) -> Result<(), ToolError> {
+    check_protection(cluster, topic, TopicRule::forbids_trimming, "trimmed").await
+}
+
+async fn check_protection(
+    cluster: &mut Cluster,
+    topic: &str,
+    forbids: fn(&TopicRule, &str) -> bool,
+    verb: &str,
+) -> Result<(), ToolError> {
+    let mut texts = stored(cluster).await.unwrap_or_default();
+    texts.retain(|_, text| !text.is_empty());
+    let Some((name, _)) = parsed(&texts).into_iter().find(|(_, rule)| forbids(rule, topic)) else { return Ok(()) };
+    let message = format!("The rule {name} forbids this for the topic {topic}: it is protected, and cannot be {verb}.");
+    Err(ToolError::kafka(ErrorCode::PolicyViolation, message))
+}
+
+fn parsed(texts: &BTreeMap<String, String>) -> BTreeMap<String, TopicRule> {
+    let configs = BTreeMap::from_iter(texts.iter().map(|(name, text)| (format!("{RULE_PREFIX}{name}"), text.clone())));
+    stored_rules(&configs)
+}

@@ -1,0 +1,59 @@
+//! What a new rule means for the topics and the brokers that a cluster has.
+
+use client::cluster::Cluster;
+use client::leaders;
+use config::topic_rule::{RULE_PREFIX, TopicRule, TopicState};
+use config::{NodeConfig, preset};
+use kafka_protocol::messages::MetadataRequest;
+
+use crate::configs::{self, Resource};
+use crate::error::ToolError;
+
+/// The number of breaches that are listed one by one.
+const MAX_LISTED: usize = 20;
+
+/// Returns the number of topics that a rule covers, and warnings about them.
+pub(super) async fn on_topics(cluster: &mut Cluster, rule: &TopicRule) -> Result<(usize, Vec<String>), ToolError> {
+    let mut topics = leaders::topics(cluster, &[]).await?;
+    topics.retain(|topic| rule.covers(leaders::name(topic).as_ref()));
+    let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(leaders::name(topic).as_ref())));
+    let described = configs::describe_visible(cluster, &resources, None).await?;
+    // The described values are the effective ones, so it does not matter which node they are put on.
+    let node = NodeConfig::from_settings(preset::single_node()).map_err(|error| ToolError::Usage(error.plain()))?;
+    let mut warnings = Vec::new();
+    for ((topic, resource), entries) in topics.iter().zip(&resources).zip(described) {
+        if entries.is_empty() {
+            continue;
+        }
+        let Ok(state) = TopicState::new(&node, &configs::values(entries)) else { continue };
+        let replicas = topic.partitions.iter().map(|partition| partition.replica_nodes.len()).min();
+        for breach in rule.breaches(&state.with_size(topic.partitions.len(), replicas.unwrap_or_default())) {
+            warnings.push(format!("{resource} stays as it is, although {breach}"));
+        }
+    }
+    if warnings.len() > MAX_LISTED {
+        let more = warnings.len() - MAX_LISTED;
+        warnings.truncate(MAX_LISTED);
+        warnings.push(format!("and {more} more like these"));
+    }
+    if topics.is_empty() {
+        warnings.push(format!("no topic matches {} yet", rule.topics.join(",")));
+    }
+    Ok((topics.len(), warnings))
+}
+
+/// Warns of the running brokers that do not know rules. They take the stored one for a secret of some plug-in.
+pub(super) async fn on_brokers(cluster: &mut Cluster, name: &str) -> Vec<String> {
+    let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+    let Ok(metadata) = cluster.metadata(&request).await else { return Vec::new() };
+    let brokers = Vec::from_iter(metadata.brokers.iter().map(|broker| Resource::broker(broker.node_id.0)));
+    let key = format!("{RULE_PREFIX}{name}");
+    let described = configs::describe_each(cluster, &brokers, Some(&[key.as_str()])).await.unwrap_or_default();
+    let mut warnings = Vec::new();
+    for (broker, entries) in brokers.iter().zip(described) {
+        if entries.is_ok_and(|entries| entries.iter().any(|entry| entry.is_sensitive)) {
+            warnings.push(format!("{broker} does not know rules, and lets clients trim the partitions that it leads"));
+        }
+    }
+    warnings
+}
