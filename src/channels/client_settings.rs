@@ -27,6 +27,26 @@ pub fn channel_of_client(client: Settings) -> Result<ChannelBuilder, String> {
     })
 }
 
+/// Returns the name of a setting or a JAAS option that would make a client read a file.
+///
+/// # Errors
+/// `sasl.jaas.config` cannot be parsed, so it may name one.
+pub fn setting_with_file(client: &Settings) -> Result<Option<String>, String> {
+    // Quotes and escapes hide a name from any search of the text.
+    let options = match client.get("sasl.jaas.config") {
+        Some(text) => security::jaas::parse(text).map_err(|_| "sasl.jaas.config is not one login module")?.options,
+        None => Settings::new(),
+    };
+    for (name, value) in client.iter().chain(&options) {
+        let key = name.trim().to_lowercase();
+        let is_local_url = key.ends_with(".url") && !value.starts_with("http");
+        if key.ends_with(".location") || key.ends_with(".file") || is_local_url {
+            return Ok(Some(name.clone()));
+        }
+    }
+    Ok(None)
+}
+
 fn mechanism(client: &Settings) -> String {
     client.get("sasl.mechanism").map_or("GSSAPI", String::as_str).to_owned()
 }

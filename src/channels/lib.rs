@@ -20,7 +20,7 @@ mod sasl_listener;
 mod token_login;
 mod user_listener;
 
-pub use client_settings::channel_of_client;
+pub use client_settings::{channel_of_client, setting_with_file};
 pub use error::{SaslProblem, SettingsError};
 pub use json_web_keys::{JsonWebKeys, KeySource};
 pub use login_settings::LoginSettings;

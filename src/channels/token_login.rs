@@ -46,7 +46,26 @@ pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLo
         min_period_seconds: refresh_value("min.period.seconds").and_then(Value::as_i64).unwrap_or_default(),
         buffer_seconds: refresh_value("buffer.seconds").and_then(Value::as_i64).unwrap_or_default(),
     };
-    Ok(TokenLogin::new(source, rules))
+    let prefix = if matches!(source, TokenSource::Unsecured(_)) { "unsecuredLoginExtension_" } else { "extension_" };
+    let mut login = TokenLogin::new(source, rules);
+    login.extensions = extensions(&module.options, prefix).map_err(invalid)?;
+    Ok(login)
+}
+
+/// Returns the SASL extensions among the options of a login module (KIP-342), if RFC 7628 permits them.
+fn extensions(options: &BTreeMap<String, String>, prefix: &str) -> Result<Vec<(String, String)>, SaslProblem> {
+    let mut extensions = Vec::new();
+    for (option, value) in options {
+        let Some(key) = option.strip_prefix(prefix) else { continue };
+        let is_key = !key.is_empty() && key != "auth" && key.chars().all(|c| c.is_ascii_alphabetic());
+        let is_value = !value.is_empty() && value.chars().all(|c| matches!(c, ' '..='~' | '\t' | '\r' | '\n'));
+        if !is_key || !is_value {
+            let rule = "an extension needs a name of letters other than `auth`, and a value in ASCII";
+            return Err(SaslProblem::Options(format!("{option}: {rule}")));
+        }
+        extensions.push((key.to_owned(), value.clone()));
+    }
+    Ok(extensions)
 }
 
 /// Returns the file or token endpoint named by `sasl.oauthbearer.token.endpoint.url` (`DefaultJwtRetriever`).
@@ -80,4 +99,21 @@ fn source(config: &NodeConfig, listener: &str, options: &BTreeMap<String, String
         read_timeout: timeout("sasl.login.read.timeout.ms"),
     };
     Ok(TokenSource::Endpoint(Box::new(endpoint), request))
+}
+
+#[cfg(test)]
+mod tests {
+    use security::SaslClient;
+
+    use super::*;
+
+    #[test]
+    fn extensions_follow_the_token_and_cannot_replace_it() {
+        let of = |key: &str, value: &str| extensions(&[(key.to_owned(), value.to_owned())].into(), "extension_");
+        let client = SaslClient::new(Mechanism::OAuthBearer, String::new(), "t".into(), String::new());
+        let message = client.with_extensions(&of("extension_pool", "p-1").unwrap()).first_token();
+        assert_eq!(message, b"n,,\x01auth=Bearer t\x01pool=p-1\x01\x01");
+        assert!(of("clientId", "a").unwrap().is_empty());
+        assert!(of("extension_auth", "x").is_err() && of("extension_a", "x\x01auth=y").is_err());
+    }
 }

@@ -128,7 +128,11 @@ impl Login {
             }
         };
         let client = SaslClient::new(mechanism, user, password, host::random::uuid().to_string());
-        let client = if matches!(self, Self::DelegationToken { .. }) { client.with_delegation_token() } else { client };
+        let client = match self {
+            Self::DelegationToken { .. } => client.with_delegation_token(),
+            Self::Token(login) => client.with_extensions(&login.extensions),
+            _ => client,
+        };
         let token = client.first_token();
         Ok((Exchange::Pure(client), token))
     }

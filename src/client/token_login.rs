@@ -31,6 +31,8 @@ pub enum TokenSource {
 pub struct TokenLogin {
     source: TokenSource,
     rules: RefreshRules,
+    /// The keys and values that are sent with the token (KIP-342).
+    pub extensions: Vec<(String, String)>,
     /// The token and its refresh time, in milliseconds since the Unix epoch.
     current: Mutex<Option<(BearerToken, i64)>>,
     /// Locked during a refresh.
@@ -40,7 +42,7 @@ pub struct TokenLogin {
 impl TokenLogin {
     /// Creates the login without fetching a token yet.
     pub fn new(source: TokenSource, rules: RefreshRules) -> Self {
-        Self { source, rules, current: Mutex::default(), refreshing: Arc::default() }
+        Self { source, rules, extensions: Vec::new(), current: Mutex::default(), refreshing: Arc::default() }
     }
 
     /// Returns a token that has not expired. A cached token is returned at once. If that token is due for a refresh,

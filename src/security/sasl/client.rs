@@ -16,6 +16,8 @@ pub struct SaslClient {
     nonce: String,
     /// True if `user` and `password` are the id and the HMAC of a delegation token.
     is_token: bool,
+    /// The extensions of OAUTHBEARER, as they are sent.
+    extensions: String,
     /// The expected SCRAM server-final message, which proves that the server has the credential.
     expected: Option<Vec<u8>>,
 }
@@ -24,7 +26,7 @@ impl SaslClient {
     /// Starts an authentication. `nonce` must be random and unique. For OAUTHBEARER, `password` is the bearer token.
     /// The GSSAPI client is in the `kerberos` crate.
     pub fn new(mechanism: Mechanism, user: String, password: String, nonce: String) -> Self {
-        Self { mechanism, user, password, nonce, is_token: false, expected: None }
+        Self { mechanism, user, password, nonce, is_token: false, extensions: String::new(), expected: None }
     }
 
     /// Makes a SCRAM login use a delegation token: the user is its id, and the password its HMAC (KIP-48).
@@ -32,12 +34,20 @@ impl SaslClient {
         Self { is_token: true, ..self }
     }
 
+    /// Makes an OAUTHBEARER login send these keys and values (KIP-342).
+    pub fn with_extensions(mut self, extensions: &[(String, String)]) -> Self {
+        for (key, value) in extensions {
+            self.extensions += &format!("{key}={value}\x01");
+        }
+        self
+    }
+
     /// Returns the first token.
     pub fn first_token(&self) -> Vec<u8> {
         match self.mechanism {
             Mechanism::Plain => format!("\0{}\0{}", self.user, self.password),
             Mechanism::Scram(_) => format!("n,,{}", self.first_message()),
-            Mechanism::OAuthBearer => format!("n,,\x01auth=Bearer {}\x01\x01", self.password),
+            Mechanism::OAuthBearer => format!("n,,\x01auth=Bearer {}\x01{}\x01", self.password, self.extensions),
             Mechanism::Gssapi => String::new(),
         }
         .into_bytes()
