@@ -33,6 +33,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "replication",
             "storage",
             "telemetry",
+            "wire",
         ],
     ),
     ("groups", &["model", "machine", "wire", "java_regex"]),

@@ -1,15 +1,18 @@
 //! The state of mirrors and of their topics.
 
+mod marks;
 mod topics;
+
+use std::collections::BTreeMap;
 
 use metadata::records::{BrokerFeature, PartitionRecord, ProducerIdsRecord};
 use metadata::{ConfigResource, Image, Record};
-use mirroring::{Change, Changed, Definition, Leadership, Refusal, State, Tag, starts};
+use mirroring::{Change, Changed, Definition, Leadership, Mark, Refusal, State, Tag};
 use model::{
     BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, ProducerId, TopicId, TopicPartition,
 };
 
-use crate::configs::{LONGEST_VALUE, config_record};
+use crate::configs::config_record;
 use crate::topics::policy;
 use crate::{ApiError, Controller, Decision, Reply};
 
@@ -37,8 +40,8 @@ pub struct ChangeMirror {
 impl Controller {
     pub(crate) fn change_mirror(&mut self, image: &Image, request: ChangeMirror) -> Decision {
         let mut failures = Changed::new();
-        // A topic must not exist without its tag.
-        let atomic = matches!(request.change, Change::Copy { .. });
+        // A topic must not exist without its tag, nor a definition without its certificates.
+        let atomic = matches!(request.change, Change::Copy { .. } | Change::Define { .. });
         match self.mirror_records(image, request, &mut failures) {
             Ok(records) => Decision { records, reply: Reply::ChangeMirror(Ok(failures)), atomic },
             Err(refusal) => Decision::reply(Reply::ChangeMirror(Err(refusal))),
@@ -58,13 +61,18 @@ impl Controller {
             Change::Delete { mirror } => delete(image, &mirror),
             Change::Copy { mirror, topics } => self.copy_topics(image, &mirror, topics.iter().zip(topic_ids), failures),
             Change::Move { mirror, topics, to } => move_to(image, &mirror, &topics, to),
-            Change::Open { mirror, topics } => {
-                Ok(topics.iter().filter_map(|(name, epochs)| open(image, &mirror, name, epochs)).flatten().collect())
+            Change::Open { mirror, topics, ends } => {
+                let mut records = Vec::new();
+                for (name, epochs) in &topics {
+                    records.extend(open(image, &mirror, name, epochs, ends.get(name).map_or(&[], Vec::as_slice)));
+                }
+                Ok(records)
             }
-            Change::Skip { mirror, starts } => {
-                let current = starts.iter().filter_map(|(by, start)| Some((copied(image, &mirror, by)?.0, *start)));
-                let configs = starts::raised(image, current.collect()).into_iter();
-                Ok(configs.map(|(topic, key, value)| topic_record(&topic, &key, Some(value))).collect())
+            Change::Skip { mirror, starts, ends } => Ok(marks::skip(image, &mirror, &starts, &ends)),
+            Change::Doubt { mirror, by, below } => Ok(marks::doubt(image, &mirror, &by, below)),
+            Change::Trust { mirror, sieved } => Ok(marks::trust(image, &mirror, &sieved)),
+            Change::Orphan { mirror, topic_ids } => {
+                Ok(topic_ids.iter().filter_map(|id| orphan(image, &mirror, id)).collect())
             }
             Change::SkipDeletes { mirror, by } => {
                 let current = copied(image, &mirror, &by).into_iter();
@@ -115,13 +123,25 @@ pub(crate) fn check_growth(image: &Image, topic: &str) -> Result<(), ApiError> {
     }
 }
 
-fn definition_record(name: &str, definition: Option<&Definition>) -> Record {
-    config_record(
-        &Definition::resource(),
-        &format!("{}{name}", Definition::PREFIX),
-        definition.map(Definition::to_text),
-    )
-    .into()
+/// Returns the records that leave the mirror `name` with exactly these configs.
+fn definition_records(image: &Image, name: &str, wanted: BTreeMap<String, String>) -> Vec<Record> {
+    let stored = Definition::stored(image, name);
+    let mut records = Vec::new();
+    for key in stored.keys().filter(|key| !wanted.contains_key(**key)) {
+        records.push(config_record(&Definition::resource(), key, None).into());
+    }
+    for (key, value) in wanted {
+        if stored.get(key.as_str()) != Some(&value.as_str()) {
+            records.push(config_record(&Definition::resource(), &key, Some(value)).into());
+        }
+    }
+    records
+}
+
+fn orphan(image: &Image, mirror: &str, topic_id: &str) -> Option<Record> {
+    let topic = image.topic_by_id(topic_id.parse().ok()?)?;
+    let tag = Tag::of(image, &topic.name).filter(|tag| tag.mirror == mirror && !tag.state.has_ended())?;
+    Some(tag_record(&topic.name, Some(Tag { is_orphan: true, ..tag })))
 }
 
 fn tag_record(topic: &str, tag: Option<Tag<'_>>) -> Record {
@@ -148,11 +168,6 @@ fn define(image: &Image, name: &str, mut definition: Definition, replaces: bool)
             "broker {id} has not registered as one that runs mirrors: upgrade it, or restart it if the controllers were upgraded after it"
         )));
     }
-    if definition.to_text().len() > LONGEST_VALUE {
-        return Err(Refusal::invalid(format!(
-            "a mirror's settings may have {LONGEST_VALUE} bytes: trust only the source's own authority"
-        )));
-    }
     match Definition::of(image, name) {
         Ok(old) if old == definition => return Ok(vec![]),
         Ok(_) if !replaces => {
@@ -165,7 +180,7 @@ fn define(image: &Image, name: &str, mut definition: Definition, replaces: bool)
         Ok(old) => definition.state = old.state,
         Err(_) => {}
     }
-    Ok(vec![definition_record(name, Some(&definition))])
+    Ok(definition_records(image, name, definition.to_configs(name)?))
 }
 
 fn delete(image: &Image, name: &str) -> Result<Vec<Record>, Refusal> {
@@ -179,7 +194,13 @@ fn delete(image: &Image, name: &str) -> Result<Vec<Record>, Refusal> {
             "the topic {topic} is {state}: run `ottla mirror promote` or `failover` first"
         )));
     }
-    Ok(topics.iter().map(|(topic, _)| tag_record(&topic.name, None)).chain([definition_record(name, None)]).collect())
+    let mut records = Vec::new();
+    for (topic, _) in topics {
+        records.extend(marks::forget(image, &topic.name, &Mark::ALL));
+        records.push(tag_record(&topic.name, None));
+    }
+    records.extend(definition_records(image, name, BTreeMap::new()));
+    Ok(records)
 }
 
 fn move_to(image: &Image, name: &str, names: &[String], to: State) -> Result<Vec<Record>, Refusal> {
@@ -190,7 +211,7 @@ fn move_to(image: &Image, name: &str, names: &[String], to: State) -> Result<Vec
         if definition.state.has_ended() {
             return ended(name);
         }
-        records.push(definition_record(name, Some(&Definition { state, ..definition })));
+        records.extend(definition_records(image, name, Definition { state, ..definition }.to_configs(name)?));
     }
     for (topic, tag) in Definition::topics(image, name, names)? {
         if tag.state.has_ended() && !to.has_ended() && !names.is_empty() {
@@ -204,14 +225,20 @@ fn move_to(image: &Image, name: &str, names: &[String], to: State) -> Result<Vec
 }
 
 /// A later leader seals again, and would then forget the first new producers.
-fn open(image: &Image, mirror: &str, name: &str, sealed_in: &[i32]) -> Option<Vec<Record>> {
-    let tag = Tag::of(image, name).filter(|tag| tag.mirror == mirror && tag.state == State::Stopping)?;
-    let epochs = image.topic(name)?.partitions.values().map(|partition| &partition.leader_epoch.0);
+fn open(image: &Image, mirror: &str, name: &str, sealed_in: &[i32], ends: &[i64]) -> Vec<Record> {
+    let (Some(topic), Some(tag)) = (image.topic(name), Tag::of(image, name)) else { return Vec::new() };
+    let is_stopping = tag.mirror == mirror && tag.state == State::Stopping;
+    let has_same_leaders = topic.partitions.values().map(|partition| &partition.leader_epoch.0).eq(sealed_in);
+    if !is_stopping || !has_same_leaders {
+        return Vec::new();
+    }
+    // Nothing is compared with the source after the stop, so a doubt that is left stays for good.
+    let may_lack_deletes = tag.may_lack_deletes || !Mark::Doubt.all_of(image, name).is_empty();
+    let mut records = marks::end(image, &topic.name, ends);
+    records.push(tag_record(name, Some(Tag { state: State::Stopped, may_lack_deletes, ..tag })));
     // The seals are committed, so no leader needs the starts any more.
-    let forgotten = starts::keys(image, name).into_iter().map(|key| topic_record(name, key, None));
-    epochs
-        .eq(sealed_in)
-        .then(|| forgotten.chain([tag_record(name, Some(Tag { state: State::Stopped, ..tag }))]).collect())
+    records.extend(marks::forget(image, name, &[Mark::Start, Mark::Doubt]));
+    records
 }
 
 /// A PartitionChangeRecord could add only one.

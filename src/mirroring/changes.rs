@@ -19,14 +19,44 @@ pub enum Change {
     Copy { mirror: String, topics: Vec<TopicCopy> },
     /// Raises the leader epochs of partitions, and the next producer id, above these.
     Raise { mirror: String, epochs: Vec<(String, i32, i32)>, producer_id: i64 },
-    /// Stores the offsets that partitions are about to skip to.
-    Skip { mirror: String, starts: Vec<(Leadership, i64)> },
+    /// Stores the offsets that partitions are about to skip to. `ends` has the end of each one's log.
+    Skip {
+        mirror: String,
+        starts: Vec<(Leadership, i64)>,
+        #[serde(default)]
+        ends: Vec<i64>,
+    },
+    /// Stores a [`Mark::Doubt`](crate::Mark::Doubt).
+    Doubt { mirror: String, by: Leadership, below: i64 },
+    /// Removes the doubts that all replicas have dealt with.
+    Trust { mirror: String, sieved: Vec<Sieved> },
+    /// Sets [`Tag::is_orphan`](crate::Tag::is_orphan) for the topics with these ids here.
+    Orphan { mirror: String, topic_ids: Vec<String> },
     /// Stores that a partition is about to pass a gap that may have held tombstones or markers.
     SkipDeletes { mirror: String, by: Leadership },
     /// Pauses, resumes or begins to stop `topics`; if that is empty, all of them and the mirror.
     Move { mirror: String, topics: Vec<String>, to: State },
     /// Opens topics that are stopping, if their partitions are still in the leader epochs in which they were sealed.
-    Open { mirror: String, topics: Vec<(String, Vec<i32>)> },
+    /// `ends` has the offsets at which their copied records end.
+    Open {
+        mirror: String,
+        topics: Vec<(String, Vec<i32>)>,
+        #[serde(default)]
+        ends: BTreeMap<String, Vec<i64>>,
+    },
+}
+
+/// A replica that has been compared with the source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sieved {
+    /// The id of the topic here.
+    pub topic_id: String,
+    /// The index.
+    pub partition: i32,
+    /// The broker that has the replica.
+    pub broker: i32,
+    /// Below this offset, it has no record that the source has compacted away.
+    pub below: i64,
 }
 
 /// A partition as its leader knows it. The word of a deposed leader changes nothing.
@@ -62,4 +92,7 @@ pub struct TopicCopy {
     pub horizon_ms: i64,
     /// The configs to set or to remove.
     pub configs: BTreeMap<String, Option<String>>,
+    /// The id of the copy here, if an empty one is to take its place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<String>,
 }

@@ -11,6 +11,13 @@ use crate::{Refusal, State, Tag};
 
 const MAX_NAME_BYTES: usize = 100;
 const MAX_PATTERNS: usize = 100;
+/// The longest value of a config.
+const MAX_VALUE_BYTES: usize = i16::MAX as usize;
+/// The client's setting with the trusted certificates. A bundle of authorities is too long for one config.
+const TRUSTED: &str = "ssl.truststore.certificates";
+/// Stands for them if they are stored in parts. An earlier release then fails to connect.
+const IN_PARTS: &str = "in parts";
+const MAX_PARTS: usize = 32;
 
 /// The choices of a mirror's creator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +30,7 @@ pub struct Settings {
     pub groups: Selection,
     /// True if the ACLs of those topics and groups are added here.
     pub copies_acls: bool,
-    /// True if [`Settings::may_skip`] holds for all topics.
+    /// True if a copy that may have missed tombstones or markers is not compared with the source.
     pub skips_deleted: bool,
     /// The limit for each broker.
     pub max_bytes_per_second: Option<u64>,
@@ -79,12 +86,6 @@ pub fn check_name(name: &str) -> Result<(), Refusal> {
 }
 
 impl Settings {
-    /// Returns true if a copy goes on behind records that the source has deleted before they were copied. Kafka Streams
-    /// deletes those of its repartition topics as soon as it has read them.
-    pub fn may_skip(&self, topic: &str) -> bool {
-        self.skips_deleted || topic.ends_with("-repartition")
-    }
-
     /// Checks the numbers.
     ///
     /// # Errors
@@ -140,7 +141,20 @@ impl Definition {
 
     /// Returns the names of all mirrors.
     pub fn names(image: &Image) -> impl Iterator<Item = &str> {
-        image.config(&Self::resource()).into_iter().flatten().filter_map(|(key, _)| key.strip_prefix(Self::PREFIX))
+        let keys = image.config(&Self::resource()).into_iter().flatten().map(|(key, _)| key);
+        keys.filter_map(|key| key.strip_prefix(Self::PREFIX)).filter(|name| !name.contains('/'))
+    }
+
+    /// Returns the configs in which a mirror is stored.
+    pub fn stored<'a>(image: &'a Image, name: &str) -> BTreeMap<&'a str, &'a str> {
+        let main = format!("{}{name}", Self::PREFIX);
+        let mut stored = BTreeMap::new();
+        for (key, value) in image.config(&Self::resource()).into_iter().flatten() {
+            if key.strip_prefix(&main).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
+                stored.insert(key.as_str(), value.as_str());
+            }
+        }
+        stored
     }
 
     /// Returns a mirror.
@@ -151,8 +165,15 @@ impl Definition {
         let text = image.config(&Self::resource()).and_then(|configs| configs.get(&format!("{}{name}", Self::PREFIX)));
         let text =
             text.ok_or_else(|| Refusal::new(ErrorCode::ResourceNotFound, format!("there is no mirror {name}")))?;
-        serde_json::from_str(text)
-            .map_err(|error| Refusal::invalid(format!("the mirror {name} cannot be read: {error}")))
+        let mut definition: Self = serde_json::from_str(text)
+            .map_err(|error| Refusal::invalid(format!("the mirror {name} cannot be read: {error}")))?;
+        if let Some(trusted) = definition.client.get_mut(TRUSTED)
+            && trusted == IN_PARTS
+        {
+            // The definition itself has the shortest name, and comes first.
+            *trusted = Self::stored(image, name).into_values().skip(1).collect();
+        }
+        Ok(definition)
     }
 
     /// Returns the named topics of a mirror, or all if none is named.
@@ -167,7 +188,32 @@ impl Definition {
         if names.is_empty() { Ok(Tag::all_of(image, mirror)) } else { names.iter().map(find).collect() }
     }
 
-    /// Returns the config's value.
+    /// Returns the configs that store the mirror `name`.
+    ///
+    /// # Errors
+    /// It is too long.
+    pub fn to_configs(&self, name: &str) -> Result<BTreeMap<String, String>, Refusal> {
+        let key = format!("{}{name}", Self::PREFIX);
+        let mut configs = BTreeMap::new();
+        let mut short = self.clone();
+        if self.to_text().len() > MAX_VALUE_BYTES
+            && let Some(trusted) = short.client.get_mut(TRUSTED)
+            && trusted.is_ascii()
+        {
+            for (number, part) in trusted.as_bytes().chunks(MAX_VALUE_BYTES).enumerate() {
+                configs.insert(format!("{key}/trusted.{number:02}"), String::from_utf8_lossy(part).into_owned());
+            }
+            IN_PARTS.clone_into(trusted);
+        }
+        let text = short.to_text();
+        if text.len() > MAX_VALUE_BYTES || configs.len() > MAX_PARTS {
+            return Err(Refusal::invalid("a mirror's settings may have 32 KiB, and its trusted certificates 1 MiB"));
+        }
+        configs.insert(key, text);
+        Ok(configs)
+    }
+
+    /// Returns it as JSON.
     pub fn to_text(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }

@@ -38,8 +38,11 @@ impl Backlog {
 /// Returns true if compaction has removed records between `next` and the end of these batches.
 pub fn has_gaps(mut next: Offset, bytes: &[u8]) -> bool {
     Batches::new(bytes).map_while(Result::ok).any(|batch| {
-        std::mem::replace(&mut next, batch.next_offset()) < batch.base_offset()
-            || batch.count() <= batch.last_offset_delta()
+        let follows_gap = next < batch.base_offset();
+        next = batch.next_offset();
+        // The batch that has ended an earlier mirror never had a record.
+        let is_seal = batch.is_control() && !batch.producer_id().is_some();
+        follows_gap || (batch.count() <= batch.last_offset_delta() && !is_seal)
     })
 }
 

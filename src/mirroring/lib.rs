@@ -8,24 +8,34 @@ mod configs;
 mod definition;
 mod deletes;
 mod field;
+mod fit;
+mod marks;
+mod notices;
 mod offsets;
 mod orders;
-pub mod starts;
+mod rhythm;
 mod tag;
 
-pub use changes::{Change, Changed, Leadership, TopicCopy};
+pub use changes::{Change, Changed, Leadership, Sieved, TopicCopy};
 pub use configs::{SourceConfigs, config_changes};
 pub use definition::{Definition, Filter, Selection, Settings, check_name};
 pub use deletes::{Backlog, DELETE_RETENTION, has_gaps};
 pub use field::{Fields, Message, Refusal, TAG};
-pub use offsets::offset_to_commit;
-pub use orders::{Answer, MirrorStatus, Order, PartitionStatus, Plan, PlannedTopic, Progress, TopicStatus};
+pub use fit::{Contents, Misfit, contradicts};
+pub use marks::{Mark, MarkConfig, skipped_to};
+pub use notices::{Notice, Subject};
+pub use offsets::{GroupOffset, OffsetStep};
+pub use orders::{
+    Answer, MirrorStatus, Order, PartitionStatus, Plan, PlannedTopic, Progress, Remainder, SourceView, TopicStatus,
+    Uncopied, Verdict,
+};
+pub use rhythm::{Rhythm, sampled_ages_ms};
 pub use tag::{State, Tag};
 
-/// The `client.id` of a mirror, at its source and at its own cluster.
+/// The `client.id` of a mirror at its own cluster, and by default at its source.
 pub const CLIENT_ID: &str = "ottla-mirror";
 
 /// Returns true for a config that holds the state of a mirror.
 pub fn is_state_key(key: &str) -> bool {
-    key == Tag::KEY || key.starts_with(starts::PREFIX) || key.starts_with(Definition::PREFIX)
+    key == Tag::KEY || key.starts_with(marks::PREFIX) || key.starts_with(Definition::PREFIX)
 }

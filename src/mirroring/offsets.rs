@@ -1,21 +1,69 @@
 //! Which offset of a group is copied.
 
-/// Returns the offset to commit here, for one that is committed at the source. `end` is the end of the copy. `own` is
-/// the offset here of a group that has had members here: those must not read again what they have read.
-pub fn offset_to_commit(at_source: i64, end: i64, own: Option<i64>) -> Option<i64> {
-    Some(at_source.min(end)).filter(|offset| *offset >= 0 && own.is_none_or(|own| own < *offset))
+/// What is known of a group's offset in one partition.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupOffset {
+    /// The offset at the source.
+    pub at_source: i64,
+    /// The end of the copy.
+    pub end: i64,
+    /// The offset in this cluster.
+    pub here: Option<i64>,
+    /// True if the mirror is known to have committed that one. Any other may be a consumer's, which must not read again
+    /// what it has read.
+    pub is_copy: bool,
+}
+
+/// What to do about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetStep {
+    /// Commit this offset.
+    Commit(i64),
+    /// It is this one, as it should be.
+    Equal(i64),
+    /// It stays, and is not beyond the source's.
+    Keep,
+    /// It stays, and the operator is told that it is beyond the source's.
+    KeepAhead,
+}
+
+impl GroupOffset {
+    /// Decides.
+    pub fn step(self) -> OffsetStep {
+        if self.at_source < 0 {
+            return OffsetStep::Keep;
+        }
+        let wanted = self.at_source.min(self.end);
+        match self.here {
+            None => OffsetStep::Commit(wanted),
+            Some(here) if here < wanted => OffsetStep::Commit(wanted),
+            Some(here) if here == wanted => OffsetStep::Equal(wanted),
+            Some(here) if here <= self.at_source => OffsetStep::Keep,
+            Some(_) if self.is_copy => OffsetStep::Commit(wanted),
+            Some(_) => OffsetStep::KeepAhead,
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::OffsetStep::*;
     use super::*;
 
     #[test]
-    fn an_offset_stays_within_the_copy_and_sets_no_member_back() {
-        let cases = [(5, None), (12, None), (-1, None), (5, Some(7)), (8, Some(7))];
-        assert_eq!(
-            cases.map(|(at_source, own)| offset_to_commit(at_source, 9, own)),
-            [Some(5), Some(9), None, None, Some(8)]
-        );
+    fn an_offset_stays_within_the_copy_and_only_a_copied_one_is_set_back() {
+        for (at_source, here, is_copy, expected) in [
+            (5, None, false, Commit(5)),
+            (12, None, false, Commit(9)),
+            (-1, None, false, Keep),
+            (8, Some(7), false, Commit(8)),
+            (7, Some(7), false, Equal(7)),
+            (12, Some(10), true, Keep),
+            (5, Some(7), false, KeepAhead),
+            (5, Some(7), true, Commit(5)),
+        ] {
+            let offset = GroupOffset { at_source, end: 9, here, is_copy };
+            assert_eq!(offset.step(), expected, "{offset:?}");
+        }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Settings, State};
+use crate::{Notice, Settings, Sieved, State, Subject};
 
 /// An order. Empty `topics` stand for the whole mirror. There is no `Debug`, because one has passwords.
 #[derive(Clone, Serialize, Deserialize)]
@@ -20,14 +20,25 @@ pub enum Order {
         replaces: bool,
         is_dry_run: bool,
     },
-    /// Gives [`Answer::Mirrors`]. With `is_local`, the broker asks no other.
-    Describe { mirror: Option<String>, is_local: bool },
+    /// Gives [`Answer::Mirrors`]. With `is_local`, the broker asks no other. With `asks_source`, it adds a
+    /// [`SourceView`].
+    Describe {
+        mirror: Option<String>,
+        is_local: bool,
+        #[serde(default)]
+        asks_source: bool,
+    },
     /// Stops copying for now.
     Pause { mirror: String, topics: Vec<String> },
     /// Copies again.
     Resume { mirror: String, topics: Vec<String> },
     /// Tries once to begin the stop without a loss. Gives [`Answer::Waiting`] or [`Answer::Elsewhere`] if it has not.
     Promote { mirror: String, topics: Vec<String> },
+    /// Gives the [`Answer::Verdict`] of a promotion, and changes nothing. It is no field of `Promote`, because an earlier
+    /// release would ignore that.
+    Rehearse { mirror: String, topics: Vec<String> },
+    /// Empties these topics, and copies what the source has under their names.
+    Refill { mirror: String, topics: Vec<String>, is_dry_run: bool },
     /// Begins the stop without asking the source. The cluster then opens the topics by itself.
     Failover { mirror: String, topics: Vec<String> },
     /// Forgets a mirror whose topics have all stopped or were deleted.
@@ -48,6 +59,50 @@ pub enum Answer {
     Waiting(Vec<String>),
     /// Send the order to this broker.
     Elsewhere(i32),
+    /// What a promotion would find.
+    Verdict(Verdict),
+}
+
+/// What an attempt to promote has found.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Verdict {
+    /// What it must wait for.
+    pub obstacles: Vec<String>,
+    /// What the operator should know.
+    pub warnings: Vec<String>,
+}
+
+/// What the source has at this moment, and this cluster lacks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceView {
+    /// The selected topics that are not here with all their partitions.
+    pub uncopied: Vec<Uncopied>,
+    /// The records beyond the copies that have stopped.
+    pub remainders: Vec<Remainder>,
+    /// Why the source could not be asked.
+    pub problem: Option<String>,
+}
+
+/// A selected topic that is not being copied in full.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Uncopied {
+    /// The name.
+    pub topic: String,
+    /// True if another topic here has that name.
+    pub is_name_taken: bool,
+}
+
+/// Offsets that only the source has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Remainder {
+    /// The topic.
+    pub topic: String,
+    /// The index.
+    pub partition: i32,
+    /// The first offset.
+    pub from: i64,
+    /// The offset after the last.
+    pub end: i64,
 }
 
 /// What a mirror finds at its source.
@@ -91,6 +146,18 @@ pub struct MirrorStatus {
     pub problems: Vec<String>,
     /// The time since the offsets of all groups were last copied, if that is known.
     pub offsets_age_ms: Option<u64>,
+    /// What those of `problems` name that are about a topic or a group.
+    #[serde(default)]
+    pub subjects: BTreeMap<String, Subject>,
+    /// What will not be as at the source after a stop.
+    #[serde(default)]
+    pub warnings: Vec<Notice>,
+    /// The replicas of doubted partitions that have been compared with the source.
+    #[serde(default)]
+    pub sieved: Vec<Sieved>,
+    /// Only if it was asked for.
+    #[serde(default)]
+    pub at_source: Option<SourceView>,
 }
 
 /// A mirrored topic.
@@ -134,6 +201,12 @@ pub struct Progress {
     pub has_failed: bool,
     /// As in the topic's [`Tag`](crate::Tag).
     pub may_lack_deletes: bool,
+    /// True while it has a [`Mark::Doubt`](crate::Mark::Doubt).
+    #[serde(default)]
+    pub is_doubted: bool,
+    /// Its [`Mark::Skipped`](crate::Mark::Skipped).
+    #[serde(default)]
+    pub skipped: i64,
     /// The end of the log before the stop added its markers.
     pub copied_end: Option<i64>,
     /// The number of open transactions that the stop has aborted.
@@ -153,6 +226,9 @@ impl PartitionStatus {
             None if self.end < end => format!("{} offsets are left to copy", end - self.end),
             None if self.end > end => "producers still write to the source".to_owned(),
             None if self.progress.source_end.is_none() => "its leader has not heard from the source yet".to_owned(),
+            None if self.progress.is_doubted => {
+                "not all of its replicas have dropped the records that the source has compacted away".to_owned()
+            }
             None if !is_stable => "a transaction is open at the source".to_owned(),
             None => return None,
         })
@@ -160,6 +236,28 @@ impl PartitionStatus {
 }
 
 impl MirrorStatus {
+    /// Adds a problem.
+    pub fn add_problem(&mut self, Notice { subject, text }: Notice) {
+        if subject != Subject::Mirror {
+            self.subjects.insert(text.clone(), subject);
+        }
+        self.problems.push(text);
+    }
+
+    /// Removes all that names a topic or a group for which `may_see` is false.
+    pub fn keep_visible(&mut self, may_see: impl Fn(&Subject) -> bool) {
+        let may_see_topic = |name: &String| may_see(&Subject::Topic(name.clone()));
+        self.topics.retain(|topic| may_see_topic(&topic.name));
+        self.problems.retain(|problem| self.subjects.get(problem).is_none_or(&may_see));
+        self.subjects.retain(|_, subject| may_see(subject));
+        self.warnings.retain(|warning| may_see(&warning.subject));
+        self.sieved.clear();
+        if let Some(view) = &mut self.at_source {
+            view.uncopied.retain(|it| may_see_topic(&it.topic));
+            view.remainders.retain(|it| may_see_topic(&it.topic));
+        }
+    }
+
     /// Adds what another broker knows.
     pub fn merge(&mut self, other: Self) {
         for theirs in other.topics {
@@ -171,6 +269,11 @@ impl MirrorStatus {
                 }
             }
         }
+        self.subjects.extend(other.subjects);
+        self.warnings.extend(other.warnings);
+        self.warnings.sort();
+        self.warnings.dedup();
+        self.sieved.extend(other.sieved);
         self.problems.extend(other.problems);
         self.problems.sort();
         self.problems.dedup();

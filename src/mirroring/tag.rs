@@ -37,7 +37,7 @@ impl State {
     }
 }
 
-/// The value of [`Tag::KEY`], stored as `MIRROR,STATE,SOURCE_TOPIC_ID,SINCE,HORIZON,MAY_LACK_DELETES`.
+/// The value of [`Tag::KEY`], stored as `MIRROR,STATE,SOURCE_TOPIC_ID,SINCE,HORIZON,MAY_LACK_DELETES[,orphan]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tag<'a> {
     /// The name of the mirror.
@@ -52,6 +52,8 @@ pub struct Tag<'a> {
     pub horizon: Timestamp,
     /// True if a partition has gone on behind a gap that may have held tombstones or markers.
     pub may_lack_deletes: bool,
+    /// True if a source without topic ids was seen to lack the topic. Any later one of that name is another.
+    pub is_orphan: bool,
 }
 
 impl<'a> Tag<'a> {
@@ -66,7 +68,9 @@ impl<'a> Tag<'a> {
         let source_id = parts.next().and_then(|id| id.parse().ok()).unwrap_or_default();
         let mut time = || Timestamp(parts.next().and_then(|ms| ms.parse().ok()).unwrap_or(0));
         let (since, horizon, may_lack_deletes) = (time(), time(), parts.next() == Some("true"));
-        Some(Self { mirror, state: state.unwrap_or(State::Paused), source_id, since, horizon, may_lack_deletes })
+        let is_orphan = parts.next() == Some("orphan");
+        let state = state.unwrap_or(State::Paused);
+        Some(Self { mirror, state, source_id, since, horizon, may_lack_deletes, is_orphan })
     }
 
     /// Returns the topics of all mirrors.
@@ -81,13 +85,14 @@ impl<'a> Tag<'a> {
 
     /// Returns true if the source's topic with this id is known to be another one.
     pub fn is_replaced_by(self, id: TopicId) -> bool {
-        !self.source_id.is_zero() && !id.is_zero() && id != self.source_id
+        self.is_orphan || (!self.source_id.is_zero() && !id.is_zero() && id != self.source_id)
     }
 }
 
 impl fmt::Display for Tag<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { mirror, state, source_id, since, horizon, may_lack_deletes } = self;
-        write!(f, "{mirror},{},{source_id},{},{},{may_lack_deletes}", state.name(), since.0, horizon.0)
+        let Self { mirror, state, source_id, since, horizon, may_lack_deletes, is_orphan } = self;
+        let orphan = if *is_orphan { ",orphan" } else { "" };
+        write!(f, "{mirror},{},{source_id},{},{},{may_lack_deletes}{orphan}", state.name(), since.0, horizon.0)
     }
 }

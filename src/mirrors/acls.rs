@@ -1,4 +1,7 @@
 //! Adds the source's ACLs here. None is removed: before a move, producers may lose their rights at the source.
+//!
+//! They may also be fenced there by a denial, which looks like any other. So a denial of Write is copied only while it
+//! takes nothing away here: with a new topic, or before the principal may write. The operator is told of the others.
 
 use std::collections::BTreeSet;
 
@@ -6,8 +9,8 @@ use client::cluster::Cluster;
 use client::error;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::{CreateAclsRequest, DescribeAclsRequest};
-use mirroring::{State, Tag};
-use model::acl::{PatternType, ResourceType};
+use mirroring::{Notice, State, Subject, Tag};
+use model::acl::{AclOperation, AclPermissionType, PatternType, ResourceType};
 
 use crate::{Mirror, Result, refused};
 
@@ -49,42 +52,122 @@ fn identity(acl: &AclCreation) -> ([i8; 4], [&str; 3]) {
     )
 }
 
+fn is_on(acl: &AclCreation, kind: ResourceType) -> bool {
+    acl.resource_type == kind as i8
+}
+
+fn covers(acl: &AclCreation, name: &str) -> bool {
+    let pattern = acl.resource_name.as_str();
+    if acl.resource_pattern_type == PatternType::Prefixed as i8 {
+        return name.starts_with(pattern);
+    }
+    pattern == "*" || pattern == name
+}
+
+fn is_about_writing(acl: &AclCreation, permission: AclPermissionType) -> bool {
+    let writes = acl.operation == AclOperation::Write as i8 || acl.operation == AclOperation::All as i8;
+    writes && acl.permission_type == permission as i8 && !is_on(acl, ResourceType::Group)
+}
+
+/// Returns true if `denial` would stop a producer that one of the `present` ACLs lets write.
+fn may_be_fence(denial: &AclCreation, present: &[AclCreation]) -> bool {
+    // A denial of all operations also keeps records from being read here, so it cannot wait.
+    if denial.operation != AclOperation::Write as i8 || !is_about_writing(denial, AclPermissionType::Deny) {
+        return false;
+    }
+    let is_everyone = |acl: &AclCreation| acl.principal.as_str() == "User:*";
+    present.iter().filter(|acl| is_about_writing(acl, AclPermissionType::Allow)).any(|allowance| {
+        let has_principal = allowance.principal == denial.principal || is_everyone(allowance) || is_everyone(denial);
+        let overlaps = covers(allowance, &denial.resource_name) || covers(denial, &allowance.resource_name);
+        allowance.resource_type == denial.resource_type && has_principal && overlaps
+    })
+}
+
+fn notice(acl: &AclCreation, text: String) -> Notice {
+    let name = acl.resource_name.to_string();
+    let subject = if is_on(acl, ResourceType::Topic) {
+        Subject::Topic(name)
+    } else if is_on(acl, ResourceType::Group) {
+        Subject::Group(name)
+    } else {
+        Subject::Mirror
+    };
+    Notice { subject, text }
+}
+
+/// How the ACLs differ after a pass.
+#[derive(Default)]
+pub struct Differences {
+    /// The denials that were not copied.
+    pub withheld: BTreeSet<Notice>,
+    /// The ACLs that only this cluster has, and the denials that stop producers here.
+    pub others: BTreeSet<Notice>,
+}
+
 impl Mirror {
-    /// Adds those that cover a mirrored topic or a selected group, and those of transactional ids. Returns a warning for
-    /// each principal that has such an ACL only here.
-    pub(crate) async fn copy_acls(&self, source: &mut Cluster, here: &mut Cluster) -> Result<BTreeSet<String>> {
+    /// Adds those that cover a mirrored topic or a selected group, and those of transactional ids. `new_topics` have
+    /// been created since the last pass.
+    pub(crate) async fn copy_acls(
+        &self,
+        source: &mut Cluster,
+        here: &mut Cluster,
+        new_topics: &BTreeSet<String>,
+        is_dry_run: bool,
+    ) -> Result<Differences> {
+        let mut differences = Differences::default();
         if !self.definition.settings.copies_acls {
-            return Ok(BTreeSet::new());
+            return Ok(differences);
         }
-        let (mut missing, present, groups) = (all_of(source).await?, all_of(here).await?, self.groups(source).await?);
-        let (published, filter) =
-            (self.all.metadata.published(), self.definition.settings.groups.filter().map_err(refused)?);
-        let topics = Tag::all_of(&published.image, &self.name);
-        let is_selected = |acl: &AclCreation| {
-            let (pattern, is_on) = (acl.resource_name.as_str(), |kind: ResourceType| acl.resource_type == kind as i8);
-            let covers = |name: &str| match acl.resource_pattern_type == PatternType::Prefixed as i8 {
-                true => name.starts_with(pattern),
-                false => pattern == "*" || pattern == name,
-            };
-            is_on(ResourceType::TransactionalId)
-                || (is_on(ResourceType::Group)
-                    && (filter.takes(pattern) || groups.iter().any(|it| covers(&it.1.group_id))))
-                || (is_on(ResourceType::Topic)
-                    && topics.iter().any(|(it, tag)| tag.state == State::Mirroring && covers(&it.name)))
+        let there = all_of(source).await?;
+        let present = all_of(here).await?;
+        let groups = self.groups(source).await?;
+        let published = self.all.metadata.published();
+        let filter = self.definition.settings.groups.filter().map_err(refused)?;
+        let mut topics = Tag::all_of(&published.image, &self.name);
+        topics.retain(|(_, tag)| tag.state == State::Mirroring);
+        let is_selected = |acl: &&AclCreation| {
+            if is_on(acl, ResourceType::Group) {
+                filter.takes(&acl.resource_name) || groups.iter().any(|(_, group)| covers(acl, &group.group_id))
+            } else if is_on(acl, ResourceType::Topic) {
+                topics.iter().any(|(topic, _)| covers(acl, &topic.name))
+            } else {
+                is_on(acl, ResourceType::TransactionalId)
+            }
         };
-        let at_source = BTreeSet::from_iter(missing.iter().map(identity));
-        let only_here = present.iter().filter(|acl| !at_source.contains(&identity(acl)) && is_selected(acl));
-        let warnings = BTreeSet::from_iter(only_here.map(|AclCreation { principal, resource_name, .. }| {
-            format!("{principal} has an ACL on {resource_name} that the source does not have")
-        }));
-        let present = BTreeSet::from_iter(present.iter().map(identity));
-        missing.retain(|acl| !present.contains(&identity(acl)) && is_selected(acl));
+        let is_for_new_topics = |acl: &AclCreation| {
+            let mut covered = topics.iter().filter(|(topic, _)| covers(acl, &topic.name));
+            is_on(acl, ResourceType::Topic) && covered.all(|(topic, _)| new_topics.contains(topic.name.as_str()))
+        };
+
+        let at_source = BTreeSet::from_iter(there.iter().map(identity));
+        for acl in present.iter().filter(|acl| !at_source.contains(&identity(acl))).filter(is_selected) {
+            let text = format!("{} has an ACL on {} that the source does not have", acl.principal, acl.resource_name);
+            differences.others.insert(notice(acl, text));
+        }
+        let copied = BTreeSet::from_iter(present.iter().map(identity));
+        let mut missing = Vec::new();
+        for acl in there.iter().filter(is_selected) {
+            let denial = || format!("the source denies {} to write to {}", acl.principal, acl.resource_name);
+            let is_missing = !copied.contains(&identity(acl));
+            if is_missing && may_be_fence(acl, &present) && !is_for_new_topics(acl) {
+                let advice = "that is not copied, because it may be a fence: `ottla acl add` adds it if it is to stay";
+                differences.withheld.insert(notice(acl, format!("{}; {advice}", denial())));
+                continue;
+            }
+            if is_about_writing(acl, AclPermissionType::Deny) {
+                let advice = "so does this cluster: `ottla acl remove` lets it write if that was a fence";
+                differences.others.insert(notice(acl, format!("{}, and {advice}", denial())));
+            }
+            if is_missing && !is_dry_run {
+                missing.push(acl.clone());
+            }
+        }
         // Denials have the lower code, and go first.
         missing.sort_by_key(|acl| acl.permission_type);
         for chunk in missing.chunks(CHUNK) {
             let response = here.call(&CreateAclsRequest::default().with_creations(chunk.to_vec())).await?;
             response.results.iter().try_for_each(|it| error::check(it.error_code, it.error_message.as_deref()))?;
         }
-        Ok(warnings)
+        Ok(differences)
     }
 }

@@ -9,7 +9,7 @@ use host::clock::{Instant, monotonic};
 use host::task::{JoinSet, restart_on_panic, sleep};
 use host::troubles::{Held, Trouble};
 use metadata::Image;
-use mirroring::{Change, State, Tag};
+use mirroring::{Change, Misfit, State, Tag};
 use model::{LeaderEpoch, TopicName};
 use replicas::Partition;
 use tokio::sync::watch;
@@ -111,16 +111,19 @@ impl Copier {
         let listing = self.mirror.list(source, Some(names.into_iter().collect())).await?;
         let (seen_epochs, producer_id) = self.shared.take_highest();
         let (mut routes, mut epochs, mut unfit) = (BTreeMap::<i32, Vec<Route>>::new(), Vec::new(), Vec::new());
+        let notes = self.mirror.notes.clone();
         for one in led {
             let (key, id) = (one.partition.key(), &one.partition.id);
-            // Without ids, a new topic of that name would seem to fit as soon as it is long enough.
-            let skips = self.mirror.definition.settings.skips_deleted;
-            if one.tag.source_id.is_zero()
-                && self.mirror.notes.with(key, |it| it.progress.has_failed && !(skips && it.is_overtaken))
-            {
-                continue;
-            }
+            // Without ids, a new topic of that name might seem to fit later on.
+            let stays_failed = one.tag.source_id.is_zero() && notes.with(key, |it| it.progress.has_failed);
             match route(&listing, one) {
+                Err(Obstacle::Lasting(misfit)) => {
+                    if one.tag.source_id.is_zero() {
+                        notes.fail(&one.partition, misfit);
+                    }
+                    unfit.push((one, misfit));
+                }
+                _ if stays_failed => {}
                 Ok((leader, route)) => {
                     match seen_epochs.get(&key).map_or(route.source_epoch, |it| route.source_epoch.max(*it)) {
                         highest if highest.0.max(0) >= one.epoch.0 => {
@@ -129,11 +132,7 @@ impl Copier {
                         _ => routes.entry(leader).or_default().push(route),
                     }
                 }
-                Err(Obstacle::Passing(problem)) => self.mirror.notes.hinder(key, &problem),
-                Err(Obstacle::Lasting(problem)) if one.tag.source_id.is_zero() => {
-                    self.mirror.notes.fail(&one.partition, &problem)
-                }
-                Err(Obstacle::Lasting(problem)) => unfit.push((&*one.partition, problem)),
+                Err(Obstacle::Passing(problem)) => notes.hinder(key, &problem),
             }
         }
         self.hand_over(&listing, routes, asked_at);
@@ -144,17 +143,25 @@ impl Copier {
     }
 
     /// Fails partitions whose topics the listing lacks, unless it may be older than they are.
-    async fn fail(&mut self, listing: &Listing, unfit: Vec<(&Partition, String)>) -> Result<()> {
+    async fn fail(&mut self, listing: &Listing, unfit: Vec<(&Led<'_>, Misfit)>) -> Result<()> {
         let notes = &self.mirror.notes;
-        let doubt = match unfit.iter().all(|(partition, _)| notes.with(partition.key(), |it| it.progress.has_failed)) {
+        // The next leader could not tell a new topic of that name from the old one.
+        let orphans = unfit.iter().filter(|(led, _)| led.tag.source_id.is_zero() && !led.tag.is_orphan);
+        let orphans = BTreeSet::from_iter(orphans.map(|(led, _)| led.partition.topic_id.to_string()));
+        let have_failed = unfit.iter().all(|(led, _)| notes.with(led.partition.key(), |it| it.progress.has_failed));
+        let doubt = match have_failed && orphans.is_empty() {
             true => None,
             false => doubt(self.mirror.source(&mut self.source).await?, listing.received_at).await?,
         };
-        for (partition, problem) in unfit {
+        for (led, misfit) in unfit {
             match &doubt {
-                Some(doubt) => notes.hinder(partition.key(), doubt),
-                None => notes.fail(partition, &problem),
+                Some(doubt) => notes.hinder(led.partition.key(), doubt),
+                None => notes.fail(&led.partition, misfit),
             }
+        }
+        if doubt.is_none() && !orphans.is_empty() {
+            let change = Change::Orphan { mirror: self.mirror.name.clone(), topic_ids: Vec::from_iter(orphans) };
+            self.mirror.all.change(change).await?;
         }
         Ok(())
     }
@@ -183,7 +190,8 @@ impl Copier {
     }
 }
 
-fn route(listing: &Listing, led: &Led<'_>) -> Result<(i32, Route), Obstacle> {
+/// Returns the id of a partition's leader at the source, and the way to it.
+pub fn route(listing: &Listing, led: &Led<'_>) -> Result<(i32, Route), Obstacle> {
     let (id, no_leader) = (&led.partition.id, || Obstacle::Passing("it has no leader at the source".to_owned()));
     let topic = listing.original(&id.topic, led.tag)?;
     let at =

@@ -3,10 +3,11 @@
 //! After any error, a partition rests until the copier has looked at the source again. So a topic that was created anew
 //! is noticed, even if the source's fetches have only names.
 
+mod continuity;
 mod removals;
-mod requests;
+pub mod requests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use client::{ClientError, Connection};
 use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
 use kafka_protocol::messages::fetch_response::PartitionData;
+use mirroring::Misfit;
 use model::batch::{BatchError, Batches};
 use model::{ErrorCode, LeaderEpoch, Offset, TopicId};
 use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
@@ -32,8 +34,6 @@ use requests::Position;
 const PATIENCE: Duration = Duration::from_secs(1);
 /// How long a partition rests whose records were fetched in vain, because a disk here has no room.
 const ROOM_PAUSE: Duration = Duration::from_secs(5);
-const FORGOTTEN: &str = "the logs may have diverged: the source has lost the copy's last leader epoch, \
-                         or compacted all of its records away";
 
 /// A partition here and at the source.
 #[derive(Clone)]
@@ -82,6 +82,8 @@ struct Task {
     session: Fetcher,
     topics: requests::Topics,
     active: BTreeMap<Key, (Route, Position)>,
+    /// The partitions that have not fetched since they were added.
+    unproven: BTreeSet<Key>,
     /// Since when a partition rests.
     resting: BTreeMap<Key, Instant>,
     /// The source's log start offsets that wait for the high watermark here.
@@ -98,6 +100,7 @@ pub async fn run(mut job: Job) {
         session,
         topics,
         active,
+        unproven: BTreeSet::new(),
         resting,
         starts,
         heard_at: Arc::new(Mutex::new(monotonic())),
@@ -139,6 +142,7 @@ impl Task {
         for (key, route) in &assignment.routes {
             if !self.active.contains_key(key) && !self.resting.contains_key(key) {
                 self.add(route.clone(), Position::of(&route.partition.log()));
+                self.unproven.insert(*key);
             } else if self.active.contains_key(key)
                 && self.job.mirror.notes.with(*key, |it| it.progress.problem.is_some())
             {
@@ -175,8 +179,8 @@ impl Task {
                 self.job.mirror.notes.hinder(key, problem);
                 monotonic()
             }
-            Obstacle::Lasting(problem) => {
-                self.job.mirror.notes.fail(&route.partition, problem);
+            Obstacle::Lasting(misfit) => {
+                self.job.mirror.notes.fail(&route.partition, *misfit);
                 monotonic().plus(TIMEOUT)
             }
         };
@@ -193,6 +197,13 @@ impl Task {
         if request.epoch <= 0 {
             self.topics.choose_version(connection);
         }
+        let count = self.active.len();
+        self.prove_continuity(connection).await?;
+        if self.active.len() < count {
+            // The request has partitions that must not be copied.
+            self.session.restart_session();
+            return Ok(());
+        }
         let request = self.topics.fetch(connection, request, limit);
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(format!("{}: {error}", self.job.address)))?;
@@ -203,7 +214,9 @@ impl Task {
             return if request.session_epoch > 0 { Ok(()) } else { client::error::check(response.error_code, None) };
         }
         wait_for_isr(std::mem::take(&mut self.unreplicated), PATIENCE, |(), _| {}).await;
-        let (mut outside, mut bytes) = (Vec::new(), 0);
+        let mut outside = Vec::new();
+        let mut forgotten = Vec::new();
+        let mut bytes = 0;
         let partitions = self.topics.partitions(response);
         self.announce_skips(&partitions).await;
         for (key, data) in partitions {
@@ -212,12 +225,19 @@ impl Task {
                 self.rest(key, &Obstacle::Passing("the source names a leader that was replaced".to_owned()));
             } else if data.error_code == ErrorCode::OffsetOutOfRange.code() {
                 outside.extend(self.active.get(&key).cloned());
+            } else if self.active.get(&key).is_some_and(|(route, it)| continuity::may_be_forgotten(route, it, &data)) {
+                forgotten.push((key, LeaderEpoch(data.diverging_epoch.epoch)));
             } else if let Err(obstacle) = self.append(key, &data).await {
                 self.rest(key, &obstacle);
             }
         }
         self.follow_starts().await;
         self.realign(connection, outside).await?;
+        for (key, known_epoch) in forgotten {
+            if let Err(obstacle) = self.pass_forgotten_epoch(connection, key, known_epoch).await? {
+                self.rest(key, &obstacle);
+            }
+        }
         if is_doubted {
             *slot = None;
             self.session.restart_session();
@@ -244,11 +264,7 @@ impl Task {
             return Err(Obstacle::of_code(data.error_code));
         }
         if data.diverging_epoch.epoch >= 0 {
-            // A replica that was filled from a compacted log knows only the epochs that still have a batch.
-            if data.diverging_epoch.end_offset >= position.from.0 && partition.log().config().compact {
-                return Err(Obstacle::Lasting(FORGOTTEN.to_owned()));
-            }
-            return Err(diverged());
+            return Err(Obstacle::Lasting(Misfit::Diverged));
         }
         self.check_batches(&route, bytes)?;
         self.check_deletes(&route, &position, data).await?;
@@ -317,9 +333,9 @@ impl Task {
     fn explain(&self, partition: &Partition, error: Option<LeaderAppendError>) -> Obstacle {
         match error {
             None | Some(LeaderAppendError::Rejected(_)) => Obstacle::Passing("its leader here is changing".to_owned()),
-            Some(LeaderAppendError::Log(AppendError::OutOfOrder { .. })) => diverged(),
+            Some(LeaderAppendError::Log(AppendError::OutOfOrder { .. })) => Obstacle::Lasting(Misfit::Diverged),
             Some(LeaderAppendError::Log(AppendError::Batch(BatchError::Magic(0 | 1)))) => {
-                Obstacle::Lasting("the source has records in a format from before Apache Kafka 0.11".to_owned())
+                Obstacle::Lasting(Misfit::OldFormat)
             }
             Some(LeaderAppendError::Log(AppendError::Storage(error))) => {
                 self.job.mirror.all.partitions.storage_failed(&partition.id, &error);
@@ -335,8 +351,4 @@ impl Task {
 /// A broker that is cut off from its controller still leads in an old epoch. Its shorter log proves no divergence.
 fn is_deposed(route: &Route, position: &Position) -> bool {
     !route.source_id.is_zero() && route.source_epoch.0 >= 0 && Some(route.source_epoch) < position.last_epoch
-}
-
-fn diverged() -> Obstacle {
-    Obstacle::Lasting("the logs have diverged: the source has lost records that the copy has".to_owned())
 }

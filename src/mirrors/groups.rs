@@ -1,41 +1,76 @@
-//! Copies the committed offsets of groups.
+//! Copies the offsets and the configs of groups. Each pass compares them with those that this cluster has.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod committed;
+mod configs;
+mod share;
 
+use std::collections::BTreeMap;
+
+use client::ClientError;
 use client::cluster::{Cluster, CoordinatorType};
-use client::protocol::{string, topic_name};
-use client::{ClientError, error};
+use kafka_protocol::messages::ListGroupsRequest;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use kafka_protocol::messages::{
-    GroupId, ListGroupsRequest, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
-};
-use mirroring::offset_to_commit;
-use model::{ErrorCode, TopicName, TopicPartition};
+use mirroring::{GroupOffset, Notice, OffsetStep};
+use model::{ErrorCode, TopicPartition};
 
+use crate::calls::coordinators;
 use crate::{Mirror, Result, refused};
 
 /// The ends of the copies for which offsets are committed.
 pub type Ends = BTreeMap<TopicPartition, i64>;
 /// Offsets with their metadata.
 type Offsets = BTreeMap<TopicPartition, (i64, String)>;
+type ByGroup = BTreeMap<String, Result<Offsets>>;
+/// By group, the offsets here that are the mirror's: the one that it has last seen, and one that it has sent since.
+pub type Known = BTreeMap<String, BTreeMap<TopicPartition, [Option<i64>; 2]>>;
+
+const HAS_MEMBERS: &str = "it has members here, so its offsets cannot be copied";
+
+/// What a pass is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Another pass follows.
+    Follow,
+    /// The same, and unchanged offsets are committed again, so that they do not expire.
+    Renew,
+    /// No pass follows. It takes no offset that a transaction is about to change.
+    Promote,
+    /// Nothing is changed.
+    Rehearse,
+}
 
 /// One pass over the source's groups.
 pub struct Pass<'a> {
     pub source: &'a mut Cluster,
     pub here: &'a mut Cluster,
     pub ends: &'a Ends,
-    /// What was committed before, by group.
-    pub known: &'a mut BTreeMap<String, Offsets>,
-    /// True if no pass follows. It then takes no offset that a transaction is about to change.
-    pub is_last: bool,
+    pub known: &'a mut Known,
+    pub purpose: Purpose,
+    pub has_configs: bool,
 }
 
 #[derive(Default)]
 pub struct Outcome {
-    pub problems: Vec<String>,
-    pub warnings: Vec<String>,
+    pub problems: Vec<Notice>,
+    pub warnings: Vec<Notice>,
+    pub config_warnings: Vec<Notice>,
+    /// The lowest offset in each partition at the source, and its group.
+    pub slowest: BTreeMap<TopicPartition, (i64, String)>,
+}
+
+/// A group with offsets in the mirrored partitions.
+struct Group<'a> {
+    there: &'a ListedGroup,
+    here: Option<&'a ListedGroup>,
+    offsets: Offsets,
+}
+
+fn is_share(group: &ListedGroup) -> bool {
+    group.protocol_type.as_str() == "share"
+}
+
+fn has_members(group: &ListedGroup) -> bool {
+    !["Empty", "Dead", ""].contains(&group.group_state.as_str())
 }
 
 /// Returns all groups, each with its coordinator.
@@ -70,134 +105,201 @@ impl Mirror {
         there: &[(i32, ListedGroup)],
         here: &[(i32, ListedGroup)],
     ) -> Result<Vec<(i32, ListedGroup)>> {
-        let (filter, mut found) = (self.definition.settings.groups.filter().map_err(refused)?, Vec::new());
+        let filter = self.definition.settings.groups.filter().map_err(refused)?;
+        let mut missing = Vec::new();
         for (_, group) in here {
-            // The others were not copied, and asking for one could make the source create its offsets topic.
             let is_copy = group.protocol_type.is_empty() && filter.takes(&group.group_id);
-            if is_copy
-                && there.binary_search_by(|it| it.1.group_id.cmp(&group.group_id)).is_err()
-                && source.has_coordinators(CoordinatorType::Group).await?
-            {
-                match source.coordinator(CoordinatorType::Group, &group.group_id).await {
-                    Err(error) if error.is(ErrorCode::GroupAuthorizationFailed) => {}
-                    coordinator => found.push((coordinator?, group.clone())),
-                }
+            if is_copy && there.binary_search_by(|it| it.1.group_id.cmp(&group.group_id)).is_err() {
+                missing.push(group);
+            }
+        }
+        let mut found = Vec::new();
+        // Asking for a coordinator could make the source create its offsets topic.
+        if missing.is_empty() || !source.has_coordinators(CoordinatorType::Group).await? {
+            return Ok(found);
+        }
+        let ids = Vec::from_iter(missing.iter().map(|group| group.group_id.as_str()));
+        for (group, coordinator) in missing.iter().zip(coordinators(source, &ids).await?) {
+            match coordinator {
+                Err(error) if error.is(ErrorCode::GroupAuthorizationFailed) => {}
+                coordinator => found.push((coordinator?, (*group).clone())),
             }
         }
         Ok(found)
     }
 
-    pub(crate) async fn copy_offsets(&self, mut pass: Pass<'_>) -> Result<Outcome> {
-        let (mut groups, mut outcome) = (self.groups(pass.source).await?, Outcome::default());
-        let mut used_here = listed(pass.here).await?;
-        if pass.is_last {
-            groups.extend(self.unlisted(pass.source, &groups, &used_here).await?);
+    pub(crate) async fn copy_groups(&self, mut pass: Pass<'_>) -> Result<Outcome> {
+        let mut there = self.groups(pass.source).await?;
+        let here = listed(pass.here).await?;
+        if pass.is_final() {
+            there.extend(self.unlisted(pass.source, &there, &here).await?);
         }
-        used_here.retain(|(_, group)| !group.protocol_type.is_empty());
-        let used_here = BTreeSet::from_iter(used_here.into_iter().map(|(_, group)| group.group_id));
-        for (coordinator, group) in groups {
-            let id = group.group_id.as_str();
-            if group.protocol_type.as_str() == "share" {
-                outcome.warnings.push(format!("the state of the share group {id} is not copied"));
-                continue;
-            }
-            match pass.copy(coordinator, &group, used_here.contains(&group.group_id)).await {
-                Ok(warning) => outcome.warnings.extend(warning.map(|warning| format!("the group {id} {warning}"))),
-                Err(error) if error.is(ErrorCode::UnknownMemberId) => {
-                    outcome.problems.push(format!("group {id}: it has members here, so its offsets cannot be copied"));
+        let here = BTreeMap::from_iter(here.iter().map(|(_, group)| (group.group_id.as_str(), group)));
+        let mut outcome = Outcome::default();
+        let mut at_source = pass.at_source(&there).await?;
+        pass.known.retain(|group, _| at_source.contains_key(group));
+        let mut groups = Vec::new();
+        let mut placed = Vec::new();
+        for (coordinator, listed) in &there {
+            let id = listed.group_id.as_str();
+            match at_source.remove(id) {
+                Some(Ok(offsets)) if !offsets.is_empty() => {
+                    outcome.note_slowest(id, &offsets);
+                    placed.push((*coordinator, id));
+                    groups.push(Group { there: listed, here: here.get(id).copied(), offsets });
                 }
-                // Each further group would wait as long.
-                Err(error @ ClientError::Connection(_)) => return Err(error),
-                Err(error) => outcome.problems.push(format!("group {id}: {error}")),
+                Some(Err(error)) => outcome.note_failure(listed, &error),
+                _ => {}
             }
+        }
+        let (shared, others): (Vec<_>, Vec<_>) = groups.into_iter().partition(|group| is_share(group.there));
+        pass.copy_committed(&others, &mut outcome).await?;
+        for group in &shared {
+            if let Err(error) = pass.copy_share_group(group, &mut outcome).await {
+                outcome.note_failure(group.there, &error);
+                // Each further group might wait as long.
+                if error.is_transient() {
+                    break;
+                }
+            }
+        }
+        if pass.has_configs {
+            let is_dry_run = pass.purpose == Purpose::Rehearse;
+            outcome.config_warnings = match self.copy_group_configs(pass.source, pass.here, &placed, is_dry_run).await {
+                Ok(warnings) => warnings,
+                Err(error) if error.is_transient() => return Err(error),
+                Err(error) => vec![Notice::general(format!("the configs of groups are not copied: {error}"))],
+            };
         }
         Ok(outcome)
     }
 }
 
-impl Pass<'_> {
-    /// Returns a warning if the group will not go on here where it stops at the source.
-    async fn copy(
-        &mut self,
-        coordinator: i32,
-        listed: &ListedGroup,
-        is_used_here: bool,
-    ) -> Result<Option<&'static str>> {
-        let group = listed.group_id.as_str();
-        let mut offsets = self.at_source(coordinator, group).await?;
-        let is_behind = offsets.iter().any(|(partition, (offset, _))| Some(offset) < self.ends.get(partition));
-        let own = match is_used_here && !offsets.is_empty() {
-            true => client::consumer::offsets::committed(self.here, group).await?,
-            false => BTreeMap::new(),
-        };
-        let warning = if offsets.iter().any(|(partition, (offset, _))| own.get(partition) > Some(offset)) {
-            Some("has read further here than at the source, and goes on from there; `ottla group seek` sets it back")
-        } else if is_behind && !["Empty", "Dead", ""].contains(&listed.group_state.as_str()) {
-            Some("still has members at the source, and will read again here what they commit from now on")
-        } else {
-            None
-        };
-        let known = self.known.entry(group.to_owned()).or_default();
-        offsets.retain(|partition, entry| {
-            let offset =
-                self.ends.get(partition).and_then(|end| offset_to_commit(entry.0, *end, own.get(partition).copied()));
-            offset.inspect(|offset| entry.0 = *offset).is_some() && known.get(partition) != Some(entry)
-        });
-        if !offsets.is_empty() {
-            commit(self.here, group, &offsets).await?;
-            known.extend(offsets);
-        }
-        Ok(warning)
-    }
-
-    async fn at_source(&mut self, coordinator: i32, group: &str) -> Result<Offsets> {
-        let asked = OffsetFetchRequestGroup::default().with_group_id(GroupId(string(group))).with_topics(None);
-        let request = OffsetFetchRequest::default().with_groups(vec![asked]).with_require_stable(self.is_last);
-        let mut offsets = Offsets::new();
-        for found in self.source.call_broker(coordinator, &request).await?.groups {
-            error::check(found.error_code, None)?;
-            for topic in found.topics {
-                for it in topic.partitions {
-                    let partition = TopicPartition::new(topic.name.as_str(), it.partition_index);
-                    if self.ends.contains_key(&partition) {
-                        error::check(it.error_code, None)?;
-                        offsets.insert(partition, (it.committed_offset, it.metadata.unwrap_or_default().to_string()));
-                    }
-                }
+impl Outcome {
+    fn note_slowest(&mut self, group: &str, offsets: &Offsets) {
+        for (partition, (offset, _)) in offsets {
+            if self.slowest.get(partition).is_none_or(|(lowest, _)| offset < lowest) {
+                self.slowest.insert(partition.clone(), (*offset, group.to_owned()));
             }
         }
-        Ok(offsets)
+    }
+
+    fn note_failure(&mut self, group: &ListedGroup, error: &ClientError) {
+        let id = group.group_id.as_str();
+        if error.is(ErrorCode::UnknownMemberId) || error.is(ErrorCode::NonEmptyGroup) {
+            self.problems.push(Notice::group(id, HAS_MEMBERS));
+        } else if is_share(group) && error.is(ErrorCode::UnsupportedVersion) {
+            // Waiting cannot help.
+            self.warnings.push(Notice::group(id, format!("the state of this share group is not copied: {error}")));
+        } else {
+            self.problems.push(Notice::group(id, error));
+        }
     }
 }
 
-fn first_error(response: &OffsetCommitResponse) -> i16 {
-    response
-        .topics
-        .iter()
-        .flat_map(|topic| &topic.partitions)
-        .map(|it| it.error_code)
-        .find(|code| *code != 0)
-        .unwrap_or(0)
-}
-
-/// Commits without leader epochs: Java's consumer waits for ever on one that the partition has not reached.
-async fn commit(here: &mut Cluster, group: &str, offsets: &Offsets) -> Result<()> {
-    let mut topics = BTreeMap::<&TopicName, Vec<_>>::new();
-    for (partition, (offset, metadata)) in offsets {
-        let entry = OffsetCommitRequestPartition::default().with_partition_index(partition.partition.0);
-        topics
-            .entry(&partition.topic)
-            .or_default()
-            .push(entry.with_committed_offset(*offset).with_committed_metadata(Some(string(metadata))));
+impl Pass<'_> {
+    fn is_final(&self) -> bool {
+        matches!(self.purpose, Purpose::Promote | Purpose::Rehearse)
     }
-    let topics = topics
-        .into_iter()
-        .map(|(name, all)| OffsetCommitRequestTopic::default().with_name(topic_name(name)).with_partitions(all))
-        .collect();
-    let request = OffsetCommitRequest::default()
-        .with_group_id(GroupId(string(group)))
-        .with_generation_id_or_member_epoch(-1)
-        .with_topics(topics)
-        .with_unknown_tagged_field(mirroring::TAG, Default::default());
-    error::check(first_error(&here.call_coordinator(CoordinatorType::Group, group, &request, first_error).await?), None)
+
+    async fn at_source(&mut self, groups: &[(i32, ListedGroup)]) -> Result<ByGroup> {
+        let mut shared = Vec::new();
+        let mut others = Vec::new();
+        for (coordinator, group) in groups {
+            let kind = if is_share(group) { &mut shared } else { &mut others };
+            kind.push((*coordinator, group.group_id.as_str()));
+        }
+        let is_stable = self.is_final();
+        let mut found = committed::fetch(self.source, &others, self.ends, is_stable).await?;
+        found.extend(share::fetch(self.source, &shared, self.ends).await?);
+        Ok(found)
+    }
+
+    async fn copy_committed(&mut self, groups: &[Group<'_>], outcome: &mut Outcome) -> Result<()> {
+        let ids = Vec::from_iter(groups.iter().map(|group| group.there.group_id.as_str()));
+        let own = committed::fetch_here(self.here, &ids, self.ends).await?;
+        let mut changed = Vec::new();
+        let mut commits = Vec::new();
+        for (group, id) in groups.iter().zip(ids) {
+            let offsets = match own.get(id) {
+                Some(Ok(own)) => self.differences(group, own, outcome),
+                Some(Err(error)) => {
+                    outcome.note_failure(group.there, error);
+                    continue;
+                }
+                None => continue,
+            };
+            if !offsets.is_empty() {
+                changed.push(group);
+                commits.push((id, offsets));
+            }
+        }
+        for (group, result) in changed.into_iter().zip(committed::commit(self.here, &commits).await?) {
+            if let Err(error) = result {
+                outcome.note_failure(group.there, &error);
+            }
+        }
+        Ok(())
+    }
+
+    async fn copy_share_group(&mut self, group: &Group<'_>, outcome: &mut Outcome) -> Result<()> {
+        let id = group.there.group_id.as_str();
+        let own = share::fetch_here(self.here, id, self.ends).await?;
+        let offsets = self.differences(group, &own, outcome);
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        share::commit(self.here, id, &offsets).await
+    }
+
+    /// Returns the offsets to commit for a group that has `own` here. Warns if it will not go on where it stops at the
+    /// source.
+    fn differences(&mut self, group: &Group<'_>, own: &Offsets, outcome: &mut Outcome) -> Offsets {
+        let id = group.there.group_id.as_str();
+        let is_final = self.is_final();
+        // A share group has its protocol type even if the mirror has created it, and its offsets do not expire.
+        let was_joined = group.here.is_some_and(|here| !here.protocol_type.is_empty() && !is_share(here));
+        let renews = self.purpose == Purpose::Renew && !is_share(group.there);
+        let known = self.known.entry(id.to_owned()).or_default();
+        let mut commits = Offsets::new();
+        let mut is_ahead = false;
+        let mut is_behind = false;
+        for (partition, (at_source, metadata)) in &group.offsets {
+            let Some(end) = self.ends.get(partition).copied() else { continue };
+            let here = own.get(partition).map(|(offset, _)| *offset);
+            let mirrors = known.entry(partition.clone()).or_default();
+            let is_copy = !was_joined && here.is_some() && mirrors.contains(&here);
+            is_behind |= *at_source < end;
+            match (GroupOffset { at_source: *at_source, end, here, is_copy }).step() {
+                OffsetStep::Commit(offset) => {
+                    *mirrors = [if is_copy { here } else { None }, Some(offset)];
+                    commits.insert(partition.clone(), (offset, metadata.clone()));
+                }
+                OffsetStep::Equal(offset) => {
+                    *mirrors = [Some(offset), None];
+                    let has_other_metadata = own.get(partition).is_some_and(|(_, own)| own != metadata);
+                    if !was_joined && (renews || has_other_metadata) {
+                        commits.insert(partition.clone(), (offset, metadata.clone()));
+                    }
+                }
+                OffsetStep::Keep => {}
+                OffsetStep::KeepAhead => is_ahead = true,
+            }
+        }
+        if is_ahead {
+            let text =
+                "it has read further here than at the source, and goes on from there; `ottla group seek` sets it back";
+            outcome.warnings.push(Notice::group(id, text));
+        } else if is_final && is_behind && has_members(group.there) {
+            let text = "it still has members at the source, and will read again here what they commit from now on";
+            outcome.warnings.push(Notice::group(id, text));
+        }
+        if self.purpose != Purpose::Rehearse {
+            return commits;
+        }
+        if !commits.is_empty() && group.here.is_some_and(has_members) {
+            outcome.problems.push(Notice::group(id, HAS_MEMBERS));
+        }
+        Offsets::new()
+    }
 }

@@ -5,16 +5,21 @@
 //! | `copier` | each broker | finds the source's leaders for the partitions that it leads |
 //! | `fetcher` | each broker, for each of those leaders | fetches and appends |
 //! | `steward` | one broker | copies topics, configs, offsets and ACLs |
+//! | `sieve` | each broker | compares its replicas with the source, if they may have missed deletes |
 //! | `stop` | each broker | seals the partitions of topics that are stopping; the steward then opens them |
 
 mod acls;
+mod calls;
 mod copier;
 mod fetcher;
 mod groups;
 mod notes;
 mod orders;
 mod promotion;
+mod remainders;
+mod rhythm;
 mod secrets;
+mod sieve;
 mod source;
 mod status;
 mod steward;
@@ -157,8 +162,12 @@ impl Mirrors {
 impl Mirror {
     fn start(&self) -> JoinSet<()> {
         type Task = fn(Mirror) -> BoxFuture<'static, ()>;
-        let all: [Task; 3] =
-            [|it| Box::pin(copier::run(it)), |it| Box::pin(steward::run(it)), |it| Box::pin(stop::run(it))];
+        let all: [Task; 4] = [
+            |it| Box::pin(copier::run(it)),
+            |it| Box::pin(steward::run(it)),
+            |it| Box::pin(sieve::run(it)),
+            |it| Box::pin(stop::run(it)),
+        ];
         let mut tasks = JoinSet::new();
         for task in all {
             let mirror = self.clone();

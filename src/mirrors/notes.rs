@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use host::clock::{Instant, monotonic};
 use host::sync::Mutex;
-use mirroring::Progress;
+use mirroring::{Misfit, Notice, Progress};
 use model::{LeaderEpoch, Offset, Timestamp};
 use replicas::Partition;
 use replication::follower::TopicIdPartition;
 use telemetry::Counter;
+
+use crate::groups::Known;
 
 #[derive(Default)]
 pub struct Notes(Mutex<BTreeMap<String, Arc<OfMirror>>>);
@@ -18,10 +20,16 @@ pub struct Notes(Mutex<BTreeMap<String, Arc<OfMirror>>>);
 pub struct OfMirror {
     pub partitions: Mutex<BTreeMap<TopicIdPartition, OfPartition>>,
     /// What has failed in the steward's last round.
-    pub problems: Mutex<Vec<String>>,
+    pub problems: Mutex<Vec<Notice>>,
+    /// What it has left as it is.
+    pub warnings: Mutex<Vec<Notice>>,
+    /// The replicas here that have been compared with the source, and the offsets below which they have.
+    pub sieved: Mutex<BTreeMap<TopicIdPartition, Offset>>,
+    /// Why others have not.
+    pub sieve_problems: Mutex<Vec<Notice>>,
     pub offsets_copied_at: Mutex<Option<Instant>>,
     /// Held while offsets are read and committed, so that older ones do not overtake the last.
-    pub copying_offsets: tokio::sync::Mutex<()>,
+    pub copying_offsets: tokio::sync::Mutex<Known>,
     /// Held while partitions are sealed.
     pub sealing: tokio::sync::Mutex<()>,
     pub bytes: Counter,
@@ -31,8 +39,8 @@ pub struct OfPartition {
     pub progress: Progress,
     /// The leader epoch in which this broker has ended the copy, and the log's end after that.
     pub sealed: Option<(LeaderEpoch, Offset)>,
-    /// True if it has failed in a way that skipping mends.
-    pub is_overtaken: bool,
+    /// Why it has failed.
+    pub misfit: Option<Misfit>,
     /// False while the lag counts only from the start of this leadership.
     pub was_complete: bool,
     /// When the copy last had all that the source had. While it stays so, this is shared with its fetcher: a response
@@ -57,7 +65,7 @@ impl OfMirror {
         let new = || OfPartition {
             progress: Progress::default(),
             sealed: None,
-            is_overtaken: false,
+            misfit: None,
             was_complete: false,
             complete_at: Arc::new(Mutex::new(monotonic())),
             goal: None,
@@ -76,12 +84,13 @@ impl OfMirror {
     }
 
     /// Notes that the copy no longer fits the source.
-    pub fn fail(&self, partition: &Partition, problem: &str) {
+    pub fn fail(&self, partition: &Partition, misfit: Misfit) {
         self.with(partition.key(), |note| {
             note.freeze();
-            note.progress.problem = Some(problem.to_owned());
+            note.progress.problem = Some(misfit.to_string());
+            note.misfit = Some(misfit);
             if !std::mem::replace(&mut note.progress.has_failed, true) {
-                tracing::warn!(partition = %partition.id, problem, "the mirror cannot go on, and keeps its copy");
+                tracing::warn!(partition = %partition.id, problem = %misfit, "the mirror cannot go on, and keeps its copy");
             }
         });
     }
@@ -113,7 +122,7 @@ impl OfPartition {
 
     pub fn on_copied(&mut self, end: Offset, source_end: Offset, heard_at: &Arc<Mutex<Instant>>) {
         self.progress = Progress { source_end: Some(source_end.0), problem: None, has_failed: false, ..self.progress };
-        self.is_overtaken = false;
+        self.misfit = None;
         if end >= source_end {
             (self.complete_at, self.goal, self.was_complete) = (heard_at.clone(), None, true);
             return;

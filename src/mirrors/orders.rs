@@ -4,21 +4,29 @@ use std::sync::Arc;
 
 use client::ClientError;
 use host::task::BoxFuture;
-use mirroring::{Answer, Change, Definition, Fields, Message, Order, Plan, Refusal, Settings, State};
+use mirroring::{Answer, Change, Definition, Fields, Message, Order, Plan, Refusal, Settings, State, Subject};
 use model::ErrorCode;
 use model::acl::AclOperation;
 
 use crate::{Mirror, Mirrors, Result, acls, refused, secrets};
 
 impl Mirrors {
-    /// Answers the order among the tagged fields of a request. `may` says whether its sender has a right on the cluster.
+    /// Answers the order among the tagged fields of a request. `may` says whether its sender has a right on the cluster,
+    /// and `may_see` whether it may describe a topic or a group.
     pub fn answer<'a>(
         self: &'a Arc<Self>,
         fields: &'a Fields,
         may: &'a (dyn Fn(AclOperation) -> bool + Sync),
+        may_see: &'a (dyn Fn(&Subject) -> bool + Sync),
     ) -> BoxFuture<'a, Fields> {
         Box::pin(async move {
-            let result = async { self.carry_out(permitted(fields, may)?).await }.await;
+            let mut result = async { self.carry_out(permitted(fields, may)?).await }.await;
+            // Who may alter the cluster can grant any right, and must see what a promotion opens.
+            if let Ok(Answer::Mirrors(all)) = &mut result
+                && !may(AclOperation::Alter)
+            {
+                all.iter_mut().for_each(|mirror| mirror.keep_visible(may_see));
+            }
             let result = result.map_err(|error| match error {
                 ClientError::Kafka { code, message } => {
                     Refusal { code, message: message.unwrap_or_else(|| client::error::name(code)) }
@@ -33,14 +41,17 @@ impl Mirrors {
 
     async fn carry_out(self: &Arc<Self>, order: Order) -> Result<Answer> {
         let change = match order {
-            Order::Describe { mirror, is_local } => {
+            Order::Describe { mirror, is_local, asks_source } => {
                 if !is_local {
                     // It should show what another broker has just confirmed, but must work without a controller.
                     let _ = host::task::timeout(crate::TIMEOUT / 10, self.link.catch_up()).await;
                 }
                 let mut all = Vec::new();
                 for mirror in mirror.map_or_else(|| Ok(self.all()), |name| self.mirror(&name).map(|it| vec![it]))? {
-                    all.push(if is_local { mirror.local_status() } else { mirror.status().await });
+                    let at_source = if asks_source { Some(mirror.look_at_source().await) } else { None };
+                    let mut status = if is_local { mirror.local_status() } else { mirror.status().await };
+                    status.at_source = at_source;
+                    all.push(status);
                 }
                 return Ok(Answer::Mirrors(all));
             }
@@ -52,15 +63,12 @@ impl Mirrors {
                 }
                 return Ok(Answer::Plan(plan));
             }
-            Order::Promote { mirror, topics } => {
+            Order::Promote { mirror, topics } => return self.promote(&mirror, topics, false).await,
+            Order::Rehearse { mirror, topics } => return self.promote(&mirror, topics, true).await,
+            Order::Refill { mirror, topics, is_dry_run } => {
                 self.link.catch_up().await?;
-                if !self.is_steward() {
-                    return Ok(Answer::Elsewhere(self.steward().0));
-                }
-                return match self.mirror(&mirror)?.promote(topics).await {
-                    Err(error) if error.is_transient() => Ok(Answer::Waiting(vec![error.to_string()])),
-                    result => result,
-                };
+                self.mirror(&mirror)?.refill(&topics, is_dry_run).await?;
+                return Ok(Answer::Done(vec![]));
             }
             Order::Pause { mirror, topics } => Change::Move { mirror, topics, to: State::Paused },
             Order::Resume { mirror, topics } => Change::Move { mirror, topics, to: State::Mirroring },
@@ -68,6 +76,17 @@ impl Mirrors {
             Order::Delete { mirror } => Change::Delete { mirror },
         };
         self.change(change).await.map(|_| Answer::Done(vec![]))
+    }
+
+    async fn promote(self: &Arc<Self>, mirror: &str, topics: Vec<String>, is_dry_run: bool) -> Result<Answer> {
+        self.link.catch_up().await?;
+        if !self.is_steward() {
+            return Ok(Answer::Elsewhere(self.steward().0));
+        }
+        match self.mirror(mirror)?.promote(topics, is_dry_run).await {
+            Err(error) if error.is_transient() => Ok(Answer::Waiting(vec![error.to_string()])),
+            result => result,
+        }
     }
 
     /// Returns false if the mirror is as wanted already. The controller cannot compare encrypted logins.
@@ -112,6 +131,7 @@ impl Mirrors {
             state: State::Mirroring,
         };
         secrets::seal(&self.metadata.config(), &mut definition, client)?;
+        definition.to_configs(name).map_err(refused)?;
         let mirror = Mirror {
             all: self.clone(),
             name: name.to_owned(),

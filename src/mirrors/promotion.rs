@@ -1,18 +1,18 @@
 //! The planned stop. It begins only if the source stands still, and the copy has all its records and offsets.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use client::ClientError;
 use client::cluster::Cluster;
-use client::leaders::{self, LATEST};
+use client::leaders::{self, EARLIEST, LATEST};
 use host::clock::monotonic;
-use mirroring::{Answer, Change, Definition, State, Tag};
-use model::{TopicName, TopicPartition};
+use mirroring::{Answer, Change, Definition, Notice, PartitionStatus, State, Tag, TopicStatus, Verdict};
+use model::{ErrorCode, TopicName, TopicPartition};
 
-use crate::groups::{Ends, Pass};
+use crate::groups::{Ends, Outcome, Pass, Purpose};
 use crate::source::{Listing, doubt};
-use crate::{Mirror, Result, refused};
+use crate::{Mirror, Result, refused, rhythm, status};
 
 /// The time for which no record may arrive at the source.
 const STILLNESS: Duration = Duration::from_secs(1);
@@ -24,75 +24,119 @@ fn shortened(mut reasons: Vec<String>) -> Vec<String> {
     reasons
 }
 
-fn hopeless(topic: &str, problem: &str) -> ClientError {
-    ClientError::Invalid(format!(
-        "{topic}: {problem}; take it as it is with `ottla mirror failover --topic`, or delete it here to have it copied anew"
-    ))
+fn texts(notices: impl IntoIterator<Item = Notice>) -> Vec<String> {
+    notices.into_iter().map(|notice| notice.text).collect()
 }
 
-async fn source_ends(source: &mut Cluster, partitions: &[TopicPartition], is_stable: bool) -> Result<Ends> {
-    let found = leaders::list_offsets(source, &leaders::at(partitions, LATEST), is_stable).await?;
-    leaders::tolerate(source, "end offsets", found)
+fn hopeless(what: impl std::fmt::Display, problem: &str) -> String {
+    format!(
+        "{what}: {problem}; take it as it is with `ottla mirror failover --topic`, or copy it anew with `ottla mirror refill --topic`"
+    )
+}
+
+pub async fn source_offsets(
+    source: &mut Cluster,
+    partitions: &[TopicPartition],
+    timestamp: i64,
+    is_stable: bool,
+) -> Result<Ends> {
+    let found = leaders::list_offsets(source, &leaders::at(partitions, timestamp), is_stable).await?;
+    leaders::tolerate(source, "offsets", found)
 }
 
 impl Mirror {
     /// Makes one attempt. Until its last step, the mirror goes on as before.
-    pub(crate) async fn promote(&self, names: Vec<String>) -> Result<Answer> {
+    pub(crate) async fn promote(&self, names: Vec<String>, is_dry_run: bool) -> Result<Answer> {
         let topics = self.left_to_promote(&names)?;
         if topics.is_empty() && (!names.is_empty() || self.definition.state.has_ended()) {
-            return Ok(Answer::Done(vec![]));
+            return Ok(if is_dry_run { Answer::Verdict(Verdict::default()) } else { Answer::Done(vec![]) });
         }
-        let (mut slot, _copying) = (None, self.notes.copying_offsets.lock().await);
+        let mut known = self.notes.copying_offsets.lock().await;
+        let mut slot = None;
         let source = self.source(&mut slot).await?;
         let listing = self.list(source, None).await?;
         if let Some(doubt) = doubt(source, listing.received_at).await? {
             return Ok(Answer::Waiting(vec![doubt]));
         }
-        let mut survey = self.survey(source, &listing, true).await?;
-        survey.topics.retain(|it| names.is_empty() || names.contains(&it.name));
-        survey.changes.retain(|it| names.is_empty() || names.contains(&it.name));
-        let (problems, has_changed) = self.apply(source, survey).await?;
-        let mut reasons =
-            Vec::from_iter(problems.into_iter().map(|(topic, problem)| format!("topic {topic}: {problem}")));
-        reasons.extend(has_changed.then(|| "topics or their configs are being copied".to_owned()));
+        let mut reasons = self.copy_topics(source, &listing, &names, is_dry_run).await?;
         let partitions = self.partitions_at_source(&listing, &topics)?;
-        let (ends, still_since) = (source_ends(source, &partitions, false).await?, monotonic());
-        reasons.extend(self.lags(&ends, &source_ends(source, &partitions, true).await?).await?);
-        if !reasons.is_empty() {
+        let ends = source_offsets(source, &partitions, LATEST, false).await?;
+        let still_since = monotonic();
+        let stable = source_offsets(source, &partitions, LATEST, true).await?;
+        let mut copies = self.status().await.topics;
+        copies.retain(|topic| topics.contains(&TopicName::from(topic.name.as_str())));
+        reasons.extend(lags(&copies, &ends, &stable)?);
+        // A dry run goes on, to find the warnings while the applications still run.
+        if !reasons.is_empty() && !is_dry_run {
             return Ok(Answer::Waiting(shortened(reasons)));
         }
 
-        host::task::sleep_until(still_since.plus(STILLNESS)).await;
-        let mut warnings = Vec::from_iter(crate::status::doubts(&self.status().await.topics));
         let here = &mut self.all.own_cluster().await?;
-        warnings.extend(shortened(Vec::from_iter(self.copy_acls(source, here).await?)));
-        let outcome =
-            self.copy_offsets(Pass { source, here, ends: &ends, known: &mut BTreeMap::new(), is_last: true }).await?;
-        let (mut reasons, last) = (outcome.problems, source_ends(source, &partitions, false).await?);
-        reasons.extend(
-            last.iter()
-                .filter(|(it, end)| ends.get(it) != Some(end))
-                .map(|(it, _)| format!("{it}: producers still write to the source")),
-        );
+        let mut warnings = texts(status::lacking_deletes(&copies).chain(status::skips(&copies)));
+        warnings.extend(texts(rhythm::unproven(here, &copies).await));
+        let acls = self.copy_acls(source, here, &BTreeSet::new(), is_dry_run).await?;
+        warnings.extend(texts(acls.withheld));
+        warnings.extend(shortened(texts(acls.others)));
+        // The copies' starts were read first, and follow these.
+        let starts = source_offsets(source, &partitions, EARLIEST, false).await?;
+        host::task::sleep_until(still_since.plus(STILLNESS)).await;
+
+        let purpose = if is_dry_run { Purpose::Rehearse } else { Purpose::Promote };
+        let pass = Pass { source, here, ends: &ends, known: &mut known, purpose, has_configs: true };
+        let outcome = self.copy_groups(pass).await?;
+        warnings.extend(shortened(compare_starts(&copies, &starts, &outcome)?));
+        warnings.extend(texts(outcome.warnings));
+        warnings.extend(shortened(texts(outcome.config_warnings)));
+        reasons.extend(texts(outcome.problems));
+        for (partition, end) in source_offsets(source, &partitions, LATEST, false).await? {
+            if ends.get(&partition) != Some(&end) {
+                reasons.push(format!("{partition}: producers still write to the source"));
+            }
+        }
         // A leader that is cut off from its cluster stands still too. If it is back by now, the leaders have changed.
         reasons.extend(doubt(source, listing.received_at).await?);
-        let (first_listing, listing) = (listing, self.list(source, None).await?);
-        let has_new_topics = names.is_empty() && !self.survey(source, &listing, false).await?.changes.is_empty();
+        let last_listing = self.list(source, None).await?;
+        let has_new_topics = names.is_empty() && !self.survey(source, &last_listing, false).await?.changes.is_empty();
         if has_new_topics
             || self.left_to_promote(&names)? != topics
-            || self.partitions_at_source(&listing, &topics)? != partitions
+            || self.partitions_at_source(&last_listing, &topics)? != partitions
         {
             reasons.push("the source has new topics or partitions".to_owned());
-        } else if topics.iter().any(|name| listing.leaders(name).ne(first_listing.leaders(name))) {
+        } else if topics.iter().any(|name| last_listing.leaders(name).ne(listing.leaders(name))) {
             reasons.push("the source has new leaders".to_owned());
+        }
+        if is_dry_run {
+            let obstacles = shortened(Vec::from_iter(BTreeSet::from_iter(reasons)));
+            return Ok(Answer::Verdict(Verdict { obstacles, warnings }));
         }
         if !reasons.is_empty() {
             return Ok(Answer::Waiting(shortened(reasons)));
         }
         self.all.change(Change::Move { mirror: self.name.clone(), topics: names, to: State::Stopping }).await?;
         *self.notes.offsets_copied_at.lock() = Some(monotonic());
-        warnings.extend(outcome.warnings);
         Ok(Answer::Done(warnings))
+    }
+
+    /// Makes the topics and their configs equal to the source's. Says why they were not.
+    async fn copy_topics(
+        &self,
+        source: &mut Cluster,
+        listing: &Listing,
+        names: &[String],
+        is_dry_run: bool,
+    ) -> Result<Vec<String>> {
+        let mut survey = self.survey(source, listing, true).await?;
+        survey.topics.retain(|it| names.is_empty() || names.contains(&it.name));
+        survey.changes.retain(|it| names.is_empty() || names.contains(&it.name));
+        if is_dry_run {
+            survey.changes.clear();
+        }
+        let (problems, has_changed) = self.apply(source, survey).await?;
+        let mut reasons = texts(problems);
+        if has_changed {
+            reasons.push("topics or their configs are being copied".to_owned());
+        }
+        Ok(reasons)
     }
 
     fn left_to_promote(&self, names: &[String]) -> Result<BTreeSet<TopicName>> {
@@ -111,27 +155,51 @@ impl Mirror {
         let (published, mut partitions) = (self.all.metadata.published(), Vec::new());
         for name in topics {
             let Some((here, tag)) = published.image.topic(name).zip(Tag::of(&published.image, name)) else { continue };
-            let original = listing.original(name, tag).map_err(|obstacle| hopeless(name, obstacle.text()))?;
+            let original =
+                listing.original(name, tag).map_err(|it| ClientError::Invalid(hopeless(name, &it.text())))?;
             let count = original.partitions.len().max(here.partitions.size());
             partitions.extend((0..count as i32).map(|index| TopicPartition::new(name.clone(), index)));
         }
         Ok(partitions)
     }
+}
 
-    /// Says which copies are not complete.
-    async fn lags(&self, ends: &Ends, stable: &Ends) -> Result<Vec<String>> {
-        let (topics, mut reasons) = (self.status().await.topics, Vec::new());
-        for (partition, end) in ends {
-            let at = topics.binary_search_by(|topic| topic.name.as_str().cmp(&partition.topic)).ok();
-            let Some(Some(copy)) = at.and_then(|at| topics[at].partitions.get(partition.partition.0 as usize)) else {
-                reasons.push(format!("{partition}: it has no leader here"));
-                continue;
-            };
-            match copy.lack(*end, stable.get(partition) >= Some(end)) {
-                Some(problem) if copy.progress.has_failed => return Err(hopeless(&partition.to_string(), &problem)),
-                lack => reasons.extend(lack.map(|reason| format!("{partition}: {reason}"))),
+fn copy_of<'a>(copies: &'a [TopicStatus], partition: &TopicPartition) -> Option<&'a PartitionStatus> {
+    let at = copies.binary_search_by(|topic| topic.name.as_str().cmp(&partition.topic)).ok()?;
+    copies[at].partitions.get(partition.partition.0 as usize)?.as_ref()
+}
+
+/// Says which copies are not complete.
+fn lags(copies: &[TopicStatus], ends: &Ends, stable: &Ends) -> Result<Vec<String>> {
+    let mut reasons = Vec::new();
+    for (partition, end) in ends {
+        let Some(copy) = copy_of(copies, partition) else {
+            reasons.push(format!("{partition}: it has no leader here"));
+            continue;
+        };
+        match copy.lack(*end, stable.get(partition) >= Some(end)) {
+            Some(problem) if copy.progress.has_failed => {
+                return Err(ClientError::Invalid(hopeless(partition, &problem)));
             }
+            lack => reasons.extend(lack.map(|reason| format!("{partition}: {reason}"))),
         }
-        Ok(reasons)
     }
+    Ok(reasons)
+}
+
+/// Returns a warning for each copy that starts after its source. Refuses one whose missing records a group has not read.
+fn compare_starts(copies: &[TopicStatus], starts: &Ends, groups: &Outcome) -> Result<Vec<String>> {
+    let mut warnings = Vec::new();
+    for (partition, start) in starts {
+        let Some(copy) = copy_of(copies, partition).filter(|copy| copy.start > *start) else { continue };
+        let lack = format!("the source still has the offsets {start} to {}, which were deleted here", copy.start - 1);
+        if let Some((offset, group)) = groups.slowest.get(partition)
+            && *offset < copy.start
+        {
+            let problem = format!("{lack}, and the group {group} has not read them all");
+            return Err(ClientError::kafka(ErrorCode::OffsetOutOfRange, hopeless(partition, &problem)));
+        }
+        warnings.push(format!("{partition}: {lack}"));
+    }
+    Ok(warnings)
 }

@@ -14,8 +14,13 @@ use crate::Result;
 
 const SECRET: &str = "ottla.mirror.secret";
 const MIN_SECRET_BYTES: usize = 32;
-const PUBLIC: [&str; 4] =
-    ["security.protocol", "sasl.mechanism", "ssl.truststore.certificates", "ssl.keystore.certificate.chain"];
+const PUBLIC: [&str; 5] = [
+    "client.id",
+    "security.protocol",
+    "sasl.mechanism",
+    "ssl.truststore.certificates",
+    "ssl.keystore.certificate.chain",
+];
 
 fn key(node: &NodeConfig) -> Result<LessSafeKey> {
     let secret = node.layers().file.get(SECRET).map(|secret| secret.trim()).filter(|it| it.len() >= MIN_SECRET_BYTES);
@@ -30,17 +35,19 @@ fn context(definition: &Definition) -> Aad<Vec<u8>> {
     Aad::from(serde_json::to_vec(&(&definition.settings.source, &definition.client)).unwrap_or_default())
 }
 
+fn refuse_files(client: &Settings) -> Result<()> {
+    match channels::setting_with_file(client).map_err(ClientError::Invalid)? {
+        Some(name) => Err(ClientError::Invalid(format!("{name}: a mirror reads no files on the brokers"))),
+        None => Ok(()),
+    }
+}
+
 /// Puts the settings for TLS and SASL into `definition`. Refuses those with which a broker would send its own files.
 pub fn seal(node: &NodeConfig, definition: &mut Definition, mut client: Settings) -> Result<()> {
-    client.retain(|name, _| ["security.protocol", "ssl.", "sasl."].iter().any(|start| name.starts_with(start)));
-    let names_file = |(name, value): &(&String, &String)| {
-        name.ends_with(".location")
-            || (name.ends_with(".url") && !value.starts_with("http"))
-            || value.contains("store.location")
-    };
-    if let Some((name, _)) = client.iter().find(names_file) {
-        return Err(ClientError::Invalid(format!("{name}: a mirror reads no files on the brokers")));
-    }
+    client.retain(|name, _| {
+        name == "client.id" || ["security.protocol", "ssl.", "sasl."].iter().any(|start| name.starts_with(start))
+    });
+    refuse_files(&client)?;
     let has_sasl = client.get("security.protocol").is_some_and(|it| it.to_uppercase().contains("SASL"));
     if has_sasl && client.get("sasl.mechanism").is_none_or(|it| it.to_uppercase().contains("GSSAPI")) {
         return Err(ClientError::Invalid(
@@ -76,7 +83,10 @@ pub fn open(node: &NodeConfig, definition: &Definition) -> Result<Settings> {
     let other = || {
         ClientError::Invalid(format!("broker {} has another {SECRET} than the login was encrypted with", node.node_id))
     };
-    Ok(secrets.ok_or_else(other)?.into_iter().chain(definition.client.clone()).collect())
+    let client = secrets.ok_or_else(other)?.into_iter().chain(definition.client.clone()).collect();
+    // An earlier release may have stored it with a weaker check.
+    refuse_files(&client)?;
+    Ok(client)
 }
 
 #[cfg(test)]
@@ -115,9 +125,10 @@ mod tests {
 
     #[test]
     fn a_login_opens_only_with_its_secret_and_for_its_source() {
-        let mut definition = sealed(&node("a"), "sasl.jaas.config=hush\nssl.keystore.key=hush\nssl.new=hush").unwrap();
+        let mut definition =
+            sealed(&node("a"), "sasl.jaas.config=hush required;\nssl.keystore.key=hush\nssl.new=hush").unwrap();
         assert!(!definition.to_text().contains("hush"));
-        assert_eq!(open(&node("a"), &definition).unwrap()["sasl.jaas.config"], "hush");
+        assert_eq!(open(&node("a"), &definition).unwrap()["sasl.jaas.config"], "hush required;");
         assert!(open(&node("b"), &definition).is_err());
         definition.settings.source = "b:1".into();
         assert!(open(&node("a"), &definition).is_err());
@@ -128,10 +139,14 @@ mod tests {
         assert!(
             sealed(&node(""), "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.certificates=x").is_ok()
         );
-        assert!(sealed(&node(""), "sasl.jaas.config=x").unwrap_err().to_string().contains(SECRET));
-        for client in
-            ["ssl.keystore.location=/k", "sasl.oauthbearer.token.endpoint.url=file:/t", "security.protocol=SASL_SSL"]
-        {
+        assert!(sealed(&node(""), "sasl.jaas.config=x required;").unwrap_err().to_string().contains(SECRET));
+        for client in [
+            "ssl.keystore.location=/k",
+            "sasl.oauthbearer.token.endpoint.url=file:/t",
+            r#"sasl.jaas.config=x required "ssl.keystore.l\\ocation"="/k";"#,
+            r#"sasl.jaas.config=x required "ssl.truststore.l\\157cation"="/k";"#,
+            "security.protocol=SASL_SSL",
+        ] {
             assert!(sealed(&node("a"), client).is_err(), "{client}");
         }
     }

@@ -9,10 +9,14 @@ use host::clock::{Instant, monotonic};
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use mirroring::{CLIENT_ID, Tag};
+use kafka_protocol::protocol::Request;
+use mirroring::{CLIENT_ID, Misfit, Tag};
 use model::{ErrorCode, TopicName};
 
 use crate::{Mirror, Result, TIMEOUT, secrets};
+
+/// From this version on, Metadata tells the client's rights on topics (KIP-430).
+const WITH_RIGHTS: i16 = 8;
 
 /// What the source says of itself.
 pub struct Listing {
@@ -23,12 +27,12 @@ pub struct Listing {
 }
 
 /// Why a partition is not being copied.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub enum Obstacle {
     /// It may pass.
     Passing(String),
     /// The copy no longer fits the source.
-    Lasting(String),
+    Lasting(Misfit),
 }
 
 impl Obstacle {
@@ -36,9 +40,11 @@ impl Obstacle {
         Self::Passing(format!("the source answers {}", client::error::name(code)))
     }
 
-    pub fn text(&self) -> &str {
-        let (Self::Passing(text) | Self::Lasting(text)) = self;
-        text
+    pub fn text(&self) -> String {
+        match self {
+            Self::Passing(text) => text.clone(),
+            Self::Lasting(misfit) => misfit.to_string(),
+        }
     }
 }
 
@@ -46,11 +52,9 @@ impl Listing {
     /// Returns the topic that the one with this tag is a copy of.
     pub fn original(&self, name: &TopicName, tag: Tag<'_>) -> Result<&MetadataResponseTopic, Obstacle> {
         match self.topics.get(name).filter(|topic| topic.error_code != ErrorCode::UnknownTopicOrPartition.code()) {
-            None => Err(Obstacle::Lasting("the source no longer has the topic".to_owned())),
+            None => Err(Obstacle::Lasting(Misfit::TopicGone)),
             Some(topic) if topic.error_code != 0 => Err(Obstacle::of_code(topic.error_code)),
-            Some(topic) if tag.is_replaced_by(topic.topic_id.into()) => {
-                Err(Obstacle::Lasting("the topic was deleted at the source, and created again".to_owned()))
-            }
+            Some(topic) if tag.is_replaced_by(topic.topic_id.into()) => Err(Obstacle::Lasting(Misfit::Recreated)),
             Some(topic) => Ok(topic),
         }
     }
@@ -76,18 +80,20 @@ impl Mirror {
         let addresses =
             Address::parse_list(&self.definition.settings.source).map_err(|it| ClientError::Invalid(it.to_string()))?;
         let client = secrets::open(&self.all.metadata.config(), &self.definition)?;
+        let client_id = client.get("client.id").map_or(CLIENT_ID, String::as_str).to_owned();
         let mut channel =
             host::task::may_block(|| channels::channel_of_client(client)).map_err(ClientError::Invalid)?;
         channel.cluster_id = Some(self.definition.source_cluster_id.clone()).filter(|id| !id.is_empty());
-        let dialer = Dialer { client_id: CLIENT_ID.to_owned(), ..Dialer::new(channel) };
+        let dialer = Dialer { client_id, ..Dialer::new(channel) };
         Ok(slot.insert(Cluster::start(addresses, dialer, TIMEOUT).await?))
     }
 
     /// Lists these topics, or else all with the login's rights on them. Refuses another cluster than the mirror's.
     pub(crate) async fn list(&self, source: &mut Cluster, topics: Option<Vec<TopicName>>) -> Result<Listing> {
         let named = |name: &TopicName| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+        let has_rights = topics.is_none() && source.supports(MetadataRequest::KEY, WITH_RIGHTS);
         let request = MetadataRequest::default()
-            .with_include_topic_authorized_operations(topics.is_none())
+            .with_include_topic_authorized_operations(has_rights)
             .with_topics(topics.map(|names| names.iter().map(named).collect()))
             .with_allow_auto_topic_creation(false);
         let response = source.current_metadata(&request).await?;

@@ -7,7 +7,8 @@ use futures_util::future::join_all;
 use host::clock::now;
 use kafka_protocol::messages::DescribeClusterRequest;
 use mirroring::{
-    Answer, Definition, Message, MirrorStatus, Order, PartitionStatus, Progress, Refusal, State, Tag, TopicStatus,
+    Answer, Definition, Mark, Message, MirrorStatus, Notice, Order, PartitionStatus, Progress, Refusal, Sieved, State,
+    Tag, TopicStatus,
 };
 use replicas::{BrokerAddress, Partition};
 use storage::log::{Log, Search};
@@ -18,28 +19,55 @@ use crate::{Mirror, Mirrors};
 /// A broker answers from its memory.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 const LACKS_DELETES: &str = "the mirror may have skipped tombstones or markers, so deleted keys and aborted records may \
-                             live on in the copy: delete the topic here to copy it anew";
+                             live on in the copy: `ottla mirror refill` copies it anew";
+const IS_DOUBTED: &str = "it may have missed tombstones or markers, and is being compared with the source: after a \
+                          failover before that has ended, deleted keys and aborted records may live on";
+const WAS_DOUBTED: &str = "it may have missed tombstones or markers, so deleted keys and aborted records may live on";
 
 impl Mirror {
     /// Returns what this broker knows.
     pub(crate) fn local_status(&self) -> MirrorStatus {
         let published = self.all.metadata.published();
-        let mut topics = Vec::from_iter(Tag::all_of(&published.image, &self.name).into_iter().map(|(topic, tag)| {
-            let partitions =
-                topic.partitions.keys().map(|index| self.status_of(&*self.all.partitions.get(topic.id, *index)?, tag));
-            TopicStatus { name: topic.name.to_string(), state: tag.state, partitions: partitions.collect() }
-        }));
+        let mut topics = Vec::new();
+        for (topic, tag) in Tag::all_of(&published.image, &self.name) {
+            let skipped = Mark::Skipped.all_of(&published.image, &topic.name);
+            let doubts = Mark::Doubt.all_of(&published.image, &topic.name);
+            let partitions = topic.partitions.keys().map(|index| {
+                let mut status = self.status_of(&*self.all.partitions.get(topic.id, *index)?, tag)?;
+                status.progress.skipped = skipped.get(&index.0).copied().unwrap_or(0);
+                status.progress.is_doubted = doubts.contains_key(&index.0);
+                Some(status)
+            });
+            topics.push(TopicStatus {
+                name: topic.name.to_string(),
+                state: tag.state,
+                partitions: partitions.collect(),
+            });
+        }
         topics.sort_by(|a, b| a.name.cmp(&b.name));
+        let broker = self.all.metadata.id().0;
+        let mut sieved = Vec::new();
+        for ((topic, index), below) in self.notes.sieved.lock().iter() {
+            sieved.push(Sieved { topic_id: topic.to_string(), partition: index.0, broker, below: below.0 });
+        }
         let Definition { settings, source_cluster_id, state, .. } = &*self.definition;
-        MirrorStatus {
+        let mut status = MirrorStatus {
             name: self.name.clone(),
             settings: settings.clone(),
             source_cluster_id: source_cluster_id.clone(),
             state: *state,
             topics,
-            problems: self.notes.problems.lock().clone(),
+            problems: Vec::new(),
             offsets_age_ms: self.notes.offsets_copied_at.lock().map(|at| at.elapsed_ms()),
+            subjects: Default::default(),
+            warnings: self.notes.warnings.lock().clone(),
+            sieved,
+            at_source: None,
+        };
+        for problems in [&self.notes.problems, &self.notes.sieve_problems] {
+            problems.lock().iter().for_each(|problem| status.add_problem(problem.clone()));
         }
+        status
     }
 
     fn status_of(&self, partition: &Partition, tag: Tag<'_>) -> Option<PartitionStatus> {
@@ -70,7 +98,18 @@ impl Mirror {
                 Err(problem) => status.problems.push(problem),
             }
         }
-        status.problems.extend(doubts(&status.topics));
+        for problem in Vec::from_iter(lacking_deletes(&status.topics)) {
+            status.add_problem(problem);
+        }
+        status.warnings.extend(skips(&status.topics));
+        for topic in &status.topics {
+            let has = |is_so: fn(&Progress) -> bool| topic.partitions.iter().flatten().any(|it| is_so(&it.progress));
+            if topic.state.has_ended() && has(|it| it.is_doubted || it.may_lack_deletes) {
+                status.warnings.push(Notice::topic(&topic.name, WAS_DOUBTED));
+            } else if has(|it| it.is_doubted) {
+                status.warnings.push(Notice::topic(&topic.name, IS_DOUBTED));
+            }
+        }
         status
     }
 
@@ -78,7 +117,7 @@ impl Mirror {
         &self,
         BrokerAddress { node, host, port, .. }: BrokerAddress,
     ) -> Result<Vec<MirrorStatus>, String> {
-        let order = Order::Describe { mirror: Some(self.name.clone()), is_local: true };
+        let order = Order::Describe { mirror: Some(self.name.clone()), is_local: true, asks_source: false };
         let request = DescribeClusterRequest::default().with_unknown_tagged_fields(order.to_fields());
         let response =
             self.all.peers.call(&client::Address { node, host, port: port as u16 }, &request, PEER_TIMEOUT).await;
@@ -105,12 +144,26 @@ fn with_damage(mut progress: Progress, log: &Log) -> Progress {
     progress
 }
 
-/// Names the topics that may lack deletes.
-pub fn doubts(topics: &[TopicStatus]) -> impl Iterator<Item = String> {
-    let is_doubted = |topic: &&TopicStatus| {
+/// Names the topics that may lack deletes, and are not being compared with the source.
+pub fn lacking_deletes(topics: &[TopicStatus]) -> impl Iterator<Item = Notice> {
+    let may_lack = |topic: &&TopicStatus| {
         !topic.state.has_ended() && topic.partitions.iter().flatten().any(|it| it.progress.may_lack_deletes)
     };
-    topics.iter().filter(is_doubted).map(|topic| format!("topic {}: {LACKS_DELETES}", topic.name))
+    topics.iter().filter(may_lack).map(|topic| Notice::topic(&topic.name, LACKS_DELETES))
+}
+
+/// Names the topics that have skipped offsets.
+pub fn skips(topics: &[TopicStatus]) -> Vec<Notice> {
+    let mut notices = Vec::new();
+    for topic in topics {
+        let count = topic.partitions.iter().flatten().map(|it| it.progress.skipped).fold(0, i64::saturating_add);
+        // Kafka Streams deletes the records of those topics as soon as it has read them.
+        if count > 0 && !topic.name.ends_with("-repartition") {
+            let text = format!("{count} offsets were skipped, because the source deleted them before they were copied");
+            notices.push(Notice::topic(&topic.name, text));
+        }
+    }
+    notices
 }
 
 impl Mirrors {

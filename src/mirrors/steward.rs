@@ -1,15 +1,15 @@
 //! Copies all that is not records, in rounds, on one broker.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use client::cluster::Cluster;
-use host::clock::monotonic;
+use host::clock::{Instant, monotonic};
 use host::task::sleep;
 use host::troubles::Trouble;
-use mirroring::{State, Tag};
+use mirroring::{Notice, State, Tag};
 use model::{TopicName, TopicPartition};
 
-use crate::groups::{Ends, Pass};
+use crate::groups::{Ends, Pass, Purpose};
 use crate::source::Listing;
 use crate::{Mirror, RETRY_PAUSE, Result};
 
@@ -23,12 +23,20 @@ const MAX_PROBLEMS: usize = 100;
 struct Steward {
     source: Option<Cluster>,
     here: Option<Cluster>,
-    committed: BTreeMap<String, BTreeMap<TopicPartition, (i64, String)>>,
-    problems: Vec<String>,
+    /// The topics that were created since the ACLs were last copied.
+    new_topics: BTreeSet<String>,
+    renewed_at: Option<Instant>,
+    problems: Vec<Notice>,
+    offset_warnings: Vec<Notice>,
+    /// These two are from the last thorough round.
+    acl_warnings: BTreeSet<Notice>,
+    config_warnings: Vec<Notice>,
 }
 
 pub async fn run(mirror: Mirror) {
-    let (mut steward, mut trouble, mut renewed_at, mut has_changed) = (Steward::default(), None, monotonic(), false);
+    let mut steward = Steward::default();
+    let mut trouble = None;
+    let mut has_changed = false;
     for round in 0.. {
         let published = mirror.all.metadata.published();
         let has_work = mirror.definition.state == State::Mirroring
@@ -36,24 +44,24 @@ pub async fn run(mirror: Mirror) {
         if !has_work || !mirror.all.is_steward() {
             (steward, trouble) = Default::default();
             mirror.notes.problems.lock().clear();
+            mirror.notes.warnings.lock().clear();
             mirror.all.until_newer(&published).await;
             continue;
-        }
-        if has_changed || renewed_at.elapsed_ms() > RENEW_MS {
-            (steward.committed, renewed_at) = (BTreeMap::new(), monotonic());
         }
         let is_thorough =
             !std::mem::take(&mut steward.problems).is_empty() || has_changed || round % THOROUGH_EVERY == 0;
         has_changed = steward.round(&mirror, is_thorough).await.unwrap_or_else(|error| {
-            steward.problems.insert(0, error.to_string());
+            steward.problems.insert(0, Notice::general(error.to_string()));
             false
         });
         steward.problems.truncate(MAX_PROBLEMS);
         match steward.problems.first() {
-            Some(cause) => Trouble::Mirror.keep(&mut trouble, &mirror.name, cause),
+            Some(cause) => Trouble::Mirror.keep(&mut trouble, &mirror.name, &cause.text),
             None => trouble = None,
         }
         mirror.notes.problems.lock().clone_from(&steward.problems);
+        let warnings = steward.acl_warnings.iter().chain(&steward.offset_warnings).chain(&steward.config_warnings);
+        *mirror.notes.warnings.lock() = warnings.take(MAX_PROBLEMS).cloned().collect();
         sleep(if has_changed { 5 * RETRY_PAUSE } else { mirror.refresh() }.min(mirror.refresh())).await;
     }
 }
@@ -64,19 +72,33 @@ impl Steward {
         let source = mirror.source(&mut self.source).await?;
         let listing = mirror.list(source, None).await?;
         let survey = mirror.survey(source, &listing, is_thorough).await?;
+        let new = survey.changes.iter().filter(|topic| mirror.all.metadata.topic_id(&topic.name).is_none());
+        self.new_topics.extend(new.map(|topic| topic.name.clone()));
         let (problems, has_changed) = mirror.apply(source, survey).await?;
-        self.problems.extend(problems.into_iter().map(|(topic, problem)| format!("topic {topic}: {problem}")));
+        self.problems.extend(problems);
         let here = match &mut self.here {
             Some(here) => here,
             slot => slot.insert(mirror.all.own_cluster().await?),
         };
-        if is_thorough && let Err(error) = mirror.copy_acls(source, here).await {
-            self.problems.push(format!("ACLs: {error}"));
+        if is_thorough || !self.new_topics.is_empty() {
+            match mirror.copy_acls(source, here, &self.new_topics, false).await {
+                Ok(differences) => {
+                    self.acl_warnings = differences.withheld;
+                    self.new_topics.clear();
+                }
+                Err(error) => self.problems.push(Notice::general(format!("ACLs: {error}"))),
+            }
         }
-        let _copying = mirror.notes.copying_offsets.lock().await;
-        let (began, ends) = (monotonic(), ends(mirror, &listing).await);
-        let outcome =
-            mirror.copy_offsets(Pass { source, here, ends: &ends, known: &mut self.committed, is_last: false }).await?;
+        let mut known = mirror.notes.copying_offsets.lock().await;
+        let began = monotonic();
+        let ends = ends(mirror, &listing).await;
+        let renews = self.renewed_at.is_none_or(|at| at.elapsed_ms() > RENEW_MS);
+        let purpose = if renews { Purpose::Renew } else { Purpose::Follow };
+        let pass = Pass { source, here, ends: &ends, known: &mut known, purpose, has_configs: is_thorough };
+        let outcome = mirror.copy_groups(pass).await?;
+        if renews {
+            self.renewed_at = Some(began);
+        }
         let published = mirror.all.metadata.published();
         let running = Tag::all_of(&published.image, &mirror.name).into_iter().filter(|(_, tag)| !tag.state.has_ended());
         if outcome.problems.is_empty() && running.map(|(topic, _)| topic.partitions.size()).sum::<usize>() == ends.len()
@@ -84,6 +106,10 @@ impl Steward {
             *mirror.notes.offsets_copied_at.lock() = Some(began);
         }
         self.problems.extend(outcome.problems);
+        self.offset_warnings = outcome.warnings;
+        if is_thorough {
+            self.config_warnings = outcome.config_warnings;
+        }
         Ok(has_changed)
     }
 }

@@ -1,7 +1,9 @@
 //! Takes topics from stopping to stopped. After a crash, the next leader seals again.
 
+use std::collections::BTreeMap;
+
 use host::task::sleep;
-use mirroring::{Change, State, Tag, starts};
+use mirroring::{Change, State, Tag, skipped_to};
 use model::Offset;
 use replicas::LeaderAppendError;
 use storage::log::{AppendError, Log};
@@ -17,7 +19,7 @@ pub async fn run(mirror: Mirror) {
             continue;
         }
         for led in mirror.led(&published.image, State::Stopping) {
-            seal(&mirror, &led, starts::skipped_to(&published.image, &led.partition.id)).await;
+            seal(&mirror, &led, skipped_to(&published.image, &led.partition.id)).await;
         }
         if mirror.all.is_steward()
             && let Err(error) = open(&mirror).await
@@ -66,13 +68,18 @@ fn copied_end(log: &Log) -> Offset {
 }
 
 async fn open(mirror: &Mirror) -> Result<()> {
-    let stopping = mirror.status().await.topics.into_iter().filter(|topic| topic.state == State::Stopping);
-    let topics = Vec::from_iter(stopping.filter_map(|topic| {
-        let epochs = topic.partitions.into_iter().map(|it| it.filter(|it| it.is_sealed).map(|it| it.leader_epoch));
-        Some((topic.name, epochs.collect::<Option<_>>()?))
-    }));
+    let mut topics = Vec::new();
+    let mut ends = BTreeMap::new();
+    for topic in mirror.status().await.topics {
+        let sealed = Vec::from_iter(topic.partitions.iter().flatten().filter(|it| it.is_sealed));
+        if topic.state != State::Stopping || sealed.len() < topic.partitions.len() {
+            continue;
+        }
+        ends.insert(topic.name.clone(), sealed.iter().map(|it| it.progress.copied_end.unwrap_or(it.end)).collect());
+        topics.push((topic.name, sealed.iter().map(|it| it.leader_epoch).collect()));
+    }
     if !topics.is_empty() {
-        mirror.all.change(Change::Open { mirror: mirror.name.clone(), topics }).await?;
+        mirror.all.change(Change::Open { mirror: mirror.name.clone(), topics, ends }).await?;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Makes the topics here follow those of the source. No topic is ever deleted.
+//! Makes the topics here follow those of the source. Only an order to refill one removes its records.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,10 @@ use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use metadata::{ConfigResource, Image, ResourceType};
-use mirroring::{Change, DELETE_RETENTION, PlannedTopic, SourceConfigs, State, Tag, TopicCopy, config_changes};
+use mirroring::{
+    Change, DELETE_RETENTION, Definition, Misfit, Notice, PlannedTopic, SourceConfigs, State, Tag, TopicCopy,
+    config_changes,
+};
 use model::acl::AclOperation;
 use model::{ErrorCode, InternalTopic, TopicId, TopicName};
 
@@ -19,6 +22,7 @@ use crate::{Mirror, Result, refused};
 
 /// The number of topics in one request.
 const CHUNK: usize = 200;
+const UNDESCRIBED: &str = "the source does not describe it";
 
 /// The differences between the source's topics and those here.
 #[derive(Default)]
@@ -30,7 +34,7 @@ pub struct Survey {
 impl Mirror {
     /// With `is_thorough`, also compares the configs of topics that are here and complete.
     pub(crate) async fn survey(&self, source: &mut Cluster, listing: &Listing, is_thorough: bool) -> Result<Survey> {
-        let (published, node) = (self.all.metadata.published(), self.all.metadata.config());
+        let published = self.all.metadata.published();
         let (image, filter) = (&published.image, self.definition.settings.topics.filter().map_err(refused)?);
         let mut selected = Vec::from_iter(&listing.topics);
         selected.retain(|(name, topic)| match Tag::of(image, name).filter(|tag| tag.mirror == self.name) {
@@ -42,16 +46,13 @@ impl Mirror {
                 self.definition.state == State::Mirroring && InternalTopic::named(name).is_none() && filter.takes(name)
             }
         });
-        let defaults = config::describe(&node, Resource::Topic(&Settings::new())).unwrap_or_default();
-        let defaults: Settings = defaults.into_iter().filter_map(|it| Some((it.name, it.value?))).collect();
+        let defaults = self.defaults();
         let mut survey = Survey::default();
         for chunk in selected.chunks(CHUNK) {
             let names = chunk.iter().map(|(name, _)| (*name).clone()).collect();
             let mut described = configs_of(source, names).await?;
             for (name, topic) in chunk {
-                let configs = described
-                    .remove(name.as_str())
-                    .unwrap_or_else(|| Err("the source does not describe it".to_owned()));
+                let configs = described.remove(name.as_str()).unwrap_or_else(|| Err(UNDESCRIBED.to_owned()));
                 let (configs, partitions) = (self.check(image, name, topic).and(configs), topic.partitions.len());
                 survey.topics.push(PlannedTopic {
                     name: name.to_string(),
@@ -59,26 +60,10 @@ impl Mirror {
                     problem: configs.as_ref().err().cloned(),
                 });
                 let Ok(configs) = configs else { continue };
-                let current = image.config(&ConfigResource::topic(name));
-                let current: Option<Settings> =
-                    current.map(|all| all.iter().map(|(key, value)| (key.clone(), value.clone())).collect());
-                let configs = config_changes(&node, &defaults, name, &configs, current.as_ref());
-                if !configs.is_empty() || image.topic(name).is_none_or(|here| here.partitions.size() < partitions) {
-                    let at_source = topic.partitions.iter().map(|it| it.replica_nodes.len()).min().unwrap_or(1);
-                    // In a new cluster, the topic waits for as many brokers as the default needs.
-                    let usual =
-                        at_source.min(image.brokers.size()).max(node.topics.default_replication_factor as usize);
-                    let kept_ms = current.iter().chain([&defaults]).find_map(|it| it.get(DELETE_RETENTION));
-                    let now_ms = host::clock::now().0;
-                    survey.changes.push(TopicCopy {
-                        name: name.to_string(),
-                        source_id: TopicId::from(topic.topic_id).to_string(),
-                        partitions: partitions as i32,
-                        replication_factor: self.definition.settings.replication_factor.unwrap_or(usual as i16),
-                        now_ms,
-                        horizon_ms: now_ms - kept_ms.and_then(|ms| ms.parse().ok()).unwrap_or(0),
-                        configs,
-                    });
+                let copy = self.copy_of(image, &defaults, topic, &configs);
+                if !copy.configs.is_empty() || image.topic(name).is_none_or(|here| here.partitions.size() < partitions)
+                {
+                    survey.changes.push(copy);
                 }
             }
         }
@@ -89,6 +74,88 @@ impl Mirror {
             return Err(ClientError::Connection(doubt));
         }
         Ok(survey)
+    }
+
+    /// Returns the configs that a topic here inherits.
+    fn defaults(&self) -> Settings {
+        let node = self.all.metadata.config();
+        let defaults = config::describe(&node, Resource::Topic(&Settings::new())).unwrap_or_default();
+        defaults.into_iter().filter_map(|it| Some((it.name, it.value?))).collect()
+    }
+
+    /// Returns what the copy of a topic should be like, with the configs that must change for that.
+    fn copy_of(
+        &self,
+        image: &Image,
+        defaults: &Settings,
+        topic: &MetadataResponseTopic,
+        configs: &SourceConfigs,
+    ) -> TopicCopy {
+        let node = self.all.metadata.config();
+        let name = client::leaders::name(topic);
+        let current = image.config(&ConfigResource::topic(&name));
+        let current: Option<Settings> =
+            current.map(|all| all.iter().map(|(key, value)| (key.clone(), value.clone())).collect());
+        let at_source = topic.partitions.iter().map(|it| it.replica_nodes.len()).min().unwrap_or(1);
+        // In a new cluster, the topic waits for as many brokers as the default needs.
+        let usual = at_source.min(image.brokers.size()).max(node.topics.default_replication_factor as usize);
+        let kept_ms = current.iter().chain([defaults]).find_map(|it| it.get(DELETE_RETENTION));
+        let now_ms = host::clock::now().0;
+        TopicCopy {
+            name: name.to_string(),
+            source_id: TopicId::from(topic.topic_id).to_string(),
+            partitions: topic.partitions.len() as i32,
+            replication_factor: self.definition.settings.replication_factor.unwrap_or(usual as i16),
+            now_ms,
+            horizon_ms: now_ms - kept_ms.and_then(|ms| ms.parse().ok()).unwrap_or(0),
+            configs: config_changes(&node, defaults, &name, configs, current.as_ref()),
+            replaces: None,
+        }
+    }
+
+    /// Empties the copies of these topics, and ties them to what the source has under their names. Changes none unless
+    /// the source can give all.
+    pub(crate) async fn refill(&self, names: &[String], is_dry_run: bool) -> Result<()> {
+        if names.is_empty() {
+            return Err(ClientError::Invalid("name the topics to refill".to_owned()));
+        }
+        let mut slot = None;
+        let source = self.source(&mut slot).await?;
+        let listing = self.list(source, None).await?;
+        let published = self.all.metadata.published();
+        let image = &published.image;
+        let defaults = self.defaults();
+        let mut copies = Vec::new();
+        for chunk in Definition::topics(image, &self.name, names).map_err(refused)?.chunks(CHUNK) {
+            let mut described = configs_of(source, chunk.iter().map(|(here, _)| here.name.clone()).collect()).await?;
+            for (here, tag) in chunk {
+                let refusal = |cause: String| ClientError::Invalid(format!("{} is kept as it is: {cause}", here.name));
+                if tag.state.has_ended() {
+                    return Err(refusal("it has stopped, and may have records of its own".to_owned()));
+                }
+                let topic = listing.topics.get(&here.name).ok_or_else(|| refusal(Misfit::TopicGone.to_string()))?;
+                self.check(image, &here.name, topic).map_err(refusal)?;
+                let configs = described.remove(here.name.as_str()).unwrap_or_else(|| Err(UNDESCRIBED.to_owned()));
+                let copy = self.copy_of(image, &defaults, topic, &configs.map_err(refusal)?);
+                copies.push((TopicCopy { replaces: Some(here.id.to_string()), ..copy }, here.id));
+            }
+        }
+        if let Some(doubt) = doubt(source, listing.received_at).await? {
+            return Err(ClientError::Connection(doubt));
+        }
+        if is_dry_run {
+            return Ok(());
+        }
+        for (copy, old_id) in copies {
+            let name = copy.name.clone();
+            let failures = self.all.change(Change::Copy { mirror: self.name.clone(), topics: vec![copy] }).await?;
+            if self.all.metadata.topic_id(&name) == Some(old_id) {
+                let cause = failures.first().map_or("the controllers must be upgraded first", |(_, cause)| cause);
+                return Err(ClientError::Invalid(format!("{name} and the topics after it are not refilled: {cause}")));
+            }
+            tracing::info!(mirror = self.name, topic = name, "a copy was emptied, and is filled anew");
+        }
+        Ok(())
     }
 
     fn check(&self, image: &Image, name: &TopicName, topic: &MetadataResponseTopic) -> Result<(), String> {
@@ -105,8 +172,9 @@ impl Mirror {
     }
 
     /// Has the controller make the changes. Returns the topics with problems, and true if anything has changed.
-    pub(crate) async fn apply(&self, source: &mut Cluster, survey: Survey) -> Result<(Vec<(String, String)>, bool)> {
-        let mut problems = Vec::from_iter(survey.topics.into_iter().filter_map(|it| Some((it.name, it.problem?))));
+    pub(crate) async fn apply(&self, source: &mut Cluster, survey: Survey) -> Result<(Vec<Notice>, bool)> {
+        let mut problems =
+            Vec::from_iter(survey.topics.into_iter().filter_map(|it| Some(Notice::topic(&it.name, it.problem?))));
         let mut has_changed = false;
         for chunk in survey.changes.chunks(CHUNK) {
             // The configs were read by name. Those of a new topic, such as a short retention, must not reach this copy.
@@ -118,7 +186,7 @@ impl Mirror {
             });
             let failures = self.all.change(Change::Copy { mirror: self.name.clone(), topics }).await?;
             has_changed |= failures.len() < chunk.len();
-            problems.extend(failures);
+            problems.extend(failures.iter().map(|(topic, problem)| Notice::topic(topic, problem)));
         }
         Ok((problems, has_changed))
     }

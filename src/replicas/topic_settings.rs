@@ -3,7 +3,7 @@
 use config::{NodeConfig, Scope, TopicConfig, valid_overrides};
 use host::troubles::Trouble;
 use metadata::{ConfigResource, Image};
-use mirroring::{State, Tag};
+use mirroring::{Mark, State, Tag};
 use model::batch::{Compression, TimestampType};
 use replication::throttle::Throttled;
 use replication::validate::{AppendOrigin, Rules, TargetCompression, Writers};
@@ -60,6 +60,9 @@ impl TopicSettings {
                 let ends = image.topic(topic).into_iter().flat_map(|it| [it.partitions.first(), it.partitions.last()]);
                 settings.log.is_replicated = ends.flatten().any(|(_, partition)| partition.replicas.len() > 1);
                 settings.rules.writers = writers;
+                if writers != Writers::Clients {
+                    settings.leave_deletes_to_source(image, topic);
+                }
                 settings
             }
             Err(_) => Self {
@@ -68,6 +71,17 @@ impl TopicSettings {
                 min_insync_replicas: 1,
                 throttled: ThrottledReplicas::default(),
             },
+        }
+    }
+
+    /// A copy's log start follows the source's. Its own retention would act on configs that arrive later than the
+    /// records, and on segments with other boundaries.
+    fn leave_deletes_to_source(&mut self, image: &Image, topic: &str) {
+        self.log.retention_ms = -1;
+        self.log.retention_bytes = -1;
+        // Without a marker that it has missed, compaction would let an aborted record replace a committed one.
+        if !Mark::Doubt.all_of(image, topic).is_empty() {
+            self.log.min_compaction_lag_ms = i64::MAX / 2;
         }
     }
 

@@ -51,8 +51,9 @@ impl Destination {
     /// Judges the failures that the mirror has logged, and crashes nodes around each step of its stop.
     pub fn tick(&mut self) {
         let journal = self.cluster.journal.clone();
+        // The source loses no committed record, and keeps its topic.
         for failure in journal.take_mirror_failures() {
-            self.source.check_failure(&failure, &journal);
+            journal.violate("a mirror gives up without a reason", failure.trim().to_owned());
         }
         let (stage, longest_ms) = match Tag::of(&self.cluster.invariants.metadata.newest(), TOPIC).map(|it| it.state) {
             Some(State::Stopped) => (Stage::Stopped, 3_000),

@@ -40,9 +40,9 @@ impl Subscriber for Listener {
         });
         if let Some(event) = Rare::logged_as(&message) {
             self.0.count(event);
-            if event == Rare::MirrorFailed {
-                self.0.note_mirror_failure(fields.clone());
-            }
+        }
+        if message.starts_with("the mirror cannot go on") {
+            self.0.note_mirror_failure(fields.clone());
         }
         self.0.tell(machine.name(), format_args!("{} {message}{fields}", event.metadata().level()));
     }

@@ -43,6 +43,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("acl remove", schema::<Changes>),
     ("acl why", schema::<acl::why::Decision>),
     ("apply", schema::<crate::apply::outcome::Applied>),
+    ("broker can-stop", schema::<broker::can_stop::StopCheck>),
     ("broker drain", schema::<partition::outcome::Moves>),
     ("broker list", schema::<broker::BrokerList>),
     ("check-config", schema::<check_config::ConfigCheck>),
@@ -78,6 +79,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("mirror list", schema::<mirror::describe::MirrorList>),
     ("mirror pause", schema::<Changes>),
     ("mirror promote", schema::<mirror::stop::Promotion>),
+    ("mirror refill", schema::<Changes>),
     ("mirror resume", schema::<Changes>),
     ("partition elect", schema::<crate::partition::elect::Elections>),
     ("partition verify", schema::<crate::partition::verify::Verified>),
@@ -88,6 +90,9 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("quota list", schema::<quota::QuotaList>),
     ("quota remove", schema::<Changes>),
     ("quota set", schema::<Changes>),
+    ("rule delete", schema::<Changes>),
+    ("rule list", schema::<crate::rule::RuleList>),
+    ("rule set", schema::<crate::rule::RuleSet>),
     ("schema check", schema::<schema::register::SchemaCheck>),
     ("schema config", schema::<schema::config::SchemaConfig>),
     ("schema delete", schema::<Changes>),
@@ -149,7 +154,7 @@ fn the_documented_schemas_are_up_to_date() {
         definitions.get_mut(*name).unwrap()["properties"]["missing"] = missing.clone();
     }
     // `Report::ended_by` adds this one.
-    for name in ["Balanced", "Changes", "DescribedMirror", "Failover", "Moves", "Produced", "Promotion"] {
+    for name in ["Applied", "Balanced", "Changes", "DescribedMirror", "Failover", "Moves", "Produced", "Promotion"] {
         definitions.get_mut(name).unwrap()["properties"]["error"] = ended_by.clone();
     }
     let document = Document {

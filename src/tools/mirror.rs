@@ -3,6 +3,7 @@
 pub mod create;
 pub mod describe;
 mod orders;
+mod remainders;
 pub mod status;
 pub mod stop;
 #[cfg(test)]
@@ -16,7 +17,7 @@ use crate::changes::Changes;
 use crate::connect::connect;
 use crate::error::ToolError;
 use crate::options::{Options, Run};
-use crate::report::Report;
+use crate::report::{Report, note};
 
 /// The commands of `ottla mirror`.
 #[derive(Debug, clap::Subcommand)]
@@ -31,12 +32,14 @@ pub enum Command {
     Pause(Target),
     /// Continues the copying after a pause.
     Resume(Target),
+    /// Empties copies that no longer fit the source, and copies them anew. Records that only they have are lost.
+    Refill(RefillArgs),
     /// Waits until the source's clients have stopped and all is copied, then opens the topics to producers. The mirror
     /// goes on while the command waits. It cannot be undone.
     Promote(stop::PromoteArgs),
     /// Opens the topics to producers without asking the source, and prints what may be missing. It cannot be undone.
     Failover(stop::FailoverArgs),
-    /// Forgets a mirror whose topics have stopped. The topics stay.
+    /// Forgets a mirror whose topics have stopped, and names the records that are only at the source. The topics stay.
     Delete {
         /// The name of the mirror.
         name: String,
@@ -51,6 +54,19 @@ pub struct Target {
     /// Only this topic, or those that match a pattern such as 'orders-*'; may be repeated.
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
+}
+
+/// The options of `ottla mirror refill`.
+#[derive(Debug, clap::Args)]
+pub struct RefillArgs {
+    /// The name of the mirror.
+    name: String,
+    /// This topic, or those that match a pattern such as 'orders-*'; may be repeated.
+    #[arg(long = "topic", value_name = "TOPIC", required = true)]
+    topics: Vec<String>,
+    /// Only checks that the source can give the topics.
+    #[arg(long)]
+    dry_run: bool,
 }
 
 impl Run for Command {
@@ -73,12 +89,31 @@ impl Run for Command {
             }
             Self::Promote(args) => stop::promote(&mut cluster.await?, args).await,
             Self::Failover(args) => stop::failover(&mut cluster.await?, args).await,
-            Self::Delete { name } => {
-                let target = Target { name, topics: Vec::new() };
-                change(&mut cluster.await?, target, |mirror, _| Order::Delete { mirror }, "deleted").await
-            }
+            Self::Refill(args) => refill(&mut cluster.await?, args).await,
+            Self::Delete { name } => delete(&mut cluster.await?, name).await,
         }
     }
+}
+
+async fn refill(cluster: &mut Cluster, RefillArgs { name, topics, dry_run }: RefillArgs) -> Result<Report, ToolError> {
+    let Target { name, topics } = orders::expand(cluster, Target { name, topics }).await?;
+    orders::send(cluster, &Order::Refill { mirror: name, topics: topics.clone(), is_dry_run: dry_run }).await?;
+    let mut changes = Changes::new(dry_run);
+    for topic in topics {
+        changes.add(topic, Ok(()));
+    }
+    Ok(changes.report("emptied, to be copied anew"))
+}
+
+async fn delete(cluster: &mut Cluster, name: String) -> Result<Report, ToolError> {
+    let target = Target { name, topics: Vec::new() };
+    // Afterwards, nothing tells where the copies have ended. A mirror that cannot be read must be deletable too.
+    let last = orders::matching(cluster, &target, true).await;
+    let report = change(cluster, target, |mirror, _| Order::Delete { mirror }, "deleted").await?;
+    if let Ok((mirror, _)) = last {
+        remainders::warnings(&mirror).into_iter().for_each(|warning| note(format!("warning: {warning}")));
+    }
+    Ok(report)
 }
 
 async fn change(

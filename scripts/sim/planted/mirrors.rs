@@ -18,10 +18,10 @@ pub const BUGS: &[Bug] = &[
         finder: Finder::Mirror("a sealed copy should have no open transaction"),
     },
     Bug {
-        name: "mirror-skips-unasked",
+        name: "mirror-stops-at-a-skip",
         file: "src/mirrors/fetcher/removals.rs",
-        sound: "if position.log_end == Offset(0)",
-        broken: "if PLANTED || position.log_end == Offset(0)",
-        finder: Finder::Mirror("a committed record is missing"),
+        sound: "Ok(_) if self.has_diverged(&route)",
+        broken: "Ok(_) if PLANTED || self.has_diverged(&route)",
+        finder: Finder::Mirror("a mirror gives up without a reason"),
     },
 ];

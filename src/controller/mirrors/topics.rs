@@ -1,7 +1,7 @@
 //! Creates and changes the topics of a mirror, by the rules for those of clients.
 
 use metadata::{ConfigResource, Image, Record};
-use mirroring::{Changed, DELETE_RETENTION, Definition, Refusal, State, Tag, TopicCopy};
+use mirroring::{Changed, DELETE_RETENTION, Definition, Refusal, State, Tag, TopicCopy, is_state_key};
 use model::{Timestamp, TopicId};
 
 use super::tag_record;
@@ -9,7 +9,7 @@ use crate::configs::ConfigOperation;
 use crate::draft::Draft;
 use crate::placement::Random;
 use crate::topics::{MAX_RECORDS, new_partitions, policy};
-use crate::{ApiError, Controller, CreateTopics, NewPartitions, NewTopic, Reply};
+use crate::{ApiError, Controller, CreateTopics, DeleteTopics, NewPartitions, NewTopic, Reply, TopicRef};
 
 /// The number of partitions that a topic gains at once.
 const STEP: i32 = 2_000;
@@ -30,6 +30,9 @@ impl Controller {
             }
             let (source_id, seed) = (topic.source_id.parse().unwrap_or_default(), id.0.as_u64_pair().1);
             let result = match Tag::of(image, &topic.name).filter(|tag| tag.mirror == mirror) {
+                Some(tag) if topic.replaces.is_some() && !tag.state.has_ended() => {
+                    self.refill(image, topic, id, new_tag(mirror, tag.state, topic))
+                }
                 Some(tag) if tag.state == State::Mirroring && !tag.is_replaced_by(source_id) => {
                     self.change_copy(image, topic, seed).map(|mut records| {
                         if topic.configs.contains_key(DELETE_RETENTION) {
@@ -40,9 +43,7 @@ impl Controller {
                     })
                 }
                 None if takes_new => self.create_copy(image, topic, id, seed).map(|mut records| {
-                    let (state, since, horizon) = (State::Mirroring, Timestamp(topic.now_ms), Timestamp(0));
-                    let tag = Tag { mirror, state, source_id, since, horizon, may_lack_deletes: false };
-                    records.push(tag_record(&topic.name, Some(tag)));
+                    records.push(tag_record(&topic.name, Some(new_tag(mirror, State::Mirroring, topic))));
                     records
                 }),
                 _ => Err(policy("it is not being mirrored")),
@@ -52,6 +53,35 @@ impl Controller {
                 Err(error) => failures.push((topic.name.clone(), Refusal::from(error).message)),
             }
         }
+        Ok(draft.into_records())
+    }
+
+    /// Puts an empty topic in the place of a copy, with the same configs and as many replicas. It gets a new id, which
+    /// makes every replica drop its log, also one that is down now.
+    fn refill(&mut self, image: &Image, topic: &TopicCopy, id: TopicId, tag: Tag<'_>) -> Result<Vec<Record>, ApiError> {
+        let Some(old) = image.topic(&topic.name).filter(|old| Some(old.id.to_string()) == topic.replaces) else {
+            return Ok(Vec::new());
+        };
+        let mut new = topic.clone();
+        for (key, value) in image.config(&ConfigResource::topic(&topic.name)).into_iter().flatten() {
+            if !is_state_key(key) {
+                new.configs.entry(key.clone()).or_insert_with(|| Some(value.clone()));
+            }
+        }
+        // A reassignment adds replicas for a while.
+        if let Some(count) = old.partitions.values().map(|partition| partition.replicas.len()).min() {
+            new.replication_factor = count as i16;
+        }
+        // Whatever protects a topic from deletion also protects it from this.
+        let deletion = self.delete_topics(image, DeleteTopics { topics: vec![TopicRef { name: None, id: old.id }] });
+        if let Reply::DeleteTopics(results) = deletion.reply {
+            results?.into_iter().try_for_each(|it| it.result)?;
+        }
+        let mut draft = Draft::new(image);
+        draft.next_step().1.extend(deletion.records);
+        let (without_old, records) = draft.next_step();
+        records.extend(self.create_copy(without_old, &new, id, id.0.as_u64_pair().1)?);
+        records.push(tag_record(&topic.name, Some(tag)));
         Ok(draft.into_records())
     }
 
@@ -98,5 +128,17 @@ impl Controller {
             .map(|(key, value)| (key.as_str(), value.as_deref().map_or(ConfigOperation::Delete, ConfigOperation::Set)));
         let records = self.alter_resource(image, &ConfigResource::topic(&topic.name), &changes.collect(), false)?;
         Ok(self.with_cleared_elr(image, records))
+    }
+}
+
+fn new_tag<'a>(mirror: &'a str, state: State, topic: &TopicCopy) -> Tag<'a> {
+    Tag {
+        mirror,
+        state,
+        source_id: topic.source_id.parse().unwrap_or_default(),
+        since: Timestamp(topic.now_ms),
+        horizon: Timestamp(0),
+        may_lack_deletes: false,
+        is_orphan: false,
     }
 }

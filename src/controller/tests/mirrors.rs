@@ -2,7 +2,7 @@
 
 use metadata::ConfigResource;
 use metadata::records::BrokerFeature;
-use mirroring::{Change, Definition, Leadership, Settings, State, Tag, TopicCopy, starts};
+use mirroring::{Change, Definition, Leadership, Mark, Settings, Sieved, State, Tag, TopicCopy, skipped_to};
 use model::{LogSummary, NodeId, Offset, TopicPartition};
 
 use super::kit::*;
@@ -41,6 +41,7 @@ fn define_and_copy(script: &mut Script) {
         now_ms: 9,
         horizon_ms: 0,
         configs,
+        replaces: None,
     }];
     change(script, Change::Copy { mirror: mirror(), topics });
 }
@@ -89,7 +90,7 @@ fn no_change_of_configs_ends_a_mirror() {
 #[test]
 fn a_topic_opens_only_in_the_epochs_of_its_seals_and_is_never_mirrored_again() {
     let script = &mut mirrored();
-    let open = |epoch| Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![epoch])] };
+    let open = |epoch| Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![epoch])], ends: [].into() };
     let move_to = |to| Change::Move { mirror: mirror(), topics: vec!["t".into()], to };
     for (next, expected) in [
         (Change::Raise { mirror: mirror(), epochs: vec![("t".into(), 0, 5)], producer_id: 7 }, Some(State::Mirroring)),
@@ -112,7 +113,7 @@ fn a_topic_opens_only_in_the_epochs_of_its_seals_and_is_never_mirrored_again() {
 fn only_the_leader_of_a_running_copy_tells_what_it_skips_and_nothing_is_taken_back() {
     let script = &mut mirrored();
     let by = |epoch| Leadership { topic_id: id(1).to_string(), partition: 0, epoch };
-    let skip = |epoch, start| Change::Skip { mirror: mirror(), starts: vec![(by(epoch), start)] };
+    let skip = |epoch, start| Change::Skip { mirror: mirror(), starts: vec![(by(epoch), start)], ends: vec![] };
     let skip_deletes = |epoch| Change::SkipDeletes { mirror: mirror(), by: by(epoch) };
     for (next, start, deletes) in [
         (skip(0, 50), 50, false),
@@ -122,11 +123,11 @@ fn only_the_leader_of_a_running_copy_tells_what_it_skips_and_nothing_is_taken_ba
         (skip_deletes(0), 50, true),
         (Change::Move { mirror: mirror(), topics: vec![], to: State::Stopping }, 50, true),
         (skip(0, 60), 50, true),
-        (Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![0])] }, 0, true),
+        (Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![0])], ends: [].into() }, 0, true),
     ] {
         change(script, next.clone());
         let image = script.shard.latest();
-        let (tag, stored) = (Tag::of(image, "t").unwrap(), starts::skipped_to(image, &TopicPartition::new("t", 0)));
+        let (tag, stored) = (Tag::of(image, "t").unwrap(), skipped_to(image, &TopicPartition::new("t", 0)));
         assert_eq!((stored.0, tag.may_lack_deletes, tag.since.0), (start, deletes, 9), "{next:?}");
     }
 }
@@ -145,8 +146,10 @@ fn a_skip_that_no_follower_has_seen_does_not_make_them_lost_disks() {
         send(script, "", alter(2, "t", &[("min.insync.replicas", 0, Some("2"))]));
         let by = Leadership { topic_id: id(1).to_string(), partition: 0, epoch: 0 };
         let broker = partition(script.shard.latest(), "t", 0).leader;
-        let (epoch, change) =
-            (heartbeat(script, broker.0).epoch, Change::Skip { mirror: mirror(), starts: vec![(by, 50)] });
+        let (epoch, change) = (
+            heartbeat(script, broker.0).epoch,
+            Change::Skip { mirror: mirror(), starts: vec![(by, 50)], ends: vec![] },
+        );
         send(script, "", Event::ChangeMirror(ChangeMirror { broker, epoch, change, topic_ids: vec![] }));
         (1..=3).rev().for_each(|broker| fence(script, broker));
         pass_seconds(script, 20, &[]);
@@ -158,5 +161,52 @@ fn a_skip_that_no_follower_has_seen_does_not_make_them_lost_disks() {
             report_log(script, broker, LogSummary { start, high_watermark: end, end, origin, ..LogSummary::default() });
         }
         assert_eq!(partition(script.shard.latest(), "t", 0).leader, leader);
+    }
+}
+
+fn leadership() -> Leadership {
+    Leadership { topic_id: id(1).to_string(), partition: 0, epoch: 0 }
+}
+
+#[test]
+fn skipped_offsets_are_counted_once_and_not_before_the_first_record() {
+    let script = &mut mirrored();
+    for (end, start, count) in [(0, 10, None), (15, 20, Some(5)), (15, 20, Some(5)), (15, 30, Some(15))] {
+        change(script, Change::Skip { mirror: mirror(), starts: vec![(leadership(), start)], ends: vec![end] });
+        assert_eq!(Mark::Skipped.of(script.shard.latest(), &TopicPartition::new("t", 0)), count, "{end} to {start}");
+    }
+}
+
+#[test]
+fn a_doubt_lasts_until_all_replicas_are_sieved_beyond_it() {
+    let script = &mut mirrored_on(2);
+    let trust = |belows: &[i64]| {
+        let replica = |(broker, below)| Sieved { topic_id: id(1).to_string(), partition: 0, broker, below };
+        Change::Trust { mirror: mirror(), sieved: (1..).zip(belows.iter().copied()).map(replica).collect() }
+    };
+    let doubt = |below| Change::Doubt { mirror: mirror(), by: leadership(), below };
+    for (next, expected) in [
+        (doubt(50), Some(50)),
+        (doubt(40), Some(50)),
+        (trust(&[50]), Some(50)),
+        (trust(&[50, 49]), Some(50)),
+        (trust(&[50, 60]), None),
+    ] {
+        change(script, next.clone());
+        assert_eq!(Mark::Doubt.of(script.shard.latest(), &TopicPartition::new("t", 0)), expected, "{next:?}");
+    }
+}
+
+#[test]
+fn a_bundle_of_authorities_is_stored_in_parts_and_leaves_none_behind() {
+    let script = &mut mirrored();
+    let short = Definition::of(script.shard.latest(), "m").unwrap();
+    let mut long = short.clone();
+    long.client.insert("ssl.truststore.certificates".into(), (0..70_000).map(|n| n.to_string()).collect());
+    for (definition, configs) in [(long, 12), (short, 1)] {
+        change(script, Change::Define { mirror: mirror(), definition: Box::new(definition.clone()), replaces: true });
+        let image = script.shard.latest();
+        assert!(Definition::of(image, "m").unwrap() == definition);
+        assert_eq!((Definition::stored(image, "m").len(), Definition::names(image).count()), (configs, 1));
     }
 }

@@ -4,16 +4,14 @@ use client::Connection;
 use client::cluster::Cluster;
 use host::clock::monotonic;
 use kafka_protocol::messages::fetch_response::PartitionData;
-use mirroring::{Backlog, Change, DELETE_RETENTION, Leadership, Tag, has_gaps, starts};
+use mirroring::{Backlog, Change, DELETE_RETENTION, Leadership, Mark, Misfit, Tag, has_gaps, skipped_to};
+use model::batch::Batches;
 use model::{ErrorCode, Offset};
 
 use super::requests::{self, Position};
-use super::{Key, Route, Task, diverged};
+use super::{Key, Route, Task};
 use crate::source::{Obstacle, doubt};
 use crate::{Result, TIMEOUT};
-
-const OVERTAKEN: &str = "the source may have removed tombstones or markers before they were copied \
-                         (a new copy may need a higher delete.retention.ms there)";
 
 fn leadership(Route { partition, epoch, .. }: &Route) -> Leadership {
     Leadership { topic_id: partition.topic_id.to_string(), partition: partition.id.partition.0, epoch: epoch.0 }
@@ -41,7 +39,7 @@ impl Task {
         }
     }
 
-    /// Handles partitions whose next offset the source does not have. A new copy begins at its log's start.
+    /// Handles partitions whose next offset the source does not have. A copy goes on at the source's log start.
     pub(super) async fn realign(&mut self, connection: &mut Connection, outside: Vec<(Route, Position)>) -> Result<()> {
         if outside.is_empty() {
             return Ok(());
@@ -62,19 +60,12 @@ impl Task {
                         }
                     }
                     Ok(start) if start <= position.from => diverged(),
-                    Ok(from)
-                        if position.log_end == Offset(0)
-                            || position.log_end < self.skipped_to(&route)
-                            || self.job.mirror.definition.settings.may_skip(&route.partition.id.topic) =>
-                    {
+                    // Such a copy may have the only records of what the source has lost.
+                    Ok(_) if self.has_diverged(&route) => diverged(),
+                    // The log start follows, so what lies below it would be deleted here too.
+                    Ok(from) => {
                         self.add(route, Position { from, last_epoch: None, ..position });
                         continue;
-                    }
-                    Ok(start) => {
-                        let (first, last) = (position.log_end, start.plus(-1));
-                        let problem =
-                            format!("the source has deleted the offsets {first} to {last} before they were copied");
-                        self.overtaken(&route, start.0, problem)
                     }
                 };
             self.rest(route.partition.key(), &obstacle);
@@ -97,19 +88,24 @@ impl Task {
             return;
         }
         let starts = skips.iter().map(|(route, position)| (leadership(route), position.from.0)).collect();
-        let result = self.job.mirror.all.change(Change::Skip { mirror: self.job.mirror.name.clone(), starts }).await;
+        let ends = skips.iter().map(|(_, position)| position.log_end.0).collect();
+        let mirror = &self.job.mirror;
+        let result = mirror.all.change(Change::Skip { mirror: mirror.name.clone(), starts, ends }).await;
         for (route, position) in skips {
             if position.from > self.skipped_to(&route) {
                 self.rest(route.partition.key(), &unstored(&result));
+            } else if position.log_end > Offset(0) {
+                let Position { log_end: from, from: to, .. } = position;
+                tracing::info!(partition = %route.partition.id, %from, %to, "the mirror skips what its source has deleted");
             }
         }
     }
 
     fn skipped_to(&self, route: &Route) -> Offset {
-        self.job.mirror.all.metadata.with_image(|image| starts::skipped_to(image, &route.partition.id))
+        self.job.mirror.all.metadata.with_image(|image| skipped_to(image, &route.partition.id))
     }
 
-    /// Refuses batches whose gaps may have held a delete that the copy needs, unless the mirror skips those.
+    /// Has the controller note that the gaps of these batches may have held a delete that the copy needs, if they may.
     pub(super) async fn check_deletes(
         &self,
         route: &Route,
@@ -132,7 +128,9 @@ impl Task {
             return Ok(());
         }
         if !mirror.definition.settings.skips_deleted {
-            return Err(self.overtaken(route, data.high_watermark, OVERTAKEN.to_owned()));
+            let batches = Batches::new(data.records.as_deref().unwrap_or_default()).map_while(Result::ok);
+            let end = batches.last().map_or(position.from, |last| last.next_offset());
+            return self.store_doubt(route, end, Offset(data.high_watermark)).await;
         }
         if !tag.may_lack_deletes {
             let change = Change::SkipDeletes { mirror: mirror.name.clone(), by: leadership(route) };
@@ -143,10 +141,28 @@ impl Task {
         Ok(())
     }
 
-    fn overtaken(&self, route: &Route, source_end: i64, problem: String) -> Obstacle {
-        self.job.mirror.notes.with(route.partition.key(), |it| {
-            (it.progress.source_end, it.is_overtaken) = (it.progress.source_end.max(Some(source_end)), true);
-        });
-        Obstacle::Lasting(problem)
+    /// Has the controller note that the copy may lack deletes below `end`, before it goes on. It notes the source's end,
+    /// so that one change does for the whole backlog.
+    pub(super) async fn store_doubt(&self, route: &Route, end: Offset, source_end: Offset) -> Result<(), Obstacle> {
+        let mirror = &self.job.mirror;
+        let is_stored = || mirror.all.metadata.with_image(|it| Mark::Doubt.of(it, &route.partition.id)) >= Some(end.0);
+        if is_stored() {
+            return Ok(());
+        }
+        let change = Change::Doubt { mirror: mirror.name.clone(), by: leadership(route), below: end.max(source_end).0 };
+        let result = mirror.all.change(change).await;
+        if !is_stored() {
+            return Err(unstored(&result));
+        }
+        tracing::info!(partition = %route.partition.id, "the copy may have missed deletes, and will be compared with its source");
+        Ok(())
     }
+
+    fn has_diverged(&self, route: &Route) -> bool {
+        self.job.mirror.notes.with(route.partition.key(), |note| note.misfit == Some(Misfit::Diverged))
+    }
+}
+
+fn diverged() -> Obstacle {
+    Obstacle::Lasting(Misfit::Diverged)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::protocol::topic_name;
-use client::{Connection, leaders};
+use client::{ClientError, Connection, leaders};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -24,6 +24,11 @@ const MAX_PARTITION_BYTES: i32 = 4 << 20;
 const WITH_LAST_EPOCH: i16 = 12;
 /// The last version with the names of topics (KIP-516).
 const WITH_NAMES: i16 = 12;
+
+/// Returns true if the source tells where a copy diverges.
+pub fn compares_epochs(connection: &Connection) -> bool {
+    connection.serves(FetchRequest::KEY, WITH_LAST_EPOCH)
+}
 
 /// Where a copy goes on.
 #[derive(Clone, Copy)]
@@ -96,7 +101,7 @@ impl Topics {
         request: &FetchRequestData,
         bytes_per_second: Option<u64>,
     ) -> FetchRequest {
-        let compares = connection.serves(FetchRequest::KEY, WITH_LAST_EPOCH);
+        let compares = compares_epochs(connection);
         let topics = request.partitions.chunk_by(|a, b| a.0.0 == b.0.0).filter_map(|same| {
             let (name, id) = self.at_source.get(&same.first()?.0.0)?;
             let partitions = same.iter().map(|((_, index), wanted)| {
@@ -127,6 +132,33 @@ impl Topics {
             .with_session_epoch(request.epoch)
             .with_topics(topics.collect())
             .with_forgotten_topics_data(forgotten.collect())
+    }
+
+    /// Fetches so many bytes from these offsets, at once and without a session.
+    pub async fn read(
+        &self,
+        connection: &mut Connection,
+        wanted: &[(&Route, Offset, usize)],
+    ) -> Result<BTreeMap<TopicIdPartition, PartitionData>> {
+        let mut topics = Vec::new();
+        for same in wanted.chunk_by(|a, b| a.0.partition.topic_id == b.0.partition.topic_id) {
+            let partitions = same.iter().map(|(route, from, bytes)| {
+                FetchPartition::default()
+                    .with_partition(route.partition.id.partition.0)
+                    .with_fetch_offset(from.0)
+                    .with_current_leader_epoch(route.source_epoch.0)
+                    .with_partition_max_bytes(i32::try_from(*bytes).unwrap_or(i32::MAX))
+            });
+            let (route, ..) = same[0];
+            let topic = FetchTopic::default().with_topic(topic_name(&route.partition.id.topic));
+            topics.push(topic.with_topic_id(route.source_id.0).with_partitions(partitions.collect()));
+        }
+        let request =
+            FetchRequest::default().with_replica_id((-1).into()).with_max_bytes(MAX_BYTES as i32).with_topics(topics);
+        let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
+        let response = response.map_err(|error| ClientError::Connection(error.to_string()))?;
+        client::error::check(response.error_code, None)?;
+        Ok(self.partitions(response).into_iter().collect())
     }
 
     pub fn partitions(&self, response: FetchResponse) -> Vec<(TopicIdPartition, PartitionData)> {

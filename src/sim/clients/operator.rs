@@ -7,7 +7,7 @@ use client::protocol::joined;
 use history::Written;
 use kafka_protocol::messages::{DescribeClusterRequest, ProduceRequest};
 use kafka_protocol::protocol::Request;
-use mirroring::{Answer, Message, Order, Refusal, Selection, Settings, State};
+use mirroring::{Answer, Message, Order, Refusal, Selection, Settings, State, TopicStatus};
 use model::ErrorCode;
 
 use super::group::committed_offset;
@@ -41,11 +41,18 @@ pub async fn run(mut client: Client, others: Arc<Clients>, source: Arc<Source>, 
     let mut at_source = Client { all: others, ..client.fork() };
     let last = if failover_ms.is_none() { Some(last_state(&mut at_source).await) } else { None };
     source.order_stop();
-    let is_promoted = last.is_some() && promote(&mut client).await;
+    let is_promoted = last.is_some() && promote(&mut client, &mut at_source).await;
     if !is_promoted {
         insist(&mut client, &Order::Failover { mirror: MIRROR.to_owned(), topics: Vec::new() }).await;
     }
-    until_open(&mut client).await;
+    let topic = until_open(&mut client).await;
+    // With a clock that jumps, the source keeps deletes for less than delete.retention.ms.
+    if !source.skips_deleted && !client.all.journal.has_seen(Rare::ClockJumped) {
+        let is_warned = topic.partitions.iter().flatten().any(|it| it.progress.may_lack_deletes);
+        for partition in 0..client.all.shape.partitions {
+            client.with_committed(partition, |it| it.records.is_vouched_for = is_promoted || !is_warned);
+        }
+    }
     client.all.journal.count(if is_promoted { Rare::Promoted } else { Rare::FailedOver });
     loop {
         let is_last = client.phase() == Phase::Ending;
@@ -115,14 +122,23 @@ async fn last_state(client: &mut Client) -> (Vec<i64>, Offsets) {
     (ends, offsets)
 }
 
-/// Returns false if the source has deleted records that the copy lacks.
-async fn promote(client: &mut Client) -> bool {
+/// Returns false if the source's log start has gone back, which it may with a new leader, after the copy has followed it.
+async fn promote(client: &mut Client, at_source: &mut Client) -> bool {
     let (order, mut steward) = (Order::Promote { mirror: MIRROR.to_owned(), topics: Vec::new() }, None);
     loop {
         match send(client, steward.take(), &order).await {
             Some(Ok(Answer::Done(_))) => return true,
             Some(Ok(Answer::Elsewhere(node))) if node > 0 => steward = Some(node),
-            Some(Err(refusal)) if refusal.message.contains("before they were copied") => return false,
+            Some(Err(refusal)) if is(refusal.code, &[ErrorCode::OffsetOutOfRange]) => {
+                for partition in 0..client.all.shape.partitions {
+                    if client.with_committed(partition, |it| it.start)
+                        > at_source.with_committed(partition, |it| it.start)
+                    {
+                        client.violate("a copy starts after its source", refusal.message.clone());
+                    }
+                }
+                return false;
+            }
             Some(Err(refusal)) if refusal.message.contains("is paused") => {
                 insist(client, &Order::Resume { mirror: MIRROR.to_owned(), topics: Vec::new() }).await;
             }
@@ -134,13 +150,15 @@ async fn promote(client: &mut Client) -> bool {
     }
 }
 
-async fn until_open(client: &mut Client) {
-    let order = Order::Describe { mirror: Some(MIRROR.to_owned()), is_local: false };
+async fn until_open(client: &mut Client) -> TopicStatus {
+    let order = Order::Describe { mirror: Some(MIRROR.to_owned()), is_local: false, asks_source: false };
     loop {
         if let Answer::Mirrors(all) = insist(client, &order).await
-            && all.iter().flat_map(|mirror| &mirror.topics).any(|topic| topic.state == State::Stopped)
+            && let Some(topic) = all.into_iter().flat_map(|mirror| mirror.topics).next()
+            && topic.state == State::Stopped
+            && topic.partitions.iter().any(Option::is_some)
         {
-            return;
+            return topic;
         }
         client.pause(1_000).await;
     }

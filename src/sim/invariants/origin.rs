@@ -43,25 +43,6 @@ impl Source {
     pub fn is_stop_ordered(&self) -> bool {
         self.is_stop_ordered.load(Relaxed)
     }
-
-    /// Checks the logged fields of a partition's failure. The only good reason is that the source has deleted records.
-    pub fn check_failure(&self, fields: &str, journal: &Journal) {
-        let numbers = fields.split(|it: char| !it.is_ascii_digit()).filter_map(|it| it.parse::<i64>().ok());
-        let commits = self.commits.lock();
-        let has_reason = match Vec::from_iter(numbers)[..] {
-            _ if self.skips_deleted || !fields.contains("before they were copied") => false,
-            [partition, first, last] => {
-                commits.named(TOPIC, partition as i32).is_some_and(|it| (first..it.start).contains(&last))
-            }
-            [partition] => {
-                commits.named(TOPIC, partition as i32).is_some_and(|it| it.records.cleanup.forgets_deletions)
-            }
-            _ => false,
-        };
-        if !has_reason {
-            journal.violate("a mirror gives up without a reason", fields.trim().to_owned());
-        }
-    }
 }
 
 impl Origin {
@@ -77,7 +58,7 @@ impl Origin {
         batch: Stored,
         journal: &Journal,
     ) -> Result<Vec<Deletion>, Wrong> {
-        let may_skip = last.is_none() || (self.source.skips_deleted && self.copied_end.is_none());
+        let may_skip = last.is_none() || self.copied_end.is_none();
         let end = last.map_or(0, |it| it.last + 1).max(if may_skip { original.start.min(batch.first) } else { 0 });
         if self.copied_end.is_none() {
             if original.has(batch) {
@@ -146,12 +127,8 @@ impl Committed {
                 self.records.forget_open_below(self.start);
             }
         }
-        // With a clock that jumps, the source keeps them for less than delete.retention.ms.
-        if !source.skips_deleted
-            && !journal.has_seen(Rare::ClockJumped)
-            && let Some(deletion) = missed.iter().find(|it| self.records.needs(it, self.start))
-        {
-            return Err(("a copy misses a tombstone or marker", format!("{deletion:?}")));
+        for deletion in &missed {
+            self.records.withdraw(deletion, self.start);
         }
         self.add(node, batch, records, journal);
         Ok(())

@@ -1,6 +1,6 @@
 //! Every record that a partition has ever committed. Replicas and consumers are compared with it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use history::{View, Written};
@@ -26,6 +26,8 @@ struct Entry {
     producer: i64,
     timestamp: i64,
     fate: Fate,
+    /// True if a copy has missed the tombstone or marker after which its source has removed this record.
+    is_withdrawn: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +65,10 @@ pub struct Records {
     latest: BTreeMap<Vec<u8>, i64>,
     /// The first offset of each producer's open transaction.
     open: BTreeMap<i64, i64>,
+    /// The withdrawn records that a consumer would take for current ones.
+    misleading: BTreeSet<i64>,
+    /// True once a mirror has claimed that its copy lacks no delete.
+    pub is_vouched_for: bool,
 }
 
 impl Found {
@@ -94,7 +100,14 @@ impl Deletion {
 
 impl Records {
     pub fn new(cleanup: Cleanup) -> Self {
-        Self { cleanup, entries: BTreeMap::new(), latest: BTreeMap::new(), open: BTreeMap::new() }
+        Self {
+            cleanup,
+            entries: BTreeMap::new(),
+            latest: BTreeMap::new(),
+            open: BTreeMap::new(),
+            misleading: BTreeSet::new(),
+            is_vouched_for: false,
+        }
     }
 
     /// Adds the next committed batch.
@@ -116,7 +129,8 @@ impl Records {
             if let Some(key) = found.key.as_ref().filter(|_| fate == Fate::Valid) {
                 self.latest.insert(key.clone(), found.offset);
             }
-            self.entries.insert(found.offset, Entry { found: found.clone(), producer, timestamp, fate });
+            self.entries
+                .insert(found.offset, Entry { found: found.clone(), producer, timestamp, fate, is_withdrawn: false });
         }
     }
 
@@ -132,17 +146,32 @@ impl Records {
         }
     }
 
-    /// Returns true if a record from `start` on needs the tombstone or marker.
-    pub fn needs(&self, deletion: &Deletion, start: i64) -> bool {
-        self.within(start..i64::MAX).any(|Entry { found, producer: writer, fate, .. }| match deletion {
-            Deletion::Key { key, .. } => {
-                *fate == Fate::Valid
-                    && found.key.as_ref() == Some(key)
-                    && found.value.is_some()
-                    && !self.is_superseded(found)
+    /// Notes that a copy has missed a tombstone or marker. The values that needed it may go, and those from `start` on
+    /// that would mislead a reader must.
+    pub fn withdraw(&mut self, deletion: &Deletion, start: i64) {
+        let is_affected = |entry: &&Entry| {
+            let is_value = entry.found.value.is_some() && !matches!(entry.fate, Fate::Marker { .. });
+            let offset = entry.found.offset;
+            is_value
+                && match deletion {
+                    Deletion::Key { key, before } => entry.found.key.as_ref() == Some(key) && offset < *before,
+                    Deletion::Transaction { producer, offsets } => {
+                        entry.producer == *producer && offsets.contains(&offset)
+                    }
+                }
+        };
+        let mut affected = Vec::new();
+        for entry in self.entries.values().filter(is_affected) {
+            let is_current = entry.fate == Fate::Valid && !self.is_superseded(&entry.found);
+            let misleads = is_current || matches!(deletion, Deletion::Transaction { .. });
+            affected.push((entry.found.offset, misleads && entry.found.offset >= start));
+        }
+        for (offset, misleads) in affected {
+            self.entries.entry(offset).and_modify(|entry| entry.is_withdrawn = true);
+            if misleads {
+                self.misleading.insert(offset);
             }
-            Deletion::Transaction { producer, offsets } => writer == producer && offsets.contains(&found.offset),
-        })
+        }
     }
 
     /// Forgets the open transactions that have no record from `start` on.
@@ -175,6 +204,7 @@ impl Records {
     fn may_be_compacted(&self, entry: &Entry) -> bool {
         let Cleanup { compacts, forgets_deletions, .. } = self.cleanup;
         match entry.fate {
+            _ if entry.is_withdrawn => true,
             Fate::Valid if entry.found.value.is_none() && forgets_deletions => true,
             Fate::Valid => compacts && self.is_superseded(&entry.found),
             Fate::Open => false,
@@ -214,8 +244,11 @@ impl Records {
                 Some(_) if only_valid && entry.fate != Fate::Valid => {
                     return Err(("read_committed gets an open or aborted record", format!("{entry:?}")));
                 }
+                Some(found) if self.is_vouched_for && self.misleading.contains(&found.offset) => {
+                    return Err(("a copy misses a tombstone or marker", format!("it still has {entry:?}")));
+                }
                 Some(_) => {}
-                None if is_hidden => {}
+                None if is_hidden || entry.is_withdrawn => {}
                 None if self.may_be_compacted(entry) => deletions.extend(self.deletion(entry)),
                 None => return Err(("a committed record is missing", format!("{entry:?}"))),
             }

@@ -17,6 +17,7 @@ mod range;
 mod record_filter;
 mod rewrite;
 mod segment_reader;
+mod sieve;
 mod state;
 #[cfg(test)]
 mod tests;

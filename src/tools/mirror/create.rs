@@ -8,9 +8,10 @@ use mirroring::{Answer, Order, Plan, Refusal, Selection, Settings};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::orders;
+use super::{Target, orders, status};
 use crate::connect::connect;
 use crate::error::ToolError;
+use crate::escapes::shell_word;
 use crate::options::Options;
 use crate::report::{DRY_RUN, Report, Table, lines};
 use crate::time::parse_duration;
@@ -24,7 +25,7 @@ pub struct CreateArgs {
     /// Addresses of the source's brokers, as this cluster's brokers reach them.
     #[arg(long, value_name = "HOST:PORT,...")]
     from: String,
-    /// A Kafka client properties file for the source, with `security.protocol`, `sasl.*` and `ssl.*`. The brokers get
+    /// A Kafka client properties file for the source, with `security.protocol`, `sasl.*`, `ssl.*` and `client.id`. The brokers get
     /// these settings, and the contents of the stores that they name. --command-config is never used for the source.
     #[arg(long, value_name = "FILE")]
     from_config: Option<PathBuf>,
@@ -43,7 +44,7 @@ pub struct CreateArgs {
     /// Also copies the ACLs of those topics and groups.
     #[arg(long)]
     acls: bool,
-    /// Goes on if the source deletes records or tombstones before they are copied. What is below its log start goes here too.
+    /// Does not compare a copy that may have missed tombstones with the source, so deleted keys may live on in it.
     #[arg(long)]
     skip_deleted: bool,
     /// The bytes per second that each broker may fetch, such as 10MB.
@@ -55,9 +56,13 @@ pub struct CreateArgs {
     /// How often new topics, configs and the groups' offsets are copied.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     refresh: i64,
-    /// Replaces all settings of a mirror that exists, for example to change its password.
+    /// Replaces all settings of a mirror that exists, and names the options that it drops.
     #[arg(long)]
     replace: bool,
+    /// With --replace, changes only --from and --from-config, for example for a new password.
+    #[arg(long, requires = "replace", conflicts_with_all = ["topics", "exclude_topics", "groups", "exclude_groups"])]
+    #[arg(conflicts_with_all = ["acls", "skip_deleted", "throttle", "replication_factor", "refresh"])]
+    keep_options: bool,
     /// Only shows what would be copied. Exits with code 1 if something could not be.
     #[arg(long)]
     dry_run: bool,
@@ -76,6 +81,8 @@ pub struct MirrorPlan {
     groups: Vec<String>,
     /// What fails, apart from single topics.
     problems: Vec<String>,
+    /// The options that were in force, and that `--replace` drops.
+    dropped_options: Vec<String>,
 }
 
 /// A topic at the source of a mirror.
@@ -112,19 +119,48 @@ impl CreateArgs {
 }
 
 pub async fn create(options: &Options, args: &CreateArgs) -> Result<Report, ToolError> {
-    let order = Order::Create {
-        mirror: args.name.clone(),
-        settings: Box::new(args.settings()?),
-        client: args.from_config.as_deref().map(client_settings).transpose()?.unwrap_or_default(),
-        replaces: args.replace,
-        is_dry_run: args.dry_run,
-    };
-    match async { orders::send(&mut connect(options).await?, &order).await }.await {
-        Ok(Answer::Plan(plan)) => Ok(report(args, plan)),
-        Ok(_) => Err(orders::unexpected()),
+    let settings = args.settings()?;
+    let client = args.from_config.as_deref().map(client_settings).transpose()?.unwrap_or_default();
+    match define(options, args, settings, client).await {
+        Ok(report) => Ok(report),
         Err(error) if args.from_config.is_none() => Err(with_hint(error, options.command_config.is_some())),
         Err(error) => Err(error),
     }
+}
+
+async fn define(
+    options: &Options,
+    args: &CreateArgs,
+    mut settings: Settings,
+    client: config::Settings,
+) -> Result<Report, ToolError> {
+    let cluster = &mut connect(options).await?;
+    let mut dropped = Vec::new();
+    if args.replace {
+        match orders::status(cluster, &Target { name: args.name.clone(), topics: Vec::new() }).await {
+            Ok(old) if args.keep_options => settings = Settings { source: settings.source, ..old.settings },
+            Ok(old) => dropped = dropped_options(&old.settings, &settings),
+            // `--replace` also creates a mirror, and mends one that cannot be read.
+            Err(error) if !args.keep_options && !orders::may_pass(&error) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let order = Order::Create {
+        mirror: args.name.clone(),
+        settings: Box::new(settings),
+        client,
+        replaces: args.replace,
+        is_dry_run: args.dry_run,
+    };
+    match orders::send(cluster, &order).await? {
+        Answer::Plan(plan) => Ok(report(args, plan, dropped)),
+        _ => Err(orders::unexpected()),
+    }
+}
+
+fn dropped_options(old: &Settings, new: &Settings) -> Vec<String> {
+    let kept = status::options(new);
+    status::options(old).into_iter().filter(|option| !kept.contains(option)).collect()
 }
 
 /// Names `--from-config` if the source wants TLS or a login, or if its file may have been used for this cluster.
@@ -145,13 +181,14 @@ pub(super) fn client_settings(file: &Path) -> Result<config::Settings, ToolError
     let all = input::properties(file)?.into_iter().map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()));
     let mut client: config::Settings = all.collect();
     client.retain(|key, _| {
-        ["security.protocol", "ssl.", "sasl.", "config.providers"].iter().any(|it| key.starts_with(it))
+        ["client.id", "security.protocol", "ssl.", "sasl.", "config.providers"].iter().any(|it| key.starts_with(it))
     });
     config::resolve_providers(&mut client, &host::environment::ProcessEnvironment)
         .map_err(|error| ToolError::file(file, error))?;
     let protocol = client.get("security.protocol").cloned().unwrap_or_default().to_uppercase();
     client.retain(|key, _| {
         key == "security.protocol"
+            || key == "client.id"
             || (key.starts_with("ssl.") && protocol.ends_with("SSL"))
             || (key.starts_with("sasl.") && protocol.starts_with("SASL"))
     });
@@ -159,7 +196,7 @@ pub(super) fn client_settings(file: &Path) -> Result<config::Settings, ToolError
     Ok(client)
 }
 
-pub(super) fn report(args: &CreateArgs, plan: Plan) -> Report {
+pub(super) fn report(args: &CreateArgs, plan: Plan, dropped_options: Vec<String>) -> Report {
     let Plan { source_cluster_id, topics, groups, problems } = plan;
     let topics = Vec::from_iter(topics.into_iter().map(|topic| SourceTopic {
         name: topic.name,
@@ -175,9 +212,14 @@ pub(super) fn report(args: &CreateArgs, plan: Plan) -> Report {
     text += &if topics.is_empty() { format!("topics: {none}\n") } else { table.to_string() };
     text += &lines([format!("groups: {}", if groups.is_empty() { none.to_owned() } else { groups.join(", ") })]);
     text += &lines(problems.iter().map(|problem| format!("problem: {problem}")));
+    if !dropped_options.is_empty() {
+        let options = Vec::from_iter(dropped_options.iter().map(|word| shell_word(word))).join(" ");
+        text += &lines([format!("warning: --replace drops {options}; with --keep-options it changes only the login")]);
+    }
     let (name, done) = (args.name.clone(), if args.replace { "set" } else { "created" });
     text += &if args.dry_run { DRY_RUN.to_owned() } else { format!("{name}: {done}\n") };
     let has_problems = !problems.is_empty() || topics.iter().any(|topic| topic.problem.is_some());
-    let plan = MirrorPlan { name, is_dry_run: args.dry_run, source_cluster_id, topics, groups, problems };
+    let plan =
+        MirrorPlan { name, is_dry_run: args.dry_run, source_cluster_id, topics, groups, problems, dropped_options };
     Report::new(text, &plan).failed_if(args.dry_run && has_problems)
 }

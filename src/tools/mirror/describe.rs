@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
 use client::protocol::joined;
-use mirroring::{MirrorStatus, State};
+use mirroring::{MirrorStatus, State, Uncopied};
 use model::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -29,7 +29,7 @@ pub struct DescribeArgs {
     #[arg(long)]
     partitions: bool,
     /// First waits until the topics have all that the source had when the command started. Exits with code 1 if one
-    /// is paused or has failed.
+    /// is paused, has failed, or has the name of another topic here.
     #[arg(long)]
     wait: bool,
     /// Stops waiting after this time, such as 10m, and exits with code 1.
@@ -62,15 +62,28 @@ pub async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
 
 pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Report, ToolError> {
     if !args.wait {
-        return Ok(report(&orders::status(cluster, &args.target).await?, args.partitions));
+        let mut mirror = orders::status(cluster, &args.target).await?;
+        // A source that is in trouble must not delay the description of a running mirror.
+        if mirror.topics.iter().any(|topic| topic.state == State::Stopped) {
+            mirror = orders::matching(cluster, &args.target, true).await?.0;
+        }
+        return Ok(report(&mirror, args.partitions));
     }
-    let (mut wait, mut goals) = (Wait::new(args.max_wait), Goals::default());
+    let mut wait = Wait::new(args.max_wait);
+    let mut goals = Goals::default();
+    let mut asks_source = false;
     loop {
         let waited_ms = wait.started.elapsed_ms();
-        let (mirror, unmatched) = orders::matching(cluster, &args.target).await?;
+        let (mirror, unmatched) = orders::matching(cluster, &args.target, asks_source).await?;
         let error = match goals.unreached(&mirror, waited_ms) {
-            Ok(reasons) if reasons.is_empty() && unmatched.is_empty() => None,
+            Ok(reasons) if reasons.is_empty() && unmatched.is_empty() && asks_source => None,
+            // The topics here are complete. Only the source can tell whether they are all.
+            Ok(reasons) if reasons.is_empty() && unmatched.is_empty() => {
+                asks_source = true;
+                continue;
+            }
             Ok(mut reasons) => {
+                asks_source = mirror.topics.is_empty();
                 reasons.extend(unmatched.iter().map(|topic| format!("the mirror has no topic {topic}")));
                 reasons.extend(mirror.problems.iter().cloned());
                 let Err(error) = wait.because(reasons).await else { continue };
@@ -92,6 +105,20 @@ impl Goals {
         let mut reasons = Vec::new();
         if mirror.state == State::Mirroring && mirror.topics.is_empty() {
             reasons.push("the mirror has no topics yet".to_owned());
+        }
+        let is_running = mirror.topics.is_empty() || mirror.topics.iter().any(|topic| !topic.state.has_ended());
+        if let Some(view) = &mirror.at_source
+            && mirror.state == State::Mirroring
+        {
+            if is_running && let Some(problem) = &view.problem {
+                reasons.push(format!("the source does not list its topics: {problem}"));
+            }
+            for Uncopied { topic, is_name_taken } in &view.uncopied {
+                if *is_name_taken {
+                    return Err(format!("{topic} is not copied, because another topic here has that name"));
+                }
+                reasons.push(format!("{topic}: it is not here yet with all its partitions"));
+            }
         }
         for topic in mirror.topics.iter().filter(|topic| !topic.state.has_ended()) {
             if topic.state == State::Paused {
@@ -154,6 +181,7 @@ pub(super) fn report(status: &MirrorStatus, has_partitions: bool) -> Report {
     let table = if has_partitions { partition_table(&mirror.topics) } else { topic_table(&mirror.topics) };
     text += &format!("\n{table}");
     text += &lines(mirror.all_problems().iter().map(|problem| format!("problem: {problem}")));
+    text += &lines(mirror.warnings.iter().map(|warning| format!("warning: {warning}")));
     Report::new(text, &mirror)
 }
 

@@ -2,7 +2,7 @@
 
 use client::cluster::Cluster;
 use kafka_protocol::messages::DescribeClusterRequest;
-use mirroring::{Answer, Message as _, MirrorStatus, Order, Refusal};
+use mirroring::{Answer, Message as _, MirrorStatus, Order, Refusal, Subject};
 use model::ErrorCode;
 
 use super::Target;
@@ -47,16 +47,24 @@ pub fn unexpected() -> ToolError {
 }
 
 /// Returns the named mirror, or else all.
-pub async fn statuses(cluster: &mut Cluster, name: Option<&str>) -> Result<Vec<MirrorStatus>, ToolError> {
-    match send(cluster, &Order::Describe { mirror: name.map(str::to_owned), is_local: false }).await? {
+pub async fn statuses(
+    cluster: &mut Cluster,
+    name: Option<&str>,
+    asks_source: bool,
+) -> Result<Vec<MirrorStatus>, ToolError> {
+    match send(cluster, &Order::Describe { mirror: name.map(str::to_owned), is_local: false, asks_source }).await? {
         Answer::Mirrors(all) => Ok(all),
         _ => Err(unexpected()),
     }
 }
 
 /// Returns a mirror with only the selected topics, and the patterns that select none.
-pub async fn matching(cluster: &mut Cluster, target: &Target) -> Result<(MirrorStatus, Vec<String>), ToolError> {
-    let mut mirror = statuses(cluster, Some(&target.name)).await?.pop().ok_or_else(unexpected)?;
+pub async fn matching(
+    cluster: &mut Cluster,
+    target: &Target,
+    asks_source: bool,
+) -> Result<(MirrorStatus, Vec<String>), ToolError> {
+    let mut mirror = statuses(cluster, Some(&target.name), asks_source).await?.pop().ok_or_else(unexpected)?;
     let (mut all, mut unmatched) = (Vec::new(), Vec::new());
     for text in &target.topics {
         let pattern = patterns::compile(text).map_err(ToolError::Usage)?;
@@ -65,13 +73,22 @@ pub async fn matching(cluster: &mut Cluster, target: &Target) -> Result<(MirrorS
         }
         all.push(pattern);
     }
-    mirror.topics.retain(|topic| all.is_empty() || all.iter().any(|pattern| pattern.is_match(&topic.name)));
+    let is_selected = |topic: &str| all.is_empty() || all.iter().any(|pattern| pattern.is_match(topic));
+    mirror.topics.retain(|topic| is_selected(&topic.name));
+    mirror.warnings.retain(|warning| match &warning.subject {
+        Subject::Topic(topic) => is_selected(topic),
+        Subject::Mirror | Subject::Group(_) => true,
+    });
+    if let Some(view) = &mut mirror.at_source {
+        view.uncopied.retain(|it| is_selected(&it.topic));
+        view.remainders.retain(|it| is_selected(&it.topic));
+    }
     Ok((mirror, unmatched))
 }
 
 /// Returns a mirror with only the selected topics. Each pattern must match: in an order, no topics stand for all.
 pub async fn status(cluster: &mut Cluster, target: &Target) -> Result<MirrorStatus, ToolError> {
-    let (mirror, unmatched) = matching(cluster, target).await?;
+    let (mirror, unmatched) = matching(cluster, target, false).await?;
     let Some(topic) = unmatched.first() else { return Ok(mirror) };
     Err(ToolError::kafka(ErrorCode::ResourceNotFound, format!("the mirror {} has no topic {topic}", target.name)))
 }

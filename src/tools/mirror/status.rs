@@ -8,6 +8,7 @@ use mirroring::{MirrorStatus, PartitionStatus, TopicStatus};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::remainders::{self, SourceRecords};
 use crate::error::ToolError;
 
 pub const NO_LEADER: &str = "no leader has answered";
@@ -33,6 +34,10 @@ pub struct DescribedMirror {
     pub offsets_age_ms: Option<u64>,
     /// What fails, apart from single partitions.
     pub problems: Vec<String>,
+    /// What is not as at the source, although nothing fails.
+    pub warnings: Vec<String>,
+    /// The records beyond the topics that have stopped; null if the source was not asked, or has not answered.
+    pub only_at_source: Option<Vec<SourceRecords>>,
     /// The topics, by name.
     pub topics: Vec<MirroredTopic>,
 }
@@ -73,6 +78,8 @@ pub struct MirroredPartition {
     pub problem: Option<String>,
     /// True if the copy does not fit the source, and cannot go on.
     pub has_failed: bool,
+    /// The number of offsets that the source has deleted before they were copied; null if no leader has answered.
+    pub skipped: Option<i64>,
 }
 
 /// Returns all mirrors.
@@ -80,7 +87,7 @@ pub struct MirroredPartition {
 /// # Errors
 /// The client may not describe the cluster, or the broker runs no mirrors (UNSUPPORTED_VERSION).
 pub async fn mirrors(cluster: &mut Cluster) -> Result<Vec<DescribedMirror>, ToolError> {
-    Ok(super::orders::statuses(cluster, None).await?.iter().map(DescribedMirror::new).collect())
+    Ok(super::orders::statuses(cluster, None, false).await?.iter().map(DescribedMirror::new).collect())
 }
 
 impl DescribedMirror {
@@ -97,6 +104,8 @@ impl DescribedMirror {
             lag_ms: topics.iter().filter_map(|topic| topic.lag_ms).max(),
             offsets_age_ms: mirror.offsets_age_ms,
             problems: mirror.problems.clone(),
+            warnings: mirror.warnings.iter().map(|it| it.text.clone()).chain(remainders::warnings(mirror)).collect(),
+            only_at_source: remainders::only_at_source(mirror),
             topics,
         }
     }
@@ -145,7 +154,13 @@ impl MirroredPartition {
         let Some(status) = status else {
             return Self { partition, problem: Some(NO_LEADER.to_owned()), ..Self::default() };
         };
-        let local = Self { partition, leader: Some(status.leader), end_offset: Some(status.end), ..Self::default() };
+        let local = Self {
+            partition,
+            leader: Some(status.leader),
+            end_offset: Some(status.end),
+            skipped: Some(status.progress.skipped),
+            ..Self::default()
+        };
         if has_ended {
             return local;
         }
@@ -164,7 +179,8 @@ fn total(lags: impl Iterator<Item = Option<i64>>) -> Option<i64> {
     lags.reduce(|sum, lag| Some(sum?.saturating_add(lag?))).flatten()
 }
 
-fn options(settings: &mirroring::Settings) -> Vec<String> {
+/// Returns the options of `ottla mirror create` that give these settings.
+pub(super) fn options(settings: &mirroring::Settings) -> Vec<String> {
     let mut words = Vec::new();
     for (kind, selection) in [("topics", &settings.topics), ("groups", &settings.groups)] {
         words.extend(selection.include.iter().map(|pattern| format!("--{kind}={pattern}")));

@@ -1,22 +1,20 @@
 //! `ottla mirror promote` and `ottla mirror failover`.
 
-use std::time::Duration;
-
 use client::cluster::{Cluster, Patience};
-use mirroring::{Answer, MirrorStatus, Order, PartitionStatus, State, TopicStatus};
+use mirroring::{Answer, MirrorStatus, Order, PartitionStatus, State, TopicStatus, Verdict};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::describe::{offsets_line, seconds};
 use super::status::NO_LEADER;
-use super::wait::Wait;
+use super::wait::{Interrupt, Wait};
 use super::{Target, orders};
 use crate::error::ToolError;
 use crate::report::{DRY_RUN, Report, Table, lines};
 use crate::time::parse_duration;
 
-/// An attempt to promote makes many requests to the source, so it gets at least this time.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(120);
+const MAY_OPEN: &str = "the broker may still open the topics";
+const NOT_PROMOTED: &str = "not promoted";
 
 /// The options of `ottla mirror promote`.
 #[derive(Debug, clap::Args)]
@@ -26,6 +24,9 @@ pub struct PromoteArgs {
     /// Starts no further attempt after this time, such as 10m, and exits with code 1.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     max_wait: Option<i64>,
+    /// Only shows what the promotion would wait for, and its warnings. Exits with code 1 if it would have to wait.
+    #[arg(long, conflicts_with = "max_wait")]
+    dry_run: bool,
 }
 
 /// The options of `ottla mirror failover`.
@@ -44,9 +45,13 @@ pub struct FailoverArgs {
 /// The output of `ottla mirror promote`.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct Promotion {
+    /// True if `--dry-run` was given, so nothing was changed.
+    is_dry_run: bool,
     /// The topics that take writes.
     topics: Vec<String>,
     warnings: Vec<String>,
+    /// With `--dry-run`, what the promotion would wait for.
+    obstacles: Vec<String>,
 }
 
 /// The output of `ottla mirror failover`.
@@ -61,6 +66,8 @@ pub struct Failover {
     offsets_age_ms: Option<u64>,
     /// What failed before, such as a topic that was never copied.
     problems: Vec<String>,
+    /// What is not as at the source, such as a group that is ahead here.
+    warnings: Vec<String>,
 }
 
 /// What a partition may lack after a failover. Null stands for unknown.
@@ -80,16 +87,23 @@ struct PossibleLoss {
 
 pub async fn promote(cluster: &mut Cluster, args: PromoteArgs) -> Result<Report, ToolError> {
     let target = orders::expand(cluster, args.target).await?;
+    let timeout = cluster.patience.timeout();
+    // An attempt makes many requests to the source.
+    cluster.patience = Patience::new(timeout.max(cluster.dialer().outage_timeout));
+    if args.dry_run {
+        return rehearse(cluster, target).await;
+    }
     let order = Order::Promote { mirror: target.name.clone(), topics: target.topics.clone() };
-    let (mut wait, mut broker, timeout) = (Wait::new(args.max_wait), None, cluster.patience.timeout());
-    cluster.patience = Patience::new(timeout.max(ATTEMPT_TIMEOUT));
+    let mut interrupt = Interrupt::listen();
+    let mut wait = Wait::new(args.max_wait);
+    let mut broker = None;
     let warnings = loop {
-        let (reasons, outcome) = match orders::send_once(cluster, broker, &order).await {
+        let (reasons, outcome) = match interrupt.finish(orders::send_once(cluster, broker, &order), MAY_OPEN).await {
             Ok(Answer::Done(warnings)) => break warnings,
-            Ok(Answer::Waiting(reasons)) => (reasons, "not promoted"),
+            Ok(Answer::Waiting(reasons)) => (reasons, NOT_PROMOTED),
             Ok(Answer::Elsewhere(id)) => match broker.replace(id) {
-                None => continue,
-                Some(_) => (vec![format!("broker {id} is taking over the mirror")], "not promoted"),
+                None if !interrupt.has_come() => continue,
+                _ => (vec![format!("broker {id} is taking over the mirror")], NOT_PROMOTED),
             },
             Ok(_) => return Err(orders::unexpected()),
             Err(error) if orders::may_pass(&error) => {
@@ -98,15 +112,39 @@ pub async fn promote(cluster: &mut Cluster, args: PromoteArgs) -> Result<Report,
             }
             Err(error) => return Err(error),
         };
-        wait.because(reasons).await.map_err(|error| error.context(outcome))?;
+        interrupt.cancel(wait.because(reasons)).await.map_err(|error| error.context(outcome))?;
     };
     cluster.patience = Patience::new(timeout);
     // A promotion in the last moment still needs time to open its topics.
     let max_wait = args.max_wait.map(|ms| ms.max(cluster.timeout_ms().into()));
-    let (topics, error) = until_stopped(cluster, &target, max_wait).await;
+    let (topics, error) = until_stopped(cluster, &target, max_wait, &mut interrupt).await;
     let topics = stopped(&topics);
-    let text = lines(warnings.iter().map(|warning| format!("warning: {warning}"))) + &open_lines(&topics);
-    Ok(Report::new(text, &Promotion { topics, warnings }).ended_by(error))
+    let text = warning_lines(&warnings) + &open_lines(&topics);
+    Ok(Report::new(text, &Promotion { is_dry_run: false, topics, warnings, obstacles: Vec::new() }).ended_by(error))
+}
+
+async fn rehearse(cluster: &mut Cluster, target: Target) -> Result<Report, ToolError> {
+    let order = Order::Rehearse { mirror: target.name, topics: target.topics };
+    let mut answer = orders::send(cluster, &order).await?;
+    if let Answer::Elsewhere(id) = answer {
+        answer = orders::send_once(cluster, Some(id), &order).await?;
+    }
+    let Verdict { obstacles, warnings } = match answer {
+        Answer::Verdict(verdict) => verdict,
+        Answer::Waiting(obstacles) => Verdict { obstacles, warnings: Vec::new() },
+        Answer::Elsewhere(id) => {
+            Verdict { obstacles: vec![format!("broker {id} is taking over the mirror")], warnings: Vec::new() }
+        }
+        _ => return Err(orders::unexpected()),
+    };
+    let mut text = warning_lines(&warnings);
+    text += &lines(obstacles.iter().map(|obstacle| format!("would wait: {obstacle}")));
+    let must_wait = !obstacles.is_empty();
+    if !must_wait {
+        text += "the source is still, and the copy is complete\n";
+    }
+    text += DRY_RUN;
+    Ok(Report::new(text, &Promotion { is_dry_run: true, topics: Vec::new(), warnings, obstacles }).failed_if(must_wait))
 }
 
 pub async fn failover(cluster: &mut Cluster, args: FailoverArgs) -> Result<Report, ToolError> {
@@ -116,8 +154,10 @@ pub async fn failover(cluster: &mut Cluster, args: FailoverArgs) -> Result<Repor
         crate::rights::alter_cluster(cluster).await?;
         return Ok(failover_report(&before, &before.topics, true));
     }
-    orders::send(cluster, &Order::Failover { mirror: target.name.clone(), topics: target.topics.clone() }).await?;
-    let (after, error) = until_stopped(cluster, &target, args.max_wait).await;
+    let order = Order::Failover { mirror: target.name.clone(), topics: target.topics.clone() };
+    let mut interrupt = Interrupt::listen();
+    interrupt.finish(orders::send(cluster, &order), MAY_OPEN).await?;
+    let (after, error) = until_stopped(cluster, &target, args.max_wait, &mut interrupt).await;
     Ok(failover_report(&before, if after.is_empty() { &before.topics } else { &after }, false).ended_by(error))
 }
 
@@ -126,10 +166,11 @@ async fn until_stopped(
     cluster: &mut Cluster,
     target: &Target,
     max_ms: Option<i64>,
+    interrupt: &mut Interrupt,
 ) -> (Vec<TopicStatus>, Option<ToolError>) {
     let (mut wait, mut topics) = (Wait::new(max_ms), Vec::new());
     let error = loop {
-        let reasons = match orders::matching(cluster, target).await {
+        let reasons = match interrupt.cancel(orders::matching(cluster, target, false)).await {
             Ok((mirror, _)) => {
                 topics = mirror.topics;
                 topics.iter().filter(|topic| topic.state != State::Stopped).map(delay).collect()
@@ -140,7 +181,7 @@ async fn until_stopped(
         if reasons.is_empty() {
             return (topics, None);
         }
-        if let Err(error) = wait.because(reasons).await {
+        if let Err(error) = interrupt.cancel(wait.because(reasons)).await {
             break error;
         }
     };
@@ -161,6 +202,10 @@ fn delay(topic: &TopicStatus) -> String {
 
 fn stopped(topics: &[TopicStatus]) -> Vec<String> {
     topics.iter().filter(|topic| topic.state == State::Stopped).map(|topic| topic.name.clone()).collect()
+}
+
+fn warning_lines(warnings: &[String]) -> String {
+    lines(warnings.iter().map(|warning| format!("warning: {warning}")))
 }
 
 fn open_lines(topics: &[String]) -> String {
@@ -218,11 +263,14 @@ pub(super) fn failover_report(before: &MirrorStatus, after: &[TopicStatus], is_d
         ]);
     }
     let (topics, offsets_age_ms) = (stopped(after), before.offsets_age_ms);
-    let problems = super::status::DescribedMirror::new(before).all_problems();
+    let described = super::status::DescribedMirror::new(before);
+    let problems = described.all_problems();
+    let warnings = described.warnings;
     let mut text =
         format!("{table}\nmay be missing: the known lag, and all that the source took after its last answer\n");
     text += &format!("{}; consumers may read records again\n", offsets_line(offsets_age_ms));
     text += &lines(problems.iter().map(|problem| format!("problem: {problem}")));
+    text += &warning_lines(&warnings);
     text += &if is_dry_run { DRY_RUN.to_owned() } else { open_lines(&topics) };
-    Report::new(text, &Failover { is_dry_run, topics, partitions, offsets_age_ms, problems })
+    Report::new(text, &Failover { is_dry_run, topics, partitions, offsets_age_ms, problems, warnings })
 }

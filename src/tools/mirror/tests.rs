@@ -6,7 +6,9 @@ use clap::Args;
 use client::mock::{Respond, encode, mock};
 use expect_test::expect;
 use kafka_protocol::messages::DescribeClusterResponse;
-use mirroring::{Answer, Message as _, MirrorStatus, PartitionStatus, Plan, Progress, Refusal, State, TopicStatus};
+use mirroring::{
+    Answer, Message as _, MirrorStatus, Notice, PartitionStatus, Plan, Progress, Refusal, State, Subject, TopicStatus,
+};
 use model::ErrorCode;
 
 use super::create::CreateArgs;
@@ -31,6 +33,10 @@ fn mirror(state: State, partitions: Vec<Option<PartitionStatus>>) -> MirrorStatu
         topics: vec![TopicStatus { name: "orders".into(), state, partitions }],
         problems: Vec::new(),
         offsets_age_ms: Some(3_000),
+        subjects: Default::default(),
+        warnings: Vec::new(),
+        sieved: Vec::new(),
+        at_source: None,
     }
 }
 
@@ -89,8 +95,8 @@ fn a_failover_reports_what_an_earlier_leader_knew() {
 #[test]
 fn only_a_dry_run_fails_on_problems() {
     let plan = Plan { problems: vec!["ACLs: denied".into()], ..Plan::default() };
-    assert_eq!(create::report(&args("old --from a:1 --dry-run"), plan.clone()).exit_code(), 1);
-    assert_eq!(create::report(&args("old --from a:1"), plan).exit_code(), 0);
+    assert_eq!(create::report(&args("old --from a:1 --dry-run"), plan.clone(), Vec::new()).exit_code(), 1);
+    assert_eq!(create::report(&args("old --from a:1"), plan, Vec::new()).exit_code(), 0);
 }
 
 #[test]
@@ -141,4 +147,16 @@ async fn a_pattern_without_topics_does_not_stand_for_all() {
     let mut cluster = mock(&[1], respond).await;
     assert_eq!(orders::expand(&mut cluster, args("old --topic o*")).await.unwrap().topics, ["orders"]);
     assert!(orders::expand(&mut cluster, args("old --topic x*")).await.is_err());
+}
+
+#[test]
+fn a_reader_is_not_told_of_topics_and_groups_that_it_may_not_see() {
+    let mut status = mirror(State::Mirroring, vec![None]);
+    status.add_problem(Notice::topic("salaries", "refused"));
+    status.add_problem(Notice::general("the source is down"));
+    status.warnings.push(Notice::group("payroll", "ahead"));
+    status.keep_visible(|subject| *subject == Subject::Mirror);
+    let shown = serde_json::to_string(&status).unwrap();
+    assert!(["orders", "salaries", "payroll"].iter().all(|name| !shown.contains(name)), "{shown}");
+    assert_eq!(status.problems, ["the source is down"]);
 }

@@ -1,4 +1,4 @@
-//! Polls, and says on stderr what a command waits for.
+//! Polls, and says on stderr what a command waits for, and what goes on if it is interrupted.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use host::clock::{Instant, monotonic};
 use model::ErrorCode;
 
 use crate::error::ToolError;
+use crate::interruption::{self, Signals};
 use crate::report::note;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -46,5 +47,53 @@ impl Wait {
         }
         host::task::sleep(POLL_INTERVAL).await;
         Ok(())
+    }
+}
+
+/// Catches Ctrl-C and SIGTERM: a broker carries out an order even if its sender is gone.
+pub struct Interrupt {
+    stop: Signals,
+    has_come: bool,
+}
+
+impl Interrupt {
+    pub fn listen() -> Self {
+        Self { stop: interruption::take_over(), has_come: false }
+    }
+
+    /// Waits for the answer to an order, also after a first signal. `risk` says what may go on after a second one.
+    pub async fn finish<T>(
+        &mut self,
+        order: impl Future<Output = Result<T, ToolError>>,
+        risk: &str,
+    ) -> Result<T, ToolError> {
+        let mut order = std::pin::pin!(order);
+        loop {
+            tokio::select! {
+                biased;
+                result = &mut order => return result,
+                _ = self.stop.requested() => {}
+            }
+            if std::mem::replace(&mut self.has_come, true) {
+                return Err(ToolError::Interrupted(format!("interrupted, but {risk}: see `ottla mirror describe`")));
+            }
+            note(format!("interrupted, but {risk}: waiting for its answer; interrupt again to leave"));
+        }
+    }
+
+    pub fn has_come(&self) -> bool {
+        self.has_come
+    }
+
+    /// Ends `work` at the next signal, or at once if one has come.
+    pub async fn cancel<T>(&mut self, work: impl Future<Output = Result<T, ToolError>>) -> Result<T, ToolError> {
+        if !self.has_come {
+            tokio::select! {
+                biased;
+                _ = self.stop.requested() => self.has_come = true,
+                result = work => return result,
+            }
+        }
+        Err(ToolError::Interrupted("interrupted".to_owned()))
     }
 }

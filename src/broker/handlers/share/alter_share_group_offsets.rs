@@ -1,12 +1,14 @@
 //! AlterShareGroupOffsets v0: sets the offsets at which an empty share group continues.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use coordinator_runtime::coordinator_response;
+use coordinator_runtime::coordinator_result;
 use groups::share::{AlterShareGroupOffsets, PartitionErrors};
+use mirroring::Tag;
 use model::acl::AclOperation;
 use model::{ApiError, ErrorCode, TopicId};
 use requests::FileSlice;
+use requests::audit::Caller;
 use wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestTopic as RequestTopic, AlterShareGroupOffsetsResponse,
     AlterShareGroupOffsetsResponsePartition as Partition, AlterShareGroupOffsetsResponseTopic as Topic,
@@ -14,6 +16,8 @@ use wire::messages::alter_share_group_offsets::{
 use wire::{Context, Handle, HandlerResponse};
 
 use super::code_and_message;
+use crate::handlers::audit;
+use crate::handlers::audit::offsets::{Offsets, log_moves, share_offsets};
 use crate::node::Node;
 
 impl Handle<AlterShareGroupOffsetsRequest> for Node {
@@ -25,6 +29,16 @@ impl Handle<AlterShareGroupOffsetsRequest> for Node {
         let (rights, group) = (self.authorization(context), request.group_id);
         if let Err(error) = self.admit_share_admin(&rights, AclOperation::Read, &group) {
             return failed(ApiError::code(error)).into();
+        }
+        if let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &group)).await {
+            return failed(ApiError::code(error)).into();
+        }
+        // A late request of a mirror would set back a group that has gone on here.
+        let is_mirrored = |topic: &RequestTopic| {
+            self.metadata.with_image(|image| Tag::of(image, &topic.topic_name).is_some_and(|it| !it.state.has_ended()))
+        };
+        if request.unknown_tags.contains_key(&(mirroring::TAG as u32)) && !request.topics.iter().all(is_mirrored) {
+            return failed(ApiError::code(ErrorCode::PolicyViolation)).into();
         }
         let (mut topics, mut offsets) = (Vec::with_capacity(request.topics.len()), BTreeMap::new());
         for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
@@ -39,14 +53,40 @@ impl Handle<AlterShareGroupOffsetsRequest> for Node {
             // As in Kafka, the response has the id even of a topic that the client may not read.
             topics.push((topic, found.unwrap_or_default(), id.err()));
         }
-        let pending = self.groups.send(&group.clone(), AlterShareGroupOffsets { group, offsets });
-        coordinator_response(pending, |result| match result.map_err(ApiError::code).flatten() {
-            Ok(errors) => {
-                let responses =
-                    topics.into_iter().map(|(topic, id, error)| to_response(topic, id, error, &errors)).collect();
-                AlterShareGroupOffsetsResponse { responses, ..Default::default() }
+        let names = BTreeMap::from_iter(topics.iter().map(|(topic, id, _)| (*id, topic.topic_name.clone())));
+        let wanted = BTreeSet::from_iter(names.values());
+        let old = share_offsets(self, &group, |name| wanted.contains(name)).await;
+        let alter = AlterShareGroupOffsets { group: group.clone(), offsets: offsets.clone() };
+        let pending = self.groups.send(&group, alter);
+        if let Err(error) = &pending {
+            return failed(ApiError::code(*error)).into();
+        }
+        let caller = Caller::of(context);
+        audit::to_the_end(async move {
+            let result = coordinator_result(pending).await.map_err(ApiError::code).flatten();
+            let mut new = Offsets::new();
+            for ((id, index), offset) in offsets {
+                if !result.as_ref().is_ok_and(|errors| errors.contains_key(&(id, index))) {
+                    new.extend(names.get(&id).map(|name| ((name.clone(), index), offset)));
+                }
             }
-            Err(error) => failed(error),
+            if !new.is_empty() {
+                log_moves(
+                    &caller,
+                    result.as_ref().map_or_else(|error| error.code, |_| ErrorCode::None),
+                    &group,
+                    &old,
+                    &new,
+                );
+            }
+            match result {
+                Ok(errors) => {
+                    let responses =
+                        topics.into_iter().map(|(topic, id, error)| to_response(topic, id, error, &errors)).collect();
+                    AlterShareGroupOffsetsResponse { responses, ..Default::default() }
+                }
+                Err(error) => failed(error),
+            }
         })
     }
 }

@@ -50,6 +50,7 @@ partition elect --topic orders
 partition verify
 partition skip --topic orders
 broker list
+broker can-stop 1
 cluster balance
 cluster id
 cluster quorum
@@ -190,6 +191,7 @@ async fn check_mirror(tools: &mut Tools) {
         "list",
         "pause old",
         "resume old",
+        "refill old --topic copied --dry-run",
         "failover old --dry-run",
         "promote old --max-wait 1m",
         "delete old",

@@ -43,12 +43,14 @@ async fn the_copy_outlasts_what_happens_to_its_source() {
     source.ok("ottla topic delete t u && ottla topic create u -p 1 --config retention.ms=1 && seq 9 | ottla produce u");
     source.ok("seq 9 | ottla produce v && ottla topic trim v --to-offset 7");
     here.ok("ottla mirror resume m");
-    let causes = ["no longer has the topic", "created again", "offsets 3 to 6"];
+    let causes = ["no longer has the topic", "created again", "topic v: 4 offsets were skipped"];
     here.until("ottla mirror describe m || true", |shown| causes.iter().all(|cause| shown.contains(cause)));
     here.fails("ottla mirror promote m", "failover");
+    here.fails("ottla mirror refill m --topic t", "kept as it is");
+    here.until("ottla consume v --from earliest --until latest", |copy| copy == "5\n6\n7\n8\n9\n");
     source.running.stop().await.unwrap();
     here.ok("ottla mirror failover m && for t in t u v; do echo 4 | ottla produce $t; done");
-    assert_eq!(here.ok(all), "1\n2\n3\n4\n".repeat(3));
+    assert_eq!(here.ok(all), "1\n2\n3\n4\n".repeat(2) + "5\n6\n7\n8\n9\n4\n");
     assert!(!here.ok("ottla topic describe u").contains("retention.ms"));
 }
 
@@ -61,8 +63,9 @@ async fn a_copy_that_has_lost_records_is_not_promoted_until_it_is_copied_anew() 
     here.ok("printf X | dd of=data/t-0/00000000000000000000.log bs=1 seek=65 conv=notrunc");
     here.run("ottla partition verify --topic t");
     here.fails("ottla mirror promote m", "good copy of the offsets 0 to 0");
-    here.ok("ottla topic delete t");
+    here.ok("ottla topic alter t --config flush.ms=12345 && ottla mirror refill m --topic t");
     here.until(RECORDS, |copy| copy == original);
+    assert!(here.ok("ottla topic describe t").contains("12345"));
     here.ok("ottla mirror promote m");
 }
 
@@ -88,13 +91,12 @@ async fn the_registry_only_reads_until_its_topic_is_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_overtaken_copy_goes_on_if_it_may_skip() {
+async fn an_overtaken_copy_goes_on() {
     let (source, here) = mirrored("ottla topic create t -p 1 && seq 3 | ottla produce t", &[]).await;
     here.until(RECORDS, |copy| copy.lines().count() == 3);
     here.ok("ottla mirror pause m");
     source.ok("seq 9 | ottla produce t && ottla topic trim t --to-offset 7 && ottla topic create u -p 1");
     source.ok("seq 9 | ottla produce u && ottla topic trim u --all");
-    here.ok(&format!("ottla mirror create m --from {} --replace --skip-deleted", source.address()));
     here.ok("ottla mirror resume m");
     let original = source.ok(RECORDS);
     here.until(RECORDS, |copy| copy == original);
@@ -103,44 +105,103 @@ async fn an_overtaken_copy_goes_on_if_it_may_skip() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_that_has_missed_a_tombstone_stops_unless_it_may_skip() {
+async fn a_copy_that_has_missed_a_tombstone_drops_the_key_unless_it_may_skip() {
     let setup = "ottla topic create t -p 1 --config cleanup.policy=compact --config delete.retention.ms=1 \
-                 --config segment.ms=1 --config min.cleanable.dirty.ratio=0 && echo gone:secret | ottla produce t -k :";
+                 --config segment.ms=1 --config min.cleanable.dirty.ratio=0 \
+                 && printf 'gone:secret\\nold:1\\nnext:1\\n' | ottla produce t -k :";
     let (source, here) = mirrored(setup, &[("log.cleaner.backoff.ms", "10")]).await;
     let keys = "ottla consume t --from earliest --until latest -f '%k '";
-    here.until(keys, |copy| copy == "gone ");
-    here.ok("ottla mirror pause m");
-    source.ok("echo gone:- | ottla produce t -k : --null-marker -");
-    source.until(&format!("echo kept:1 | ottla produce t -k : && {keys}"), |left| !left.contains("gone"));
-    here.ok("ottla mirror resume m");
-    let describe = "ottla mirror describe m || true";
-    here.until(describe, |shown| shown.contains("removed tombstones"));
-
-    // A longer retention brings none back.
-    source.ok("ottla topic alter t --config delete.retention.ms=7654321");
-    here.until("ottla topic describe t", |shown| shown.contains("7654321"));
-    here.ok("ottla mirror pause m && ottla mirror resume m");
-    here.fails("ottla mirror promote m", "removed tombstones");
-    assert_eq!(here.ok(keys), "gone ");
+    let miss_tombstone = |key: &str| {
+        here.ok("ottla mirror pause m");
+        source.ok(&format!("echo {key}:- | ottla produce t -k : --null-marker -"));
+        source.until(&format!("echo kept:1 | ottla produce t -k : && {keys}"), |left| !left.contains(key));
+        here.ok("ottla mirror resume m");
+    };
+    here.until(keys, |copy| copy == "gone old next ");
+    miss_tombstone("gone");
+    here.until(keys, |copy| copy.starts_with("old next kept "));
+    here.until("ottla mirror promote m --dry-run", |shown| !shown.contains("tombstones"));
 
     here.ok(&format!("ottla mirror create m --from {} --replace --skip-deleted --refresh 100ms", source.address()));
-    here.until(keys, |copy| copy.starts_with("gone kept "));
-    here.until(describe, |shown| shown.contains("may live on"));
-    here.ok("ottla topic delete t");
-    here.until(keys, |copy| copy.starts_with("kept "));
+    miss_tombstone("next");
+    here.until("ottla mirror describe m", |shown| shown.contains("may live on"));
+    assert!(here.ok(keys).starts_with("old next "));
+    here.ok("ottla mirror refill m --topic t");
+    here.until(keys, |copy| copy.starts_with("old kept "));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_compares_starts_and_what_is_written_after_it_can_be_saved() {
+    let setup = "ottla topic create t -p 1 && seq 5 | ottla produce t && ottla group seek g t --to-offset 1";
+    let (source, here) = mirrored(setup, &[]).await;
+    here.until(RECORDS, |copy| copy.lines().count() == 5);
+    here.ok("ottla topic trim t --to-offset 2");
+    here.fails("ottla mirror promote m", "the group g has not read them all");
+    source.ok("ottla group seek g t --to-offset 2");
+    assert!(here.ok("ottla mirror promote m --dry-run").contains("still has the offsets 0 to 1"));
+    here.fails("echo x | ottla produce t", "a mirror copies this topic");
+
+    here.ok("ottla mirror promote m && echo own | ottla produce t");
+    source.ok("echo late | ottla produce t");
+    let shown = here.ok("ottla mirror describe m");
+    let (finding, save) = shown.trim_end().split_once("; save them with: ").unwrap();
+    assert!(finding.ends_with("t-0: the offsets 5 to 5 are only at the source"), "{shown}");
+    here.ok(&format!("{save} && ottla produce t --from-json < t-0.json"));
+    assert_eq!(here.ok("ottla consume t --from earliest --until latest"), "3\n4\n5\nown\nlate\n");
+    assert!(here.ok("ottla mirror delete m 2>&1").contains(save));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_follow_their_source_unless_they_have_gone_on_here() {
+    let setup = "ottla topic create t -p 1 && seq 9 | ottla produce t && for g in early rewound deleted; do \
+                 ottla group seek $g t --to-offset 5; done && ottla config set --group jobs share.auto.offset.reset=earliest \
+                 && ottla consume t --share jobs --max-messages 9 && seq 10 11 | ottla produce t";
+    let (source, here) = mirrored(setup, &[]).await;
+    let until_at = |group: &str, offset: i64| {
+        here.until(&format!("ottla group describe {group} --json"), |shown| {
+            shown.replace([' ', '\n'], "").contains(&format!("offset\":{offset},"))
+        });
+    };
+    until_at("early", 5);
+    until_at("deleted", 5);
+    here.ok("ottla group seek early t --to-offset 7 && ottla group delete deleted");
+    source.ok("ottla group seek rewound t --to-offset 2");
+    until_at("rewound", 2);
+    until_at("deleted", 5);
+    assert!(here.ok("ottla mirror promote m").contains("group early: it has read further here"));
+    until_at("early", 7);
+    assert!(here.ok("ottla config get --group jobs share.auto.offset.reset").contains("earliest"));
+    assert_eq!(here.ok("ottla consume t --share jobs --max-messages 2"), "10\n11\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_login_can_keep_the_options_and_a_wait_fails_for_a_topic_that_is_left_out() {
+    let (source, here) = mirrored("ottla topic create t -p 1", &[]).await;
+    let replace = format!("ottla mirror create m --from {} --replace", source.address());
+    here.ok(&format!("{replace} --exclude-topics taken && {replace} --keep-options && ottla topic create taken"));
+    source.ok("ottla topic create taken");
+    here.ok("ottla mirror describe m --wait");
+    assert!(here.ok(&replace).contains("drops --exclude-topics=taken"));
+    here.fails("ottla mirror describe m --wait", "another topic here has that name");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acls_are_added_and_a_promotion_names_those_that_the_source_has_removed() {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let setup = "ottla topic create t -p 1 && for on in bob:t eve:t joe:other; do \
-                 ottla acl add --allow-principal User:${on%:*} --topic ${on#*:} --operation Read; done";
+                 ottla acl add --allow-principal User:${on%:*} --topic ${on#*:} --operation Read; done \
+                 && ottla acl add --allow-principal User:ann --topic t --operation Write";
     let (source, here) = mirrored(setup, &[authorizer, ("super.users", "User:ANONYMOUS")]).await;
     here.ok(&format!("ottla mirror create m --from {} --replace --acls --refresh 100ms", source.address()));
-    here.until("ottla acl list", |all| all.contains("bob") && all.contains("eve") && !all.contains("joe"));
+    here.until("ottla acl list", |all| {
+        all.contains("bob") && all.contains("eve") && all.contains("ann") && !all.contains("joe")
+    });
     source.ok("ottla acl remove --principal User:eve --topic t");
     source.until("ottla acl list", |all| !all.contains("eve"));
+    source.ok("ottla acl add --deny-principal User:ann --topic t --operation Write");
+    here.until("ottla mirror describe m", |shown| shown.contains("may be a fence"));
     let said = here.ok("ottla mirror promote m");
+    assert!(said.contains("denies User:ann") && !here.ok("ottla acl list").contains("DENY"), "{said}");
     assert!(said.contains("User:eve has an ACL on t") && !said.contains("bob"), "{said}");
 }
 

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use machine::EventContext;
 use metadata::records::{BrokerFeature, PartitionChangeRecord};
 use metadata::{ConfigResource, Image, Partition, Record};
-use mirroring::starts;
+use mirroring::Mark;
 use model::{BrokerEpoch, LogSummary, NodeId, Offset, PartitionIndex, Timestamp, TopicPartition};
 use replication::leader::{BrokerView, IsrChange};
 
@@ -150,8 +150,10 @@ impl Quorum {
                 }
             }
             Call::Skip(start) => {
-                for (topic, key, value) in starts::raised(&self.image, vec![(TopicPartition::new("t", 0), start.0)]) {
-                    self.write(config_record(&ConfigResource::topic(&topic), &key, Some(value)).into());
+                let partition = TopicPartition::new("t", 0);
+                let start = Mark::Start.of(&self.image, &partition).max(Some(start.0));
+                for (topic, key, value) in Mark::Start.set(&self.image, vec![(partition, start)]) {
+                    self.write(config_record(&ConfigResource::topic(&topic), &key, value).into());
                 }
             }
         }

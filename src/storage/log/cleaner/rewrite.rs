@@ -1,6 +1,7 @@
 //! Rewrites a batch without the records that compaction removes (`MemoryRecords.filterTo`).
 
 use bytes::Bytes;
+use model::Timestamp;
 use model::batch::{
     Batch, BatchBuilder, BatchError, BatchSettings, TimestampType, empty_batch_header, for_each_record,
 };
@@ -59,30 +60,39 @@ pub(super) fn filter_batch(
         Kept::Verbatim
     } else {
         let horizon = if needs_horizon { Some(record_filter.new_horizon()) } else { batch.delete_horizon() };
-        let mut builder = BatchBuilder::new(BatchSettings {
-            base_offset: batch.base_offset(),
-            leader_epoch: batch.leader_epoch(),
-            compression: batch.compression()?,
-            level: None,
-            append_time: (batch.timestamp_type() == TimestampType::LogAppendTime).then(|| batch.max_timestamp()),
-            producer_id: batch.producer_id(),
-            producer_epoch: batch.producer_epoch(),
-            base_sequence: batch.base_sequence(),
-            is_transactional: batch.is_transactional(),
-            is_control: batch.is_control(),
-            delete_horizon: horizon,
-            last_offset_delta: Some(batch.last_offset_delta()),
-        });
-        let mut should_retain = should_retain.into_iter();
-        for_each_record(batch, MAX_BYTES, |record| -> Result<(), BatchError> {
-            if should_retain.next() == Some(true) {
-                builder.append_record(&record, record.offset_delta, batch.timestamp_of(record.timestamp_delta));
-            }
-            Ok(())
-        })?;
-        Kept::Rewritten(builder.build()?)
+        Kept::Rewritten(rebuild(batch, should_retain, horizon)?)
     };
     Ok(FilterResult { kept, records, records_kept })
+}
+
+/// Builds a batch of the records for which `should_retain` is true. There must be one.
+pub(super) fn rebuild(
+    batch: &Batch<'_>,
+    should_retain: Vec<bool>,
+    horizon: Option<Timestamp>,
+) -> Result<Bytes, BatchError> {
+    let mut builder = BatchBuilder::new(BatchSettings {
+        base_offset: batch.base_offset(),
+        leader_epoch: batch.leader_epoch(),
+        compression: batch.compression()?,
+        level: None,
+        append_time: (batch.timestamp_type() == TimestampType::LogAppendTime).then(|| batch.max_timestamp()),
+        producer_id: batch.producer_id(),
+        producer_epoch: batch.producer_epoch(),
+        base_sequence: batch.base_sequence(),
+        is_transactional: batch.is_transactional(),
+        is_control: batch.is_control(),
+        delete_horizon: horizon,
+        last_offset_delta: Some(batch.last_offset_delta()),
+    });
+    let mut should_retain = should_retain.into_iter();
+    for_each_record(batch, MAX_BYTES, |record| -> Result<(), BatchError> {
+        if should_retain.next() == Some(true) {
+            builder.append_record(&record, record.offset_delta, batch.timestamp_of(record.timestamp_delta));
+        }
+        Ok(())
+    })?;
+    builder.build()
 }
 
 /// Returns what remains of a batch when none of its records are retained.

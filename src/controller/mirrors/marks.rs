@@ -1,0 +1,76 @@
+//! Changes the numbers that are kept for the partitions of copies.
+
+use std::collections::BTreeMap;
+
+use metadata::{Image, Record};
+use mirroring::{Leadership, Mark, Sieved, Tag};
+use model::{PartitionIndex, TopicName, TopicPartition};
+
+use super::{copied, topic_record};
+
+fn set(image: &Image, mark: Mark, numbers: Vec<(TopicPartition, Option<i64>)>) -> Vec<Record> {
+    mark.set(image, numbers).into_iter().map(|(topic, key, value)| topic_record(&topic, &key, value)).collect()
+}
+
+/// Raises the starts, and counts the offsets that are left out. A repeated request counts nothing.
+pub(super) fn skip(image: &Image, mirror: &str, starts: &[(Leadership, i64)], ends: &[i64]) -> Vec<Record> {
+    let mut raised = Vec::new();
+    let mut counts = Vec::new();
+    for (at, (by, start)) in starts.iter().enumerate() {
+        let Some((partition, _)) = copied(image, mirror, by) else { continue };
+        let before = Mark::Start.of(image, &partition).unwrap_or(0);
+        if *start <= before {
+            continue;
+        }
+        // A copy that begins at the source's start has missed nothing.
+        let end = ends.get(at).copied().unwrap_or(0);
+        if (1..*start).contains(&end) {
+            let earlier = Mark::Skipped.of(image, &partition).unwrap_or(0);
+            counts.push((partition.clone(), Some(earlier.saturating_add(start - end.max(before)))));
+        }
+        raised.push((partition, Some(*start)));
+    }
+    let mut records = set(image, Mark::Start, raised);
+    records.extend(set(image, Mark::Skipped, counts));
+    records
+}
+
+pub(super) fn doubt(image: &Image, mirror: &str, by: &Leadership, below: i64) -> Vec<Record> {
+    match copied(image, mirror, by) {
+        Some((partition, _)) if Mark::Doubt.of(image, &partition) < Some(below) => {
+            set(image, Mark::Doubt, vec![(partition, Some(below))])
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Any replica may become the leader, so a doubt ends only when all have been sieved.
+pub(super) fn trust(image: &Image, mirror: &str, sieved: &[Sieved]) -> Vec<Record> {
+    let mut by_partition = BTreeMap::<(&str, i32), Vec<&Sieved>>::new();
+    for replica in sieved {
+        by_partition.entry((&replica.topic_id, replica.partition)).or_default().push(replica);
+    }
+    let mut trusted = Vec::new();
+    for ((topic_id, index), done) in by_partition {
+        let Some(topic) = topic_id.parse().ok().and_then(|id| image.topic_by_id(id)) else { continue };
+        let Some(registered) = topic.partitions.get(&PartitionIndex(index)) else { continue };
+        let partition = TopicPartition::new(topic.name.clone(), index);
+        let Some(below) = Mark::Doubt.of(image, &partition) else { continue };
+        let is_done = |broker: i32| done.iter().any(|it| it.broker == broker && it.below >= below);
+        let is_own = Tag::of(image, &topic.name).is_some_and(|tag| tag.mirror == mirror);
+        if is_own && registered.replicas.iter().all(|replica| is_done(replica.0)) {
+            trusted.push((partition, None));
+        }
+    }
+    set(image, Mark::Doubt, trusted)
+}
+
+pub(super) fn end(image: &Image, topic: &TopicName, ends: &[i64]) -> Vec<Record> {
+    let numbers = (0..).zip(ends).map(|(index, end)| (TopicPartition::new(topic.clone(), index), Some(*end)));
+    set(image, Mark::End, numbers.collect())
+}
+
+pub(super) fn forget(image: &Image, topic: &str, marks: &[Mark]) -> Vec<Record> {
+    let keys = marks.iter().flat_map(|mark| mark.keys(image, topic));
+    keys.map(|key| topic_record(topic, key, None)).collect()
+}

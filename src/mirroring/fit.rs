@@ -1,0 +1,142 @@
+//! Whether a copy fits its source.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use model::Offset;
+use model::batch::{Batch, BatchError, Batches, crc32c, for_each_record};
+
+/// The largest size of a batch after decompression.
+const MAX_BYTES: usize = i32::MAX as usize;
+
+/// Why a partition cannot be copied any further. Its copy is kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Misfit {
+    /// The source has no topic of that name.
+    TopicGone,
+    /// The source's topic of that name is another one.
+    Recreated,
+    /// The source has lost records that the copy has.
+    Diverged,
+    /// The same, or the topic was created again: the source has no topic ids.
+    OtherRecords,
+    /// The source has message format 0 or 1.
+    OldFormat,
+}
+
+impl fmt::Display for Misfit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::TopicGone => "the source no longer has the topic",
+            Self::Recreated => "the topic was deleted at the source, and created again",
+            Self::Diverged => "the logs have diverged: the source has lost records that the copy has",
+            Self::OtherRecords => {
+                "the source has other records than the copy: it has lost some, or the topic was created again"
+            }
+            Self::OldFormat => "the source has records in a format from before Apache Kafka 0.11",
+        })
+    }
+}
+
+impl std::error::Error for Misfit {}
+
+/// The offsets of the records in some batches, without transaction markers.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Contents {
+    /// Those with a value, in ascending order.
+    pub values: Vec<Offset>,
+    /// The offset after the last whole batch, if there is one.
+    pub end: Option<Offset>,
+}
+
+impl Contents {
+    /// Reads the whole batches in `bytes`.
+    ///
+    /// # Errors
+    /// One is damaged.
+    pub fn of(bytes: &[u8]) -> Result<Self, BatchError> {
+        let mut contents = Self::default();
+        for batch in Batches::new(bytes) {
+            let batch = match batch {
+                Err(BatchError::Truncated) => break,
+                batch => batch?,
+            };
+            batch.check_crc()?;
+            contents.end = Some(batch.next_offset());
+            if batch.is_control() {
+                continue;
+            }
+            for_each_record(&batch, MAX_BYTES, |record| -> Result<(), BatchError> {
+                if record.value.is_some() {
+                    contents.values.push(batch.base_offset().plus(i64::from(record.offset_delta)));
+                }
+                Ok(())
+            })?;
+        }
+        Ok(contents)
+    }
+}
+
+/// Returns true if the batches have different records at some offset. Either may have been compacted, and some sources
+/// put the same records into other batches for each fetch.
+///
+/// # Errors
+/// One is damaged.
+pub fn contradicts(own: &Batch<'_>, theirs: &Batch<'_>) -> Result<bool, BatchError> {
+    let overlap = own.base_offset() <= theirs.last_offset() && theirs.base_offset() <= own.last_offset();
+    if !overlap {
+        return Ok(false);
+    }
+    if own.is_control() || theirs.is_control() {
+        return Ok(own.is_control() != theirs.is_control());
+    }
+    let own = fingerprints(own)?;
+    Ok(fingerprints(theirs)?.iter().any(|(offset, record)| own.get(offset).is_some_and(|own| own != record)))
+}
+
+/// A record's timestamp, and the checksums of its key and its value.
+type Fingerprint = (i64, Option<u32>, Option<u32>);
+
+fn fingerprints(batch: &Batch<'_>) -> Result<BTreeMap<Offset, Fingerprint>, BatchError> {
+    batch.check_crc()?;
+    let mut all = BTreeMap::new();
+    for_each_record(batch, MAX_BYTES, |record| -> Result<(), BatchError> {
+        let offset = batch.base_offset().plus(i64::from(record.offset_delta));
+        let timestamp = batch.timestamp_of(record.timestamp_delta);
+        all.insert(offset, (timestamp.0, record.key.map(crc32c), record.value.map(crc32c)));
+        Ok(())
+    })?;
+    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Timestamp;
+    use model::batch::{BatchBuilder, BatchSettings};
+
+    use super::*;
+
+    fn batch(base: i64, values: &[Option<&str>]) -> bytes::Bytes {
+        let mut batch = BatchBuilder::new(BatchSettings { base_offset: Offset(base), ..BatchSettings::default() });
+        for value in values {
+            batch.append(Some(b"key"), value.map(str::as_bytes), &[], Timestamp(1));
+        }
+        batch.build().unwrap()
+    }
+
+    #[test]
+    fn batches_contradict_each_other_only_at_a_common_offset() {
+        let own = batch(5, &[Some("a"), Some("b")]);
+        for (base, value, expected) in [(6, "b", false), (6, "a", true), (7, "a", false)] {
+            let theirs = batch(base, &[Some(value)]);
+            let found = contradicts(&Batch::first(&own).unwrap(), &Batch::first(&theirs).unwrap());
+            assert_eq!(found.unwrap(), expected, "{value} at {base}");
+        }
+    }
+
+    #[test]
+    fn contents_have_no_tombstones_and_end_before_a_partial_batch() {
+        let bytes = [batch(5, &[None, Some("a")]), batch(7, &[Some("b")]).slice(..65)].concat();
+        assert_eq!(Contents::of(&bytes).unwrap(), Contents { values: vec![Offset(6)], end: Some(Offset(7)) });
+    }
+}

@@ -1,0 +1,96 @@
+//! The numbers that the metadata keeps for the partitions of a copy, in topic configs.
+
+use std::collections::BTreeMap;
+
+use metadata::{ConfigResource, Image};
+use model::{Offset, TopicName, TopicPartition};
+
+/// The start of all their names. Earlier releases protect and remove only the configs that begin so.
+pub(crate) const PREFIX: &str = "ottla.mirror.starts.";
+/// A config has the numbers of so many partitions, as a JSON object.
+const PER_KEY: i32 = 100;
+
+/// A kind of number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mark {
+    /// Until the stop, the offset that the copy has skipped to, because the source's log starts there.
+    ///
+    /// A replica that starts over has no record, so no leader epoch shows whether it fits its leader. Therefore the
+    /// offset is stored before any replica moves, and no leader ends the copy below it.
+    Start,
+    /// How many offsets the source has deleted before they were copied.
+    Skipped,
+    /// The offset below which the copy may have missed tombstones or markers, until all replicas have been compared
+    /// with the source.
+    Doubt,
+    /// From the stop on, the offset at which the copied records end.
+    End,
+}
+
+/// The topic, the name and the new value of a config.
+pub type MarkConfig = (TopicName, String, Option<String>);
+
+impl Mark {
+    /// All kinds.
+    pub const ALL: [Self; 4] = [Self::Start, Self::Skipped, Self::Doubt, Self::End];
+
+    fn prefix(self) -> String {
+        let kind = match self {
+            Self::Start => "",
+            Self::Skipped => "skipped.",
+            Self::Doubt => "doubts.",
+            Self::End => "ends.",
+        };
+        format!("{PREFIX}{kind}")
+    }
+
+    fn key(self, of: &TopicPartition) -> String {
+        format!("{}{}", self.prefix(), of.partition.0 / PER_KEY)
+    }
+
+    /// Returns the number of a partition.
+    pub fn of(self, image: &Image, of: &TopicPartition) -> Option<i64> {
+        stored(image, &of.topic, &self.key(of)).get(&of.partition.0).copied()
+    }
+
+    /// Returns the numbers of a topic, by partition.
+    pub fn all_of(self, image: &Image, topic: &str) -> BTreeMap<i32, i64> {
+        self.keys(image, topic).into_iter().flat_map(|key| stored(image, topic, key)).collect()
+    }
+
+    /// Returns the names of the configs that have them.
+    pub fn keys<'a>(self, image: &'a Image, topic: &str) -> Vec<&'a str> {
+        let prefix = self.prefix();
+        let is_own = |key: &&str| key.strip_prefix(&prefix).is_some_and(|number| number.parse::<i32>().is_ok());
+        let all = image.config(&ConfigResource::topic(topic)).into_iter().flatten();
+        all.map(|(key, _)| key.as_str()).filter(is_own).collect()
+    }
+
+    /// Returns the configs that set these numbers, or remove them.
+    pub fn set(self, image: &Image, numbers: Vec<(TopicPartition, Option<i64>)>) -> Vec<MarkConfig> {
+        let mut configs = BTreeMap::new();
+        for (of, number) in numbers {
+            let key = self.key(&of);
+            let all = configs.entry((of.topic.clone(), key.clone())).or_insert_with(|| stored(image, &of.topic, &key));
+            match number {
+                Some(number) => all.insert(of.partition.0, number),
+                None => all.remove(&of.partition.0),
+            };
+        }
+        let mut changed = Vec::new();
+        for ((topic, key), all) in configs {
+            let value = if all.is_empty() { None } else { Some(serde_json::json!(all).to_string()) };
+            changed.push((topic, key, value));
+        }
+        changed
+    }
+}
+
+fn stored(image: &Image, topic: &str, key: &str) -> BTreeMap<i32, i64> {
+    image.topic_config(topic, key).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+}
+
+/// Returns the highest offset that a replica of the partition may have skipped to.
+pub fn skipped_to(image: &Image, of: &TopicPartition) -> Offset {
+    Offset(Mark::Start.of(image, of).unwrap_or(0))
+}

@@ -1,0 +1,106 @@
+//! Many requests to a cluster in few round trips: a source may be far away, and applications are down meanwhile.
+
+use std::collections::BTreeMap;
+
+use client::ClientError;
+use client::cluster::{Address, Cluster, CoordinatorType, Dialer};
+use client::protocol::string;
+use futures_util::future::join_all;
+use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest};
+use kafka_protocol::protocol::Request;
+use wire::client::ClientRequest;
+
+use crate::{Result, TIMEOUT};
+
+/// So many requests follow each other on one connection before another is worth its handshakes.
+const PER_CONNECTION: usize = 4;
+/// The limit for each broker.
+const MAX_CONNECTIONS: usize = 16;
+/// From this version on, FindCoordinator takes many keys (KIP-699).
+const WITH_MANY_KEYS: i16 = 4;
+const KEYS_PER_REQUEST: usize = 1_000;
+
+/// Sends each request to its broker, and returns the responses in the same order.
+pub async fn call_all<R: ClientRequest>(
+    cluster: &mut Cluster,
+    requests: &[(i32, R)],
+) -> Result<Vec<Result<R::Response>>> {
+    let mut by_broker = BTreeMap::<i32, Vec<(usize, &R)>>::new();
+    for (at, (broker, request)) in requests.iter().enumerate() {
+        by_broker.entry(*broker).or_default().push((at, request));
+    }
+    let longest = by_broker.values().map(Vec::len).max().unwrap_or(0);
+    let mut responses = BTreeMap::new();
+    if longest <= PER_CONNECTION {
+        for turn in 0..longest {
+            let (places, calls): (Vec<usize>, Vec<_>) = by_broker
+                .iter()
+                .filter_map(|(broker, all)| all.get(turn).map(|(at, request)| (*at, (*broker, *request))))
+                .unzip();
+            let answered = cluster.call_brokers(calls).await;
+            responses.extend(places.into_iter().zip(answered.into_iter().map(|(_, response)| response)));
+        }
+        return Ok(responses.into_values().collect());
+    }
+    let brokers = cluster.metadata(&MetadataRequest::default().with_topics(Some(Vec::new()))).await?.brokers;
+    let mut connections = Vec::new();
+    for (id, all) in &by_broker {
+        let broker = brokers.iter().find(|broker| broker.node_id.0 == *id);
+        let broker = broker.ok_or_else(|| ClientError::Connection(format!("broker {id} is not available")))?;
+        let port = broker.port.try_into().map_err(|_| ClientError::Connection(format!("broker {id} has no port")))?;
+        let address = Address { host: broker.host.to_string(), port };
+        for share in all.chunks(PER_CONNECTION.max(all.len().div_ceil(MAX_CONNECTIONS))) {
+            connections.push(call_in_turn(cluster.dialer(), *id, address.clone(), share));
+        }
+    }
+    responses.extend(join_all(connections).await.into_iter().flatten());
+    Ok(responses.into_values().collect())
+}
+
+/// Sends requests on a connection of their own. After an error the others are not sent: each would wait as long.
+async fn call_in_turn<R: ClientRequest>(
+    dialer: &Dialer,
+    broker: i32,
+    address: Address,
+    requests: &[(usize, &R)],
+) -> Vec<(usize, Result<R::Response>)> {
+    let mut connection = dialer.connect_to_broker(broker, &address, TIMEOUT).await;
+    let mut responses = Vec::new();
+    for (at, request) in requests {
+        let response = match &mut connection {
+            Ok(connection) => client::cluster::call(connection, *request, TIMEOUT).await,
+            Err(error) => Err(error.clone()),
+        };
+        if let Err(error) = &response {
+            connection = Err(error.clone());
+        }
+        responses.push((*at, response));
+    }
+    responses
+}
+
+/// Returns the coordinator of each group, in the same order.
+pub async fn coordinators(cluster: &mut Cluster, groups: &[&str]) -> Result<Vec<Result<i32>>> {
+    let Some(first) = groups.first() else { return Ok(Vec::new()) };
+    let per_request = if cluster.supports(FindCoordinatorRequest::KEY, WITH_MANY_KEYS) { KEYS_PER_REQUEST } else { 1 };
+    // This waits until the offsets topic is there. An error comes again below.
+    let _ = cluster.coordinator(CoordinatorType::Group, first).await;
+    let any = cluster.bootstrap_id().await?.ok_or_else(|| ClientError::Connection("no broker is running".into()))?;
+    let mut requests = Vec::new();
+    for chunk in groups.chunks(per_request) {
+        let keys = chunk.iter().map(|group| string(group)).collect();
+        requests.push((any, FindCoordinatorRequest::default().with_coordinator_keys(keys)));
+    }
+    let mut found = BTreeMap::new();
+    for response in call_all(cluster, &requests).await? {
+        for it in response?.coordinators {
+            found.insert(it.key.to_string(), client::error::check(it.error_code, None).map(|()| it.node_id.0));
+        }
+    }
+    Ok(groups.iter().map(|group| found.remove(*group).unwrap_or_else(|| Err(unanswered()))).collect())
+}
+
+/// The error for an entry that a response lacks.
+pub fn unanswered() -> ClientError {
+    ClientError::Connection("the response leaves it out".to_owned())
+}

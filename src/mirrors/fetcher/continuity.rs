@@ -1,0 +1,127 @@
+//! Checks that the source still has the log that was copied, where topic ids and leader epochs do not show that.
+
+use client::Connection;
+use kafka_protocol::messages::fetch_response::PartitionData;
+use mirroring::{Misfit, contradicts};
+use model::batch::Batch;
+use model::{ErrorCode, LeaderEpoch, Offset};
+use storage::log::Log;
+
+use super::requests::{self, Position};
+use super::{Key, Route, Task};
+use crate::Result;
+use crate::source::Obstacle;
+
+/// The number of last batches that are in memory at once.
+const CHUNK: usize = 64;
+
+/// Returns true if compaction may explain a diverging epoch: a replica that was filled from a compacted log knows only
+/// the epochs that still have a batch.
+pub fn may_be_forgotten(route: &Route, position: &Position, data: &PartitionData) -> bool {
+    let diverges = data.error_code == 0 && data.diverging_epoch.epoch >= 0;
+    diverges && data.diverging_epoch.end_offset >= position.from.0 && route.partition.log().config().compact
+}
+
+/// Returns `None` if the log is empty, or its end is damaged: there is nothing to compare then.
+async fn last_batch(log: &Log) -> Option<Vec<u8>> {
+    let _turn = log.disk().reads.take().await;
+    let end = log.end_offset();
+    let bytes = log.read_checked(end.plus(-1)..end, 0).ok()?.read_all().ok()?;
+    Some(Batch::first(&bytes).ok()?.bytes().to_vec())
+}
+
+impl Task {
+    /// Compares the last batch of each new partition with the source's. Those that differ, rest.
+    pub(super) async fn prove_continuity(&mut self, connection: &mut Connection) -> Result<()> {
+        let mut routes = Vec::new();
+        for key in std::mem::take(&mut self.unproven) {
+            if let Some((route, position)) = self.active.get(&key)
+                && (route.source_id.is_zero() || !requests::compares_epochs(connection))
+            {
+                routes.push((route.clone(), position.log_end.plus(-1)));
+            }
+        }
+        for chunk in routes.chunks(CHUNK) {
+            let mut left = Vec::new();
+            for (route, last) in chunk {
+                if let Some(own) = last_batch(&route.partition.log()).await {
+                    left.push((route, *last, own));
+                }
+            }
+            while !left.is_empty() {
+                let wanted = Vec::from_iter(left.iter().map(|(route, last, own)| (*route, *last, own.len())));
+                let answers = self.topics.read(connection, &wanted).await?;
+                let has_records = |data: &PartitionData| Batch::first(data.records.as_deref().unwrap_or(&[])).is_ok();
+                // Only the first batch of a response is sure to fit.
+                let may_be_full = answers.values().any(has_records);
+                for (route, last, own) in std::mem::take(&mut left) {
+                    let key = route.partition.key();
+                    match answers.get(&key) {
+                        Some(data) if may_be_full && data.error_code == 0 && !has_records(data) => {
+                            left.push((route, last, own));
+                        }
+                        data => {
+                            if let Err(obstacle) = compare(&own, data) {
+                                self.rest(key, &obstacle);
+                            }
+                        }
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Goes on if the source has no record in the epochs that it does not know, which are those above `known_epoch`.
+    /// The copy's own records there are then removed as compacted ones.
+    pub(super) async fn pass_forgotten_epoch(
+        &mut self,
+        connection: &mut Connection,
+        key: Key,
+        known_epoch: LeaderEpoch,
+    ) -> Result<Result<(), Obstacle>> {
+        let Some((route, position)) = self.active.get(&key).cloned() else { return Ok(Ok(())) };
+        let starts = requests::starts(connection, &[(route.clone(), position)]).await?;
+        let source_start = match starts.get(&route.partition.id) {
+            Some(Ok(start)) => *start,
+            Some(Err(code)) => return Ok(Err(Obstacle::of_code(*code))),
+            None => return Ok(Err(unanswered())),
+        };
+        let (_, known_end) = route.partition.log().end_offset_for_epoch(known_epoch);
+        let answers = self.topics.read(connection, &[(&route, known_end.max(source_start), 1)]).await?;
+        let Some(data) = answers.get(&key) else { return Ok(Err(unanswered())) };
+        if data.error_code != 0 {
+            return Ok(Err(Obstacle::of_code(data.error_code)));
+        }
+        let Ok(next) = Batch::first(data.records.as_deref().unwrap_or_default()) else { return Ok(Err(unanswered())) };
+        if next.base_offset() < position.from || Some(next.leader_epoch()) < position.last_epoch {
+            return Ok(Err(Obstacle::Lasting(Misfit::Diverged)));
+        }
+        let stored = self.store_doubt(&route, position.from, Offset(data.high_watermark)).await;
+        if stored.is_ok() {
+            self.add(route, Position { last_epoch: None, ..position });
+        }
+        Ok(stored)
+    }
+}
+
+fn unanswered() -> Obstacle {
+    Obstacle::Passing("the source sends no record where the copy ends".to_owned())
+}
+
+fn compare(own: &[u8], answer: Option<&PartitionData>) -> Result<(), Obstacle> {
+    let data = answer.ok_or_else(unanswered)?;
+    // The next fetch finds out at which end of the source's log it lies.
+    if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+        return Ok(());
+    }
+    if data.error_code != 0 {
+        return Err(Obstacle::of_code(data.error_code));
+    }
+    let theirs = Batch::first(data.records.as_deref().unwrap_or_default()).map_err(|_| unanswered())?;
+    match Batch::first(own).and_then(|own| contradicts(&own, &theirs)) {
+        Ok(false) => Ok(()),
+        Ok(true) => Err(Obstacle::Lasting(Misfit::OtherRecords)),
+        Err(error) => Err(Obstacle::Passing(format!("the source sends a damaged batch: {error}"))),
+    }
+}

@@ -1,0 +1,99 @@
+//! Sets the configs that groups have at the source. None is removed: it may have been set here on purpose.
+
+use client::cluster::Cluster;
+use client::error;
+use client::protocol::string;
+use config::ConfigSource;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use kafka_protocol::protocol::Request;
+use metadata::{ConfigResource, Image, ResourceType};
+use mirroring::Notice;
+use model::ErrorCode;
+
+use crate::calls::call_all;
+use crate::{Mirror, Result};
+
+const GROUPS_PER_REQUEST: usize = 500;
+
+impl Mirror {
+    /// Takes groups with their coordinators. Returns warnings: a group works without its configs, if not as it did.
+    pub(super) async fn copy_group_configs(
+        &self,
+        source: &mut Cluster,
+        here: &mut Cluster,
+        groups: &[(i32, &str)],
+        is_dry_run: bool,
+    ) -> Result<Vec<Notice>> {
+        let mut warnings = Vec::new();
+        // Groups have configs since KIP-848.
+        if !source.supports(ConsumerGroupDescribeRequest::KEY, 0) {
+            return Ok(warnings);
+        }
+        let all_keys =
+            DescribeConfigsResource::default().with_resource_type(ResourceType::GROUP.0).with_configuration_keys(None);
+        let mut requests = Vec::new();
+        for chunk in groups.chunks(GROUPS_PER_REQUEST) {
+            let resources = chunk.iter().map(|(_, id)| all_keys.clone().with_resource_name(string(id))).collect();
+            requests.push((chunk[0].0, DescribeConfigsRequest::default().with_resources(resources)));
+        }
+        let responses = call_all(source, &requests).await?;
+        let published = self.all.metadata.published();
+        let mut changes = Vec::new();
+        let mut denied = 0;
+        for response in responses {
+            for result in response?.results {
+                match ErrorCode::from_code(result.error_code) {
+                    Some(ErrorCode::None) => changes.extend(change(&published.image, result, &mut warnings)),
+                    Some(ErrorCode::GroupAuthorizationFailed) => denied += 1,
+                    // The source has no configs of groups.
+                    Some(ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion) => {}
+                    _ => warnings.push(uncopied(&result.resource_name, error::name(result.error_code))),
+                }
+            }
+        }
+        if denied > 0 {
+            let cause = "the login lacks the right DescribeConfigs on them";
+            warnings.push(Notice::general(format!("the configs of {denied} groups are not copied: {cause}")));
+        }
+        if is_dry_run {
+            return Ok(warnings);
+        }
+        for chunk in changes.chunks(GROUPS_PER_REQUEST) {
+            let request = IncrementalAlterConfigsRequest::default().with_resources(chunk.to_vec());
+            for it in here.call(&request).await?.responses {
+                if let Err(error) = error::check(it.error_code, it.error_message.as_deref()) {
+                    warnings.push(uncopied(&it.resource_name, error));
+                }
+            }
+        }
+        Ok(warnings)
+    }
+}
+
+fn uncopied(group: &str, cause: impl std::fmt::Display) -> Notice {
+    Notice::group(group, format!("its configs are not copied: {cause}"))
+}
+
+/// Returns the group's own configs that differ here, if there are any.
+fn change(image: &Image, group: DescribeConfigsResult, warnings: &mut Vec<Notice>) -> Option<AlterConfigsResource> {
+    let id = group.resource_name.as_str();
+    let current = image.config(&ConfigResource::new(ResourceType::GROUP, id));
+    let mut configs = Vec::new();
+    for entry in group.configs.iter().filter(|it| it.config_source == ConfigSource::Group.code()) {
+        let Some(value) = &entry.value else { continue };
+        let name = entry.name.as_str();
+        if config::key(config::Scope::Group, name).is_none() {
+            warnings.push(Notice::group(id, format!("its config {name} is not supported here")));
+        } else if current.and_then(|all| all.get(name)).is_none_or(|here| here != value.as_str()) {
+            configs.push(AlterableConfig::default().with_name(entry.name.clone()).with_value(Some(value.clone())));
+        }
+    }
+    if configs.is_empty() {
+        return None;
+    }
+    let resource = AlterConfigsResource::default().with_resource_type(ResourceType::GROUP.0);
+    Some(resource.with_resource_name(string(id)).with_configs(configs))
+}

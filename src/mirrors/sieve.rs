@@ -1,0 +1,243 @@
+//! Makes a replica that may have missed tombstones or markers equal to a new copy, in place.
+//!
+//! It reads the source's whole log again, and removes each value that the source has compacted away. The replica goes on
+//! copying and serving meanwhile, so a source that is lost half-way costs nothing. Each replica does this by itself,
+//! since no leader epoch would tell a follower of the change. A restart begins again.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::cluster::Cluster;
+use client::{ClientError, Connection};
+use host::clock::{monotonic, now};
+use host::task::sleep;
+use host::troubles::Trouble;
+use metadata::Image;
+use mirroring::{Change, Contents, Mark, Notice, State, Tag};
+use model::batch::BatchError;
+use model::{Offset, PartitionIndex};
+use storage::log::{CleanError, CleanStep, Log, ReadError};
+
+use crate::copier::{Led, route};
+use crate::fetcher::Route;
+use crate::fetcher::requests::Topics;
+use crate::source::Obstacle;
+use crate::{Mirror, RETRY_PAUSE};
+
+const READ_BYTES: usize = 4 << 20;
+/// So many ranges of offsets, 16 MiB, are collected before they are removed.
+const MAX_RANGES: usize = 1 << 20;
+/// How long a replica is waited for, before the others get their turn.
+const PATIENCE: Duration = Duration::from_secs(30);
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Why a comparison has ended early. It is tried again.
+#[derive(Debug, thiserror::Error)]
+enum SieveError {
+    #[error("the source: {0}")]
+    Source(#[from] ClientError),
+    #[error("{}", .0.text())]
+    Obstacle(Obstacle),
+    #[error("a batch is damaged: {0}")]
+    Batch(#[from] BatchError),
+    #[error("its log cannot be read: {0}")]
+    Read(#[from] ReadError),
+    #[error("its log cannot be read: {0}")]
+    Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Rewrite(#[from] CleanError),
+    #[error("it lags, or is being repaired or moved")]
+    Busy,
+}
+
+pub async fn run(mirror: Mirror) {
+    let mut trouble = None;
+    loop {
+        let published = mirror.all.metadata.published();
+        let (has_doubts, replicas) = doubted(&mirror, &published.image);
+        let keys = BTreeMap::from_iter(replicas.iter().map(|(replica, below)| (replica.partition.key(), *below)));
+        mirror.notes.sieved.lock().retain(|key, done| keys.get(key).is_some_and(|below| *done >= *below));
+        let began = monotonic();
+        let mut source = None;
+        let mut problems = Vec::new();
+        for (replica, below) in replicas {
+            let partition = &replica.partition;
+            let is_done = mirror.notes.sieved.lock().contains_key(&partition.key());
+            if is_done || partition.log().high_watermark() < below {
+                continue;
+            }
+            match sieve(&mirror, &mut source, &replica).await {
+                Ok(upto) => drop(mirror.notes.sieved.lock().insert(partition.key(), upto)),
+                Err(error) => {
+                    let which =
+                        format!("partition {} on broker {}", partition.id.partition.0, mirror.all.metadata.id());
+                    let text = format!("{which} cannot be compared with the source: {error}");
+                    problems.push(Notice::topic(&partition.id.topic, text));
+                }
+            }
+        }
+        drop(source);
+        match problems.first() {
+            Some(cause) => Trouble::Mirror.keep(&mut trouble, &mirror.name, &cause.text),
+            None => trouble = None,
+        }
+        // Work that fails takes at most half of the time.
+        let pause = if problems.is_empty() { PAUSE } else { PAUSE.max(monotonic().duration_since(began)) };
+        *mirror.notes.sieve_problems.lock() = problems;
+        if !has_doubts {
+            mirror.all.until_newer(&published).await;
+            continue;
+        }
+        if mirror.all.is_steward() {
+            report(&mirror).await;
+        }
+        sleep(pause).await;
+    }
+}
+
+/// Returns true if any running partition has a doubt, and this broker's replicas of those, each with the doubt.
+fn doubted<'a>(mirror: &Mirror, image: &'a Image) -> (bool, Vec<(Led<'a>, Offset)>) {
+    let mut has_doubts = false;
+    let mut replicas = Vec::new();
+    for (topic, tag) in Tag::all_of(image, &mirror.name) {
+        if tag.state != State::Mirroring {
+            continue;
+        }
+        for (index, below) in Mark::Doubt.all_of(image, &topic.name) {
+            has_doubts = true;
+            if let Some(partition) = mirror.all.partitions.get(topic.id, PartitionIndex(index)) {
+                replicas.push((Led { epoch: partition.leader_epoch(), partition, tag }, Offset(below)));
+            }
+        }
+    }
+    (has_doubts, replicas)
+}
+
+/// Tells the controller which replicas are done. The next round does so again.
+async fn report(mirror: &Mirror) {
+    let sieved = mirror.status().await.sieved;
+    if !sieved.is_empty()
+        && let Err(error) = mirror.all.change(Change::Trust { mirror: mirror.name.clone(), sieved }).await
+    {
+        tracing::debug!(mirror = mirror.name, %error, "the mirror's doubts cannot be ended yet");
+    }
+}
+
+/// Returns the offset below which the replica has no value that the source lacks.
+async fn sieve(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_>) -> Result<Offset, SieveError> {
+    let id = &replica.partition.id;
+    let log = replica.partition.log();
+    let upto = log.high_watermark();
+    let mut original = Original::open(mirror, source, replica).await?;
+    let mut next = Offset(0);
+    let mut stale = Vec::<Range<Offset>>::new();
+    let mut count = 0u64;
+    loop {
+        next = next.max(log.start_offset()).max(log.first_segment_base());
+        let own = if next < upto { read(&log, next..upto).await? } else { Contents::default() };
+        for offset in own.values.into_iter().filter(|offset| (next..upto).contains(offset)) {
+            if original.has_value(offset).await? {
+                continue;
+            }
+            count += 1;
+            match stale.last_mut() {
+                Some(last) if last.end == offset => last.end = offset.plus(1),
+                _ => stale.push(offset..offset.plus(1)),
+            }
+        }
+        if own.end.is_none() || stale.len() >= MAX_RANGES {
+            remove(&log, std::mem::take(&mut stale), original.end).await?;
+        }
+        let Some(end) = own.end else { break };
+        next = end;
+    }
+    // A move to another directory may have copied the log before the records were removed.
+    if !Arc::ptr_eq(&log, &replica.partition.log()) {
+        return Err(SieveError::Busy);
+    }
+    tracing::info!(partition = %id, removed = count, "compared a copy with its source");
+    Ok(upto)
+}
+
+async fn read(log: &Log, offsets: Range<Offset>) -> Result<Contents, SieveError> {
+    let turn = log.disk().reads.take().await;
+    let bytes = log.read_checked(offsets, READ_BYTES)?.read_all()?;
+    drop(turn);
+    Ok(host::task::may_block(|| Contents::of(&bytes))?)
+}
+
+/// Removes records, once the log has reached `source_end`: what has replaced them at the source lies below that.
+async fn remove(log: &Arc<Log>, mut stale: Vec<Range<Offset>>, source_end: Offset) -> Result<(), SieveError> {
+    let mut deadline = monotonic().plus(PATIENCE);
+    let mut done = Offset(0);
+    loop {
+        done = done.max(log.start_offset());
+        stale.retain(|offsets| offsets.end > done);
+        let Some(first) = stale.first_mut() else { return Ok(()) };
+        first.start = first.start.max(done);
+        let sieve = if log.high_watermark() < source_end { None } else { log.begin_sieve(&stale, now())? };
+        let Some(mut sieve) = sieve else {
+            if monotonic() >= deadline {
+                return Err(SieveError::Busy);
+            }
+            sleep(RETRY_PAUSE).await;
+            continue;
+        };
+        done = loop {
+            let stepped = host::task::blocking(move || (sieve.step(), sieve)).await;
+            let (step, same) = stepped.map_err(|error| std::io::Error::other(error.to_string()))?;
+            sieve = same;
+            if let CleanStep::Done(end) = step? {
+                break end;
+            }
+        };
+        deadline = monotonic().plus(PATIENCE);
+    }
+}
+
+/// Reads the source's log from left to right.
+struct Original {
+    connection: Connection,
+    topics: Topics,
+    route: Route,
+    max_bytes_per_second: Option<u64>,
+    /// Of the last response.
+    contents: Contents,
+    /// The source's high watermark.
+    end: Offset,
+}
+
+impl Original {
+    async fn open(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_>) -> Result<Self, SieveError> {
+        let source = mirror.source(source).await?;
+        let listing = mirror.list(source, Some(vec![replica.partition.id.topic.clone()])).await?;
+        let (leader, route) = route(&listing, replica).map_err(SieveError::Obstacle)?;
+        let mut connection = source.connect_to(leader).await?;
+        let mut topics = Topics::default();
+        topics.add(&route);
+        topics.choose_version(&mut connection);
+        let max_bytes_per_second = mirror.definition.settings.max_bytes_per_second;
+        Ok(Self { connection, topics, route, max_bytes_per_second, contents: Contents::default(), end: Offset(0) })
+    }
+
+    /// Only a batch beyond `offset` shows that the source has removed it. A log that ends earlier has lost it.
+    async fn has_value(&mut self, offset: Offset) -> Result<bool, SieveError> {
+        if self.contents.end <= Some(offset) {
+            let mut answers = self.topics.read(&mut self.connection, &[(&self.route, offset, READ_BYTES)]).await?;
+            let data = answers.remove(&self.route.partition.key()).ok_or_else(crate::calls::unanswered)?;
+            client::error::check(data.error_code, None)?;
+            let bytes = data.records.unwrap_or_default();
+            self.contents = host::task::may_block(|| Contents::of(&bytes))?;
+            self.end = self.end.max(Offset(data.high_watermark));
+            if self.contents.end <= Some(offset) {
+                return Err(ClientError::Connection(format!("it sends no record from offset {offset} on")).into());
+            }
+            if let Some(limit) = self.max_bytes_per_second {
+                sleep(Duration::from_micros(bytes.len() as u64 * 1_000_000 / limit)).await;
+            }
+        }
+        Ok(self.contents.values.binary_search(&offset).is_ok())
+    }
+}

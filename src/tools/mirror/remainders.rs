@@ -1,0 +1,51 @@
+//! The records that are only at the source after a stop, and the commands that save them.
+
+use mirroring::{MirrorStatus, Remainder};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::escapes::shell_word;
+
+/// Offsets that the source has taken beyond the end of a copy.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct SourceRecords {
+    topic: String,
+    partition: i32,
+    first_offset: i64,
+    last_offset: i64,
+    /// The command that saves them in a file, which `ottla produce --from-json` reads. It may need `--command-config`.
+    command: String,
+}
+
+/// Returns `None` if the source was not asked, or has not answered.
+pub fn only_at_source(mirror: &MirrorStatus) -> Option<Vec<SourceRecords>> {
+    let view = mirror.at_source.as_ref().filter(|view| view.problem.is_none())?;
+    let source = shell_word(&mirror.settings.source);
+    let mut all = Vec::new();
+    for Remainder { topic, partition, from, end } in &view.remainders {
+        let what = shell_word(&format!("{topic}:{partition}"));
+        let file = shell_word(&format!("{topic}-{partition}.json"));
+        let command = format!(
+            "ottla consume {what} -b {source} --from {from} --until latest --isolation-level read_committed --json > {file}"
+        );
+        let topic = topic.clone();
+        all.push(SourceRecords { topic, partition: *partition, first_offset: *from, last_offset: end - 1, command });
+    }
+    Some(all)
+}
+
+/// Returns a line for each partition with such records, or one that says why they are not known.
+pub fn warnings(mirror: &MirrorStatus) -> Vec<String> {
+    let has_stopped_topics = mirror.topics.iter().any(|topic| topic.state.has_ended());
+    if let Some(problem) = mirror.at_source.as_ref().and_then(|view| view.problem.as_ref())
+        && has_stopped_topics
+    {
+        return vec![format!("the source may have records that are not here, and cannot be asked: {problem}")];
+    }
+    let line = |SourceRecords { topic, partition, first_offset, last_offset, command }| {
+        format!(
+            "{topic}-{partition}: the offsets {first_offset} to {last_offset} are only at the source; save them with: {command}"
+        )
+    };
+    only_at_source(mirror).unwrap_or_default().into_iter().map(line).collect()
+}
