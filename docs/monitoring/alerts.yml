@@ -168,6 +168,53 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumergroup }} falls behind on {{ $labels.topic }}: {{ $value }} records"
+      - alert: ConsumerIsStuck
+        expr: ottla_consumergroup_warning{kind="stalled"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.consumergroup }} does not move from offset {{ $labels.offset }} of
+            {{ $labels.topic }}-{{ $labels.partition }}, on {{ $labels.host }}
+      - alert: GroupKeepsRebalancing
+        expr: ottla_consumergroup_warning{kind=~"rebalancing|poll_timeout"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.consumergroup }} loses members or keeps rebalancing {{ $labels.host }}"
+          description: "`ottla group describe --events` gives the reasons."
+      - alert: UnreadRecordsExpireSoon
+        expr: max by (consumergroup, topic) (ottla_consumergroup_warning{kind="retention"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.consumergroup }} is about to lose unread records of {{ $labels.topic }} to retention"
+          description: Raise the retention, and start or speed up the consumers.
+      - alert: UnreadRecordsLost
+        expr: max by (consumergroup, topic, partition) (ottla_consumergroup_warning{kind="lost"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.consumergroup }} has lost unread records of {{ $labels.topic }}-{{ $labels.partition }}"
+          description: "`ottla cluster health` gives the offsets."
+      - alert: ClientStorm
+        expr: >
+          ottla_created_by_client{kind=~"producer_ids|groups"} >= 1000
+          or ottla_created_by_client{kind="topics"} >= 2000
+          or ottla_created_by_client{kind="connections"} >= 10000
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.principal }} with the client id {{ $labels.client_id }} has created {{ $value }}
+            {{ $labels.kind }} on {{ $labels.instance }} in ten minutes
+      - alert: ManyProducerIds
+        expr: kafka_server_replicamanager_produceridcount > ottla_producer_ids_budget / 2
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} holds {{ $value }} producer ids, and expires them early"
+          description: "`ottla cluster health` names the client that makes the most."
+      - alert: NewGroupsAreRefused
+        expr: ottla_warnings{kind="group_cap"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is at its cap on groups"
       - alert: MirrorFallsBehind
         expr: ottla_mirror_lag_seconds > 60
         for: 5m

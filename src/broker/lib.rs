@@ -9,6 +9,7 @@
 
 pub mod apis;
 mod client_quotas;
+mod group_watch;
 mod groups;
 mod handlers;
 mod internal_topics;
@@ -26,6 +27,7 @@ mod schema_registry;
 mod security;
 mod server;
 mod share;
+mod storms;
 #[cfg(test)]
 mod test_client;
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! coordinator, so sums over all brokers count nothing twice.
 
 pub mod activity;
+mod clients;
 mod groups;
 mod metadata;
 mod process;
@@ -41,11 +42,13 @@ use tokio::sync::watch;
 use web::{PageFuture, StatusCode};
 use wire::{ApiKey, Context};
 
+use crate::group_watch::GroupWatch;
 use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;
 use crate::peers::Connector;
 use crate::schema_registry::SchemaRegistry;
 use crate::share::Share;
+use crate::storms::Storms;
 use groups::Groups;
 pub use groups::end_offsets;
 use metadata::UncleanElections;
@@ -89,6 +92,8 @@ pub fn request_slot(context: &Context) -> Option<usize> {
 pub struct BrokerSources {
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
+    pub group_watch: Arc<GroupWatch>,
+    pub storms: Arc<Storms>,
     pub share: Arc<Share>,
     pub metrics: Arc<BrokerMetrics>,
     pub lifecycle: Arc<BrokerLifecycle>,
@@ -263,6 +268,7 @@ impl NodePages {
             replicas::write(&mut page, &broker.replicas);
             remote_storage::write(&mut page, &broker.replicas);
             groups.write(&mut page);
+            clients::write(&mut page, &broker.storms, &broker.group_watch);
             broker.mirrors.write_metrics(&mut page);
             broker.registry.iter().for_each(|registry| registry.write_metrics(&mut page));
             broker.share.delivery.write_metrics(&mut page);

@@ -18,6 +18,7 @@ use wire::client::ClientRequest;
 use wire::{ApiKey, ApiRequestHandler, Context, Handle, ServeResult, ThrottleTime, Work};
 
 use crate::client_quotas::QuotaManagers;
+use crate::group_watch::GroupWatch;
 use crate::groups::GroupCoordinators;
 use crate::metrics::BrokerMetrics;
 use crate::mirror_link::MirrorLink;
@@ -25,6 +26,7 @@ use crate::peers::{Connector, OwnHandler};
 use crate::schema_registry::SchemaRegistry;
 use crate::security::Security;
 use crate::share::Share;
+use crate::storms::Storms;
 use crate::transactions::TransactionCoordinators;
 
 /// The components that request handlers use. None of them knows the node.
@@ -33,6 +35,8 @@ pub struct Node {
     pub metadata: Arc<MetadataCache>,
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
+    pub group_watch: Arc<GroupWatch>,
+    pub storms: Arc<Storms>,
     pub transactions: Arc<TransactionCoordinators>,
     pub share: Arc<Share>,
     /// `None` if the schema registry is off.
@@ -116,13 +120,13 @@ impl Node {
             Mirrors::new(&replicas, connector.channel.clone(), Box::new(MirrorLink(connector.controllers.clone())));
         Arc::new_cyclic(|me: &Weak<Self>| {
             let share = Arc::new(Share::new(connector, replicas.clone(), me));
+            let groups =
+                Arc::new(GroupCoordinators::new(&config, share.persister.clone(), connector.controllers.clone()));
             Self {
                 me: me.clone(),
-                groups: Arc::new(GroupCoordinators::new(
-                    &config,
-                    share.persister.clone(),
-                    connector.controllers.clone(),
-                )),
+                group_watch: Arc::new(GroupWatch::new(replicas.clone(), groups.clone(), connector)),
+                groups,
+                storms: Arc::new(Storms::new(replicas.clone())),
                 share,
                 transactions: Arc::new(TransactionCoordinators::new(connector, me.clone(), me.clone())),
                 registry,

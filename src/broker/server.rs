@@ -312,6 +312,12 @@ impl Running {
         Arc::new(move || mirroring::Definition::names(&metadata.published().image).next().is_some())
     }
 
+    /// Returns a function that tells whether this node knows of an active controller.
+    pub fn has_controller(&self) -> Arc<dyn Fn() -> bool + Send + Sync> {
+        let (_, status) = self.metadata.watch();
+        Arc::new(move || status.borrow().leader.is_some())
+    }
+
     /// Returns a function that lists the clients that push their own metrics to this broker.
     pub fn clients(&self) -> Arc<dyn Fn() -> Vec<ClientReport> + Send + Sync> {
         let metrics = self.broker.as_ref().map(|broker| broker.node.metrics.clone());
@@ -406,6 +412,7 @@ impl Running {
             Worker::stop_all(controller.silence_monitor).await;
             controller.server.stop(GRACE).await;
         }
+        requests::audit::write_summaries();
         Worker::stop_all(self.space).await;
         let logs = self.logs;
         host::task::blocking(move || logs.shutdown(epoch)).await?;

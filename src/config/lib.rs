@@ -36,12 +36,15 @@ mod spelling;
 mod synonyms;
 mod table;
 mod topic;
+pub mod topic_rule;
 mod validate;
 mod validator;
 mod value;
 
 pub use address::{HostPort, Listener, Voter};
-pub use describe::{ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list};
+pub use describe::{
+    ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list, is_secret_broker_config,
+};
 pub use dynamic::{Login, decides_logins, is_dormant_in_kafka, read_only_login};
 pub use effect::{Effect, without_effect};
 pub use error::{AlterConfigError, ConfigError};
@@ -60,8 +63,8 @@ pub use remote::{
     StoreCompression, StoreLocation, StoreService, is_valid_key,
 };
 pub use sections::{
-    ControllerQuorumConfig, FetchConfig, GroupCoordinatorConfig, HealingConfig, KraftConfig, QuotasConfig,
-    RemoteLogConfig, ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig,
+    ControllerQuorumConfig, FetchConfig, GroupCoordinatorConfig, GuardsConfig, HealingConfig, KraftConfig,
+    QuotasConfig, RemoteLogConfig, ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupsConfig, SocketConfig,
     StreamsGroupsConfig, TopicValues, TopicsConfig, TransactionsConfig,
 };
 pub use spelling::kafka_spelling;

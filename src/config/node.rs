@@ -81,6 +81,8 @@ pub struct NodeConfig {
     pub remote_metadata: RemoteMetadataConfig,
     /// How the cluster heals itself.
     pub healing: crate::sections::HealingConfig,
+    /// The bounds on what clients create, and the watch over groups.
+    pub guards: crate::sections::GuardsConfig,
     /// Fetch requests and sessions.
     pub fetch: FetchConfig,
     /// The delivery of records to share groups.
@@ -199,6 +201,7 @@ impl NodeConfig {
             registry: None,
             remote_metadata: RemoteMetadataConfig::read(r)?,
             healing: crate::sections::HealingConfig::read(r)?,
+            guards: crate::sections::GuardsConfig::read(r)?,
             fetch: FetchConfig::read(r)?,
             share_delivery: crate::sections::ShareDeliveryConfig::read(r)?,
             replication: ReplicationConfig::read(r)?,

@@ -49,6 +49,15 @@ sections! {
         broker_replace_after_ms: i64 = "ottla.broker.replace.after.ms",
     }
 
+    /// The bounds on what clients create, and the watch over groups.
+    GuardsConfig {
+        max_partitions: i64 = "ottla.max.partitions",
+        max_groups: i64 = "ottla.max.groups.per.broker",
+        producer_ids_budget: i64 = "ottla.producer.ids.budget",
+        producer_ids_min_expiration_ms: i64 = "ottla.producer.ids.min.expiration.ms",
+        group_stall_ms: i64 = "ottla.group.stall.ms",
+    }
+
     /// Delegation tokens.
     DelegationTokensConfig {
         max_lifetime_ms: i64 = "delegation.token.max.lifetime.ms",

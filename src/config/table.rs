@@ -78,7 +78,7 @@ pub fn dynamic_only() -> impl Iterator<Item = &'static Key> {
     quotas::BROKER_DYNAMIC.iter()
 }
 
-/// Returns the broker keys that Apache Kafka 4.4 lacks. [`key`] does not find them.
+/// Returns the broker keys that Apache Kafka 4.4 lacks. [`key`] finds only the dynamic ones.
 pub fn own_keys() -> impl Iterator<Item = &'static Key> {
     own::ROWS.iter()
 }
@@ -95,6 +95,7 @@ pub fn key(scope: Scope, name: &str) -> Option<&'static Key> {
             .into_iter()
             .flat_map(|scope| keys(scope).map(move |key| ((scope, key.name), key)))
             .chain(dynamic_only().map(|key| ((Scope::Broker, key.name), key)))
+            .chain(own_keys().filter(|key| !key.is_read_only()).map(|key| ((Scope::Broker, key.name), key)))
             .collect()
     });
     INDEX.get(&(scope, name)).copied()

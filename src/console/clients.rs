@@ -1,14 +1,17 @@
-//! The metrics that clients push to this broker (KIP-714).
+//! The clients that create the most, and the metrics that clients push to this broker (KIP-714).
 
-use maud::html;
+use maud::{Markup, html};
 use telemetry::clients::{ClientMetric, ClientReport};
+use tools::queries::{self, BusyClient};
 
 use crate::command::Command;
 use crate::failure::Failure;
 use crate::layout::table::{self, Table};
-use crate::layout::{self, View, format, link};
+use crate::layout::{self, Tone, View, format, link};
 use crate::visit::Visit;
 
+/// The number of rows in the list of the clients that create the most.
+const BUSIEST: usize = 15;
 /// The metric columns of the client list, as (title, metric name suffix). If several of a client's metrics have the
 /// suffix, the largest value is shown.
 const SHOWN: [(&str, &str); 3] = [
@@ -17,7 +20,7 @@ const SHOWN: [(&str, &str); 3] = [
     ("Largest lag", "_records_lag_max"),
 ];
 
-pub fn page(visit: &Visit<'_>) -> Result<View, Failure> {
+pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     // The page shows the clients of all users.
     visit.check_describe()?;
     let mut clients = visit.console.clients.as_ref().map(|clients| clients()).unwrap_or_default();
@@ -39,7 +42,22 @@ pub fn page(visit: &Visit<'_>) -> Result<View, Failure> {
         let filter = table::filter(visit.request, "name", &mut clients, |client| client.info.client_id.clone());
         layout::card_with(title, filter, table().paged(visit.request, clients))
     };
-    Ok(View::new("Clients", "Clients", content))
+    let brokers = visit.cluster.broker_ids().await.map_err(queries::ToolError::from)?;
+    let busiest = queries::busiest_clients(&mut visit.cluster, &brokers).await;
+    Ok(View::new("Clients", "Clients", html! { (creations(&busiest[..busiest.len().min(BUSIEST)])) (content) }))
+}
+
+fn creations(clients: &[BusyClient]) -> Markup {
+    let table = Table::<BusyClient>::new("Nothing was created.")
+        .text("Client", |it| html! { (it.client_id) @if it.is_storm { " " (layout::badge(Tone::Warn, "storm")) } })
+        .text("Principal", |it| html! { (it.principal) })
+        .text("Latest address", |it| html! { (it.host) })
+        .wide()
+        .number("Broker", |it| Some(it.broker.into()), |id| id.to_string())
+        .wide()
+        .text("New", |it| html! { (it.what) })
+        .number("Count", |it| Some(it.count), format::number);
+    layout::card("Who created the most in the last ten minutes", table.all(clients))
 }
 
 fn table() -> Table<'static, ClientReport> {

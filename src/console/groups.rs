@@ -1,13 +1,13 @@
 //! Groups, their members and their lag.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
 use maud::{Markup, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
-use tools::queries::{self, DescribedGroup, ListedGroup, Member, PartitionOffset, Subtopology, Tasks};
+use tools::queries::{self, DescribedGroup, GroupWarning, ListedGroup, Member, PartitionOffset, Subtopology, Tasks};
 use web::{Request, StatusCode};
 
 use crate::failure::{self, Failure, or_missing};
@@ -25,6 +25,8 @@ pub struct Row {
     group: ListedGroup,
     pub has_offsets: bool,
     pub lag: Option<i64>,
+    /// The kinds of its warnings.
+    warnings: Vec<String>,
 }
 
 pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
@@ -54,9 +56,15 @@ pub async fn with_lags(
         visit.cluster.missing().add_detail("the lag", &error);
         BTreeMap::new()
     });
+    let coordinators = Vec::from_iter(BTreeSet::from_iter(needed.iter().map(|group| group.coordinator)));
+    let mut kinds = BTreeMap::<String, Vec<String>>::new();
+    for warning in queries::group_warnings(&mut visit.cluster, &coordinators).await {
+        kinds.entry(warning.group).or_default().push(warning.kind);
+    }
     let row = |group: ListedGroup| {
+        let warnings = kinds.remove(&group.name).unwrap_or_default();
         let lag = lags.get(&group.name);
-        Row { group, has_offsets: lag.is_some(), lag: lag.copied().flatten() }
+        Row { group, has_offsets: lag.is_some(), lag: lag.copied().flatten(), warnings }
     };
     groups.into_iter().map(row).collect()
 }
@@ -65,7 +73,7 @@ pub fn table() -> Table<'static, Row> {
     Table::<Row>::new("No groups found.")
         .text("Group", |it| html! { a.name href=(link("/group", &[("name", &it.group.name)])) { (it.group.name) } })
         .by_text(|it| &it.group.name)
-        .text("State", |it| state(&it.group.state))
+        .text("State", |it| html! { (state(&it.group.state)) @for kind in &it.warnings { " " (warning_badge(kind)) } })
         .by_text(|it| &it.group.state)
         .text("Protocol", |it| html! { (it.group.r#type) })
         .by_text(|it| &it.group.r#type)
@@ -84,6 +92,19 @@ fn state(state: &str) -> Markup {
     layout::badge(tone, state)
 }
 
+fn warning_badge(kind: &str) -> Markup {
+    match kind {
+        "lost" => layout::badge(Tone::Bad, "lost records"),
+        "retention" => layout::badge(Tone::Warn, "about to lose records"),
+        other => layout::badge(Tone::Warn, &other.replace('_', " ")),
+    }
+}
+
+fn warning_notice(warning: &GroupWarning) -> Markup {
+    let tone = if warning.kind == "lost" { Tone::Bad } else { Tone::Warn };
+    layout::notice(tone, html! { strong { "The group " (warning.message) } p.quiet { (warning.advice) } })
+}
+
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let (request, name) = (visit.request, visit.required("name")?);
     let view =
@@ -97,6 +118,8 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         Err(error) => return Err(error.into()),
     };
     let rebalances = activity::rebalances(queries::group_events(&mut visit.cluster, &group).await);
+    let mut warnings = queries::group_warnings(&mut visit.cluster, &[group.coordinator]).await;
+    warnings.retain(|warning| warning.group == name);
     let rights = queries::group_rights(&mut visit.cluster, &group).await.unwrap_or_default();
     let needed = &group.offsets[table::needed(request, group.offsets.len())];
     let unread = queries::first_unread_timestamps(visit.connect().await?, needed, LAG_TIMEOUT).await;
@@ -115,6 +138,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let activity = visit.console.activity.lock();
     let assignor = html! { @if !group.assignor.is_empty() { span.quiet { "Assignor " (group.assignor) } } };
     let content = html! {
+        @for warning in &warnings { (warning_notice(warning)) }
         (layout::figures(&figures))
         // Brokers sample committed offsets, which a share group does not have.
         @if !group.group.is_share() { (charts::of_group(&activity, name, committed)) }

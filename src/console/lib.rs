@@ -82,6 +82,7 @@ pub struct Console {
     clients: Option<Clients>,
     changes: Option<Changes>,
     has_mirrors: Arc<dyn Fn() -> bool + Send + Sync>,
+    has_controller: Arc<dyn Fn() -> bool + Send + Sync>,
     activity: Arc<Mutex<Activity>>,
     sessions: Sessions,
     balancing: actions::Balancing,
@@ -106,6 +107,7 @@ impl Console {
             clients: None,
             changes: None,
             has_mirrors: Arc::new(|| false),
+            has_controller: Arc::new(|| true),
             activity: Arc::default(),
             sessions: Sessions::new(),
             balancing: actions::Balancing::default(),
@@ -128,6 +130,11 @@ impl Console {
     /// Sets the callback that tells whether the cluster has a mirror, for the navigation.
     pub fn with_mirrors(self, has_mirrors: Arc<dyn Fn() -> bool + Send + Sync>) -> Self {
         Self { has_mirrors, ..self }
+    }
+
+    /// Sets the callback that tells whether the node knows of an active controller. Without one, its metadata is stale.
+    pub fn with_controller(self, has_controller: Arc<dyn Fn() -> bool + Send + Sync>) -> Self {
+        Self { has_controller, ..self }
     }
 
     /// Sets the history that the charts show.

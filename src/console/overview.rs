@@ -29,14 +29,11 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     let topics = queries::topics(&mut visit.cluster).await?;
     let health = queries::health(&mut visit.cluster, MAX_DISK_USAGE).await;
     let brokers = health.as_ref().map(|health| health.listed_brokers.as_slice()).unwrap_or_default();
-    let running: Vec<_> = brokers.iter().filter(|broker| !broker.is_fenced).collect();
-    let size: Option<i64> = running.iter().map(|broker| broker.log_bytes).sum();
+    let running = brokers.iter().filter(|broker| !broker.is_fenced && !broker.is_unreachable).count();
+    let size: Option<i64> = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.log_bytes).sum();
     let is_known = !brokers.is_empty();
     let figures = layout::figures(&[
-        (
-            "Brokers running",
-            format::known(is_known.then_some(brokers.len()), |all| format!("{} of {all}", running.len())),
-        ),
+        ("Brokers running", format::known(is_known.then_some(brokers.len()), |all| format!("{running} of {all}"))),
         ("Topics", format::count(topics.len())),
         ("Partitions", format::count(topics.iter().map(|topic| topic.partitions).sum())),
         ("On disk", format::known(size.filter(|_| is_known), format::bytes)),
@@ -85,7 +82,7 @@ async fn of_user(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
 
 fn verdict(visit: &Visit<'_>, problems: &[Problem]) -> Markup {
     if problems.is_empty() {
-        let text = html! { h2 { "All is well" } p { "No problems found in brokers, controllers, disks, topics or transactions." } };
+        let text = html! { h2 { "All is well" } p { "No problems found in brokers, controllers, disks, topics, transactions or groups." } };
         return layout::notice(Tone::Good, text);
     }
     let problems: Vec<&Problem> = problems.iter().filter(|problem| !problem.is_summed_up()).collect();
@@ -155,10 +152,10 @@ fn busiest<'a>(activity: &Activity, topics: impl Iterator<Item = &'a str>) -> Ma
 }
 
 fn table(brokers: &[ListedBroker], may_drain: bool) -> Markup {
-    let state = |broker: &ListedBroker| match (broker.is_fenced, broker.log_bytes) {
+    let state = |broker: &ListedBroker| match (broker.is_fenced, broker.is_unreachable) {
         (true, _) => layout::badge(Tone::Bad, "fenced"),
-        (false, None) => layout::badge(Tone::Warn, "silent"),
-        (false, Some(_)) => layout::badge(Tone::Good, "running"),
+        (false, true) => layout::badge(Tone::Warn, "silent"),
+        (false, false) => layout::badge(Tone::Good, "running"),
     };
     let configs = |id: i32| link("/configs", &[("type", "broker"), ("name", &id.to_string())]);
     let drain = |id: i32| link("/drain", &[("broker", &id.to_string())]);

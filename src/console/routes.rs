@@ -36,7 +36,7 @@ pub async fn content(visit: &mut Visit<'_>) -> Option<Result<Content, Failure>> 
         "/groups" => groups::list(visit).await,
         "/group" => groups::page(visit).await,
         "/transactions" => transactions::page(visit).await,
-        "/clients" => clients::page(visit),
+        "/clients" => clients::page(visit).await,
         "/replication" => replication::page(visit).await,
         "/mirrors" => mirrors::list(visit).await,
         "/mirror" => mirrors::page(visit).await,

@@ -1,6 +1,7 @@
 //! Tests of the console's pages against a running broker.
 
 mod activity;
+mod consequences;
 mod groups;
 mod mirrors;
 mod records;

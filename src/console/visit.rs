@@ -142,6 +142,7 @@ async fn connect(console: &Console, login: &Login, timeout: Duration) -> Result<
     let channel = channels.into_iter().nth(login.mechanism).ok_or_else(|| ToolError::Login("log in".to_owned()))?;
     let addresses = Address::parse_list(&console.listener.address).map_err(|it| ToolError::Usage(it.to_string()))?;
     let mut dialer = Dialer::new(channel);
+    dialer.client_id = "ottla-console".to_owned();
     // The commands in remedies and error messages get these options too.
     dialer.origin = client_properties::options(&dialer);
     Ok(Cluster::start(addresses, dialer, timeout).await?)

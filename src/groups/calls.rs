@@ -4,6 +4,7 @@ use model::ErrorCode;
 
 use crate::GroupEvent;
 use crate::consumer::{ApiError, ConsumerGroupHeartbeatResult, DescribedConsumerGroup, NamedPartitions};
+use crate::observe::*;
 use crate::request::*;
 use crate::response::*;
 use crate::share::*;
@@ -64,4 +65,10 @@ machine::calls! {
     StreamsGroupDescribe(StreamsGroupDescribe) -> Result<DescribedStreamsGroup, ApiError>;
     /// The rebalance history of one group: its most recent events, oldest first.
     GroupHistory(GroupHistory) -> Vec<GroupEvent>;
+    /// Whether a group exists, and how many there are.
+    CountGroups(CountGroups) -> GroupCount;
+    /// The members, offsets and recent events of all groups.
+    ObserveGroups(ObserveGroups) -> Vec<ObservedGroup>;
+    /// The member to which a partition is assigned.
+    FindOwner(FindOwner) -> Option<Client>;
 }

@@ -53,7 +53,11 @@ impl Groups {
                 Some(topics) => topics.iter().map(|topic| topic.partitions.len()).sum::<usize>() > MANY,
                 None => state.offsets.of_group(&request.group).is_some_and(|topics| topics.size() > MANY),
             },
-            Request::Heartbeat(_) | Request::GroupHistory(_) => false,
+            Request::ObserveGroups(_) => {
+                state.groups.size() > MANY || state.groups.keys().any(|group| self.has_many(state, group))
+            }
+            Request::FindOwner(request) => self.has_many(state, &request.0),
+            Request::Heartbeat(_) | Request::GroupHistory(_) | Request::CountGroups(_) => false,
         }
     }
 

@@ -37,6 +37,34 @@ pub(crate) const STATIC_MEMBER_RETURNED: &str = "returned as a static member, wi
 /// The placeholder member for events that no member caused.
 pub(crate) const NO_MEMBER: [&str; 3] = [""; 3];
 
+/// How a member came or went.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Movement {
+    Joined,
+    /// It left, and did not say that it had timed out.
+    Left,
+    /// Its session expired, or it did not fetch its assignment.
+    Vanished,
+    /// It was alive, but did not poll within `max.poll.interval.ms`.
+    MissedPoll,
+}
+
+impl Movement {
+    /// Returns `None` for an event that does not change the members.
+    pub(crate) fn of(event: &GroupEvent) -> Option<Self> {
+        /// A part of the reason that Java's consumer gives (KIP-800).
+        const POLL_TIMEOUT: &str = "poll timeout";
+        match event.reason.as_str() {
+            NOT_REVOKED => Some(Self::MissedPoll),
+            SESSION_EXPIRED | NOT_REJOINED | NOT_SYNCED => Some(Self::Vanished),
+            reason if reason.starts_with("left") && reason.contains(POLL_TIMEOUT) => Some(Self::MissedPoll),
+            reason if reason.starts_with("left") => Some(Self::Left),
+            reason if reason.starts_with("joined") || reason.starts_with(STATIC_MEMBER_RETURNED) => Some(Self::Joined),
+            _ => None,
+        }
+    }
+}
+
 /// The events of all groups of a coordinator.
 #[derive(Debug)]
 pub(crate) struct Histories {
@@ -99,6 +127,12 @@ impl Histories {
         let events = numbers.into_iter().flatten().filter_map(|number| self.events.get(number));
         let is_below_limit = numbers.is_none_or(|numbers| numbers.len() < MAX_EVENTS);
         is_below_limit.then_some(&self.start).into_iter().chain(events.map(|(_, event)| event)).cloned().collect()
+    }
+
+    /// Returns the events of a group after a time, oldest first.
+    pub(crate) fn after(&self, group: &str, time: Timestamp) -> Vec<GroupEvent> {
+        let events = self.groups.get(group).into_iter().flatten().filter_map(|number| self.events.get(number));
+        events.map(|(_, event)| event).filter(|event| event.timestamp > time).cloned().collect()
     }
 
     /// Removes and returns the event with this sequence number.

@@ -17,7 +17,7 @@
 //!
 //! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), `offsets/` committed offsets.
 //! `share/` holds share groups (KIP-932), `streams/` streams groups (KIP-1071). `modern/` holds what all groups but
-//! classic ones have in common.
+//! classic ones have in common. [`watch`] finds the groups that need attention.
 //!
 //! Architecture invariant: an event must change each group at most once. Records are applied to the [`State`] only
 //! after the event has been handled, so a second change would not see the first. If a change must be visible within the
@@ -31,6 +31,7 @@ mod event;
 mod history;
 mod manage;
 pub mod modern;
+mod observe;
 mod offsets;
 pub mod protocol;
 mod record;
@@ -45,6 +46,7 @@ pub mod streams;
 #[cfg(test)]
 mod tests;
 mod timers;
+pub mod watch;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,6 +59,7 @@ pub use consumer::RegexRefresh;
 pub use event::*;
 pub use history::GroupEvent;
 use history::{Histories, NOT_REJOINED, NOT_SYNCED, SESSION_EXPIRED};
+pub use observe::{Client, CountGroups, FindOwner, GroupCount, ObserveGroups, ObservedGroup};
 pub use offsets::{CommittedOffset, Offsets};
 pub use record::{BatchKind, Record, RecordError};
 pub use request::*;
@@ -231,6 +234,8 @@ impl Machine for Groups {
             | Request::ListGroups(_)
             | Request::ConsumerGroupDescribe(_)
             | Request::StreamsGroupDescribe(_)
+            | Request::ObserveGroups(_)
+            | Request::FindOwner(_)
             | Request::GroupHistory(_) => true,
             _ => false,
         }
@@ -290,6 +295,9 @@ fn scope(event: &Event) -> Scope {
         | Request::ListGroups(_)
         | Request::ConsumerGroupDescribe(_)
         | Request::StreamsGroupDescribe(_)
+        | Request::CountGroups(_)
+        | Request::ObserveGroups(_)
+        | Request::FindOwner(_)
         | Request::GroupHistory(_) => Scope::Independent,
     }
 }
@@ -359,6 +367,12 @@ impl Groups {
                 out.respond_with(to, request, |it, _| self.describe_streams(state, &it.0))
             }
             Request::GroupHistory(request) => out.respond_with(to, request, |it, _| self.history.of(&it.0)),
+            Request::CountGroups(request) => out.respond_with(to, request, |it, _| GroupCount {
+                exists: state.group(&it.0).is_some(),
+                groups: state.groups.size(),
+            }),
+            Request::ObserveGroups(request) => out.respond_with(to, request, |it, _| self.observe(state, it.0)),
+            Request::FindOwner(request) => out.respond_with(to, request, |it, _| self.find_owner(state, &it)),
         }
     }
 

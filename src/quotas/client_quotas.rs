@@ -94,7 +94,7 @@ impl ClientRates {
     pub fn record(&mut self, quota: ClientQuota<'_>, usage: Option<f64>, now: Timestamp) -> i64 {
         let window = self.window;
         let is_idle = |rate: &mut Rate| rate.is_new(window, now);
-        let Some(rate) = self.rates.get(quota.tags, quota.user, now, Rate::default, is_idle) else { return 0 };
+        let rate = self.rates.get(quota.tags, quota.user, now, Rate::default, is_idle);
         if let Some(value) = usage {
             rate.record(value, window, now);
         }

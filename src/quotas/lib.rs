@@ -13,9 +13,8 @@
 //! sensor that was idle for a whole quota window has no usage to remember, and is evicted when room is needed. (Kafka
 //! keeps idle sensors for an hour, for metrics.)
 //!
-//! [`MAX_SENSORS`] is a soft limit: beyond it, only users with fewer than 1,000 sensors get new ones. A client without
-//! a sensor is not throttled. This is acceptable, because a client can evade a client-id quota even without the cap: it
-//! only has to keep changing its id.
+//! [`MAX_SENSORS`] is a soft limit: beyond it, only users with fewer than 1,000 sensors get new ones. The clients
+//! without a sensor share one, so together they get the quota of one client.
 
 mod client_quotas;
 mod entity;

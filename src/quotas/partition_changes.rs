@@ -50,7 +50,6 @@ impl PartitionChangeQuotas {
         let window = self.window;
         let new_bucket = || TokenBucket::new(quota, window, now);
         let bucket = self.buckets.get(tags, client.user, now, new_bucket, |bucket| bucket.is_full(window, now));
-        let Some(bucket) = bucket else { return Ok(0) };
         bucket.refill(quota, window, now);
         let throttle_ms = bucket.throttle_ms();
         if strictness == Strictness::Strict && throttle_ms > 0 {

@@ -27,6 +27,8 @@ pub(crate) struct Sensors<S> {
     /// The sensor count that triggers the next sweep for idle sensors.
     sweep_at: usize,
     swept: Option<Timestamp>,
+    /// The sensor that all clients share for which there is no room.
+    overflow: Option<S>,
     /// The number of instances that share the limits equally.
     shards: usize,
 }
@@ -39,11 +41,12 @@ impl<S> Default for Sensors<S> {
 
 impl<S> Sensors<S> {
     pub(crate) fn one_of(shards: usize) -> Self {
-        Self { sensors: BTreeMap::new(), by_user: BTreeMap::new(), sweep_at: MIN_SENSORS / shards, swept: None, shards }
+        let sweep_at = MIN_SENSORS / shards;
+        Self { sensors: BTreeMap::new(), by_user: BTreeMap::new(), sweep_at, swept: None, overflow: None, shards }
     }
 
-    /// Returns the sensor with these tags, creating it if needed; `None` if there is no room for it. `is_idle` returns
-    /// true for sensors that can be evicted without losing state.
+    /// Returns the sensor with these tags, creating it if needed, or the shared one if there is no room. `is_idle`
+    /// returns true for sensors that can be evicted without losing state.
     pub(crate) fn get(
         &mut self,
         tags: MetricTags,
@@ -51,7 +54,7 @@ impl<S> Sensors<S> {
         now: Timestamp,
         new: impl FnOnce() -> S,
         is_idle: impl Fn(&mut S) -> bool,
-    ) -> Option<&mut S> {
+    ) -> &mut S {
         if self.sensors.len() >= self.sweep_at && !self.sensors.contains_key(&tags) {
             let soft_limit = MAX_SENSORS / self.shards;
             if self.sensors.len() < soft_limit || self.swept.is_none_or(|swept| now.ms_since(swept) >= SWEEP_MS) {
@@ -60,14 +63,14 @@ impl<S> Sensors<S> {
             let has_reserve = self.by_user.get(&tag(user)).is_none_or(|count| *count < RESERVED_PER_USER / self.shards);
             let limit = if has_reserve { 2 * soft_limit } else { soft_limit };
             if self.sensors.len() >= limit {
-                return None;
+                return self.overflow.get_or_insert_with(new);
             }
         }
         let (sensor, _) = self.sensors.entry(tags).or_insert_with(|| {
             *self.by_user.entry(tag(user)).or_default() += 1;
             (new(), tag(user))
         });
-        Some(sensor)
+        sensor
     }
 
     /// Evicts the idle sensors.

@@ -116,8 +116,9 @@ fn clients_cannot_fill_the_memory_with_client_ids() {
     let record = |quotas: &mut ClientQuotas, id: usize, now| quotas.record(client("", &id.to_string()), 2_000.0, now);
     for id in 0..2 * MAX_SENSORS {
         let throttle_ms = record(&mut quotas, id, Timestamp(0));
-        // Clients beyond the limit get no sensor, so they are not throttled.
-        assert_eq!(throttle_ms, if id < MAX_SENSORS { 10_000 } else { 0 }, "{id}");
+        // Clients beyond the limit share a sensor, so each is throttled for longer than the one before.
+        let sharers = (id + 1).saturating_sub(MAX_SENSORS).max(1) as i64;
+        assert_eq!(throttle_ms, sharers * 20_000 - 10_000, "{id}");
     }
     assert_eq!(quotas.sensors(), MAX_SENSORS);
     // After a whole window, the idle sensors are dropped, which makes room for a new client id.

@@ -2,6 +2,7 @@
 
 mod end_of_mirror;
 mod entry;
+mod forgetting;
 mod listing;
 mod newcomers;
 mod snapshot;
@@ -43,6 +44,8 @@ pub struct Producers {
     verifications: BTreeMap<ProducerId, Verification>,
     /// Unknown producers that were asked to send a batch again. Only the leader has them.
     newcomers: BTreeMap<ProducerId, newcomers::Newcomer>,
+    /// When the log had which end offset, oldest first. Empty unless the broker holds many producers.
+    ends: Vec<forgetting::EndAt>,
     /// The offset after the last batch in this state.
     end_offset: Offset,
 }

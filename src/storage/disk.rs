@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use host::task::Turns;
 
 use crate::log::WriteBack;
+use crate::producer_budget::ProducerBudget;
 use crate::read_errors::ReadErrors;
 use crate::space::Volume;
 
@@ -25,6 +26,8 @@ pub struct Disk {
     pub write_back: WriteBack,
     /// The file system, which other directories may share.
     pub volume: Arc<Volume>,
+    /// The producers of the logs.
+    pub producers: Arc<ProducerBudget>,
     /// A log may have failed, or have files to remove or a cleaner checkpoint to write.
     pub(crate) has_chores: Hint,
     /// A log may have sealed segments to flush.
@@ -52,6 +55,7 @@ impl Default for Disk {
             reads,
             write_back,
             volume: Arc::default(),
+            producers: Arc::default(),
             has_chores,
             has_unflushed,
             has_new_high_watermarks,

@@ -22,6 +22,7 @@ pub mod disk;
 pub mod log;
 pub mod manager;
 pub mod meta_properties;
+pub mod producer_budget;
 mod properties;
 mod read_errors;
 pub mod remains;

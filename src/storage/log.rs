@@ -60,6 +60,7 @@ mod tier;
 mod time_index;
 mod timestamps;
 mod txn_index;
+mod unread;
 mod view;
 mod write_back;
 
@@ -91,6 +92,7 @@ pub use replication::head::Beginning;
 pub use sealed::{SealedSegment, SegmentData};
 pub use timestamps::{TimestampAndOffset, first_record_in};
 pub use txn_index::AbortedTxn;
+pub use unread::Unread;
 pub use write_back::WriteBack;
 
 use crate::disk::Disk;

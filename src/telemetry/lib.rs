@@ -4,6 +4,7 @@
 //! - Requests update [`RequestMetrics`], [`TopicMetrics`], [`ChannelMetrics`] or a [`Counter`], at the cost of a few
 //!   atomic operations. Everything else is read from the node's state at scrape time.
 //! - [`clients`] stores the metrics that clients push.
+//! - [`creations`] counts what each client creates.
 //! - [`activity`] keeps the last hour of the cluster's traffic, for the console.
 //! - [`Page`] writes the collected values in the text format of Prometheus.
 
@@ -11,6 +12,7 @@ pub mod activity;
 mod channel;
 pub mod clients;
 mod counter;
+pub mod creations;
 mod histogram;
 pub mod metrics;
 mod page;

@@ -221,6 +221,8 @@ metrics! {
         "Partitions led by this broker whose replicas are being reassigned.";
     Gauge LATE_TRANSACTIONS "kafka.server:type=ReplicaManager,name=PartitionsWithLateTransactionsCount"
         "Partitions whose oldest open transaction has been idle for transaction.max.timeout.ms plus five minutes.";
+    Gauge PRODUCER_IDS "kafka.server:type=ReplicaManager,name=ProducerIdCount"
+        "Producer ids that the broker holds, counted once in each replica.";
     Counter ISR_SHRINKS "kafka.server:type=ReplicaManager,name=IsrShrinksPerSec" "Replicas that fell out of sync.";
     Counter ISR_EXPANDS "kafka.server:type=ReplicaManager,name=IsrExpandsPerSec" "Replicas that rejoined the ISR.";
 
@@ -343,6 +345,14 @@ metrics! {
     Gauge GROUP_LAG_SUM "kafka_consumergroup_lag_sum" "Sum of the group's lag in a topic.";
     Gauge GROUPS_OMITTED "ottla_consumergroups_omitted"
         "Groups whose offsets and lag are not reported, because the metrics page would be too large.";
+    Gauge GROUP_WARNING "ottla_consumergroup_warning"
+        "1 for a group that needs attention. The kind is stalled, rebalancing, poll_timeout, retention or lost.";
+    Counter CREATED "ottla_created_total" "New producer ids, groups, topics and connections of all clients, by kind.";
+    Gauge CREATED_BY_CLIENT "ottla_created_by_client"
+        "What the ten busiest clients of each kind have created in the last ten minutes, by principal and client id.";
+    Gauge PRODUCER_IDS_BUDGET "ottla_producer_ids_budget" "The producer ids that the broker should hold at most.";
+    Counter PRODUCER_IDS_FORGOTTEN "ottla_producer_ids_forgotten_total" "Producer ids that the budget has expired early.";
+    Counter PRODUCER_IDS_DELAYED "ottla_producer_ids_delayed_total" "First batches of producers that the budget has delayed or refused.";
 
     Counter PROCESS_CPU_SECONDS "process_cpu_seconds_total" "CPU time of the process, in seconds.";
     Gauge PROCESS_RESIDENT_MEMORY "process_resident_memory_bytes" "Resident memory of the process, in bytes.";

@@ -7,7 +7,7 @@ pub mod in_flight;
 pub mod lag;
 pub mod list;
 pub mod seek;
-mod share;
+pub mod share;
 pub mod streams;
 
 use client::cluster::Cluster;

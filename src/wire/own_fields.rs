@@ -3,6 +3,7 @@
 //! To ask for such a field, a client adds an empty field with the same tag to its request ([`request`]). Apache Kafka
 //! ignores the empty field, and other clients ignore tags that they do not know.
 
+mod clients;
 mod healing;
 mod peers;
 mod registry;
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 use bytes::{Bytes, BytesMut};
 use model::Timestamp;
 
+pub use self::clients::*;
 pub use self::healing::*;
 pub use self::peers::*;
 pub use self::registry::*;

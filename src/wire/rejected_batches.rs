@@ -11,14 +11,21 @@ use model::batch::Batch;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use parking_lot::Mutex;
 
-/// The limit on remembered partitions. Entries remain if the client retries on another connection, so all are dropped
-/// when the limit is reached.
+/// The limit on remembered partitions. Entries remain if the client retries on another connection, so the older half
+/// is dropped when the limit is reached. The batches in flight are behind the newer ones.
 const MAX_PARTITIONS: usize = 16_384;
 
 /// For each partition whose last batch on a connection was rejected: the batch that would follow it, and the error.
 /// The caller identifies a partition by any number, such as a hash.
 #[derive(Debug, Default)]
-pub struct RejectedBatches(Mutex<BTreeMap<u64, (Position, ErrorCode)>>);
+pub struct RejectedBatches(Mutex<Rejections>);
+
+#[derive(Debug, Default)]
+struct Rejections {
+    /// Each with the value that `count` had then.
+    by_partition: BTreeMap<u64, (Position, ErrorCode, usize)>,
+    count: usize,
+}
 
 /// A place in the sequence of a producer.
 type Position = (ProducerId, ProducerEpoch, Sequence);
@@ -42,11 +49,11 @@ impl SequenceRange {
 impl RejectedBatches {
     /// Forgets the partition's rejected batch. Returns its error if `batch` directly follows it.
     pub fn take(&self, partition: impl FnOnce() -> u64, batch: SequenceRange) -> Option<ErrorCode> {
-        let mut rejected = self.0.lock();
+        let rejected = &mut self.0.lock().by_partition;
         if rejected.is_empty() {
             return None;
         }
-        let (next, error) = rejected.remove(&partition())?;
+        let (next, error, _) = rejected.remove(&partition())?;
         (next == batch.first).then_some(error)
     }
 
@@ -61,11 +68,29 @@ impl RejectedBatches {
             E::KafkaStorageError,
         ];
         if retried.contains(&error) {
-            let mut rejected = self.0.lock();
-            if rejected.len() >= MAX_PARTITIONS {
-                rejected.clear();
+            let Rejections { by_partition, count } = &mut *self.0.lock();
+            if by_partition.len() >= MAX_PARTITIONS {
+                by_partition.retain(|_, (.., number)| *count - *number <= MAX_PARTITIONS / 2);
             }
-            rejected.insert(partition, (batch.next, error));
+            by_partition.insert(partition, (batch.next, error, *count));
+            *count += 1;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_table_keeps_the_latest_rejections() {
+        let at = |sequence| (ProducerId(1), ProducerEpoch(0), Sequence(sequence));
+        let rejected = RejectedBatches::default();
+        for partition in 0..=MAX_PARTITIONS as u64 {
+            rejected.add(partition, SequenceRange { first: at(0), next: at(1) }, ErrorCode::NotEnoughReplicas);
+        }
+        let error_of = |partition| rejected.take(|| partition, SequenceRange { first: at(1), next: at(2) });
+        assert_eq!(error_of(MAX_PARTITIONS as u64 - 1), Some(ErrorCode::NotEnoughReplicas));
+        assert_eq!(error_of(0), None);
     }
 }

@@ -14,6 +14,7 @@ use wire::Context;
 
 use crate::internal_topics;
 use crate::node::Node;
+use crate::storms::Created;
 
 /// The CreateTopics entry for `name`. An internal topic has its own partition count, replication factor and
 /// configuration. Other topics get this broker's `num.partitions` and `default.replication.factor`. If the broker does
@@ -37,6 +38,9 @@ fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
 pub async fn auto_create(node: &Node, names: &[TopicName], client: Option<&Context>) -> BTreeMap<TopicName, ErrorCode> {
     if names.is_empty() {
         return BTreeMap::new();
+    }
+    if let Some(client) = client {
+        node.storms.count(Created::Topics, client, names.len());
     }
     let topics = names.iter().map(|name| creatable_topic(&node.config(), name)).collect();
     let timeout_ms = node.config().server.request_timeout_ms;

@@ -93,6 +93,7 @@ impl RunningBroker {
         });
         let endpoints = listeners::advertised(&metadata.config(), &bound)?;
         publisher.apply_dynamic(&metadata.published().image);
+        node.storms.producer_ids.configure();
         let (log_dirs, previous_epoch) = (logs.online_ids(), logs.previous_broker_epoch());
         let registration = BrokerRegistration { endpoints, log_dirs, previous_epoch };
         lifecycle::register(&metadata, &controllers, &logs, registration.clone()).await?;
@@ -129,6 +130,8 @@ impl RunningBroker {
         let mut housekeeping = housekeeping.start(tasks);
         housekeeping.extend(replicas.healing.start());
         housekeeping.push(peers.start(tasks));
+        housekeeping.push(node.storms.start());
+        housekeeping.push(node.group_watch.start());
         let cleaner = Cleaner::start(tasks, replicas.clone(), |config| Pools::of(config).cleaner);
         let isr_changes = replicas.isr.start(tasks);
         // Refuse connections until now, so that a TCP probe does not take the broker for ready (KAFKA-14658).
@@ -159,6 +162,8 @@ impl RunningBroker {
         Arc::new(BrokerSources {
             replicas: self.node.replicas.clone(),
             groups: self.node.groups.clone(),
+            group_watch: self.node.group_watch.clone(),
+            storms: self.node.storms.clone(),
             share: self.node.share.clone(),
             metrics: self.node.metrics.clone(),
             lifecycle: self.lifecycle.clone(),

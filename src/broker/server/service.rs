@@ -8,23 +8,42 @@ use controller_server::LIVENESS_CLIENT_ID;
 use model::NodeId;
 use net::{Caller, Callers, Frame, PeerInfo};
 use requests::Connection;
-use telemetry::RequestMetrics;
+use telemetry::{ProducerClient, RequestMetrics};
 
 use crate::apis::{APIS, dispatch};
 use crate::client_quotas::RequestTimer;
 use crate::node::Node;
+use crate::storms::{Created, Storms};
 
 /// The request handler for the broker's listeners.
 pub struct Service(pub Arc<Node>);
 
-impl net::Service for Service {
-    type Connection = Connection;
+/// A connection, which is counted at its first request after the login. Only that tells who the client is.
+pub struct Served {
+    connection: Connection,
+    /// `None` once it has been counted.
+    uncounted: Option<Arc<Storms>>,
+}
 
-    fn connected(&self, peer: PeerInfo) -> Connection {
-        Connection::new(peer, &self.0.config(), &self.0.security.logins, || self.0.security.clone())
+impl Drop for Served {
+    /// Counts a connection that has failed to log in, or has sent nothing.
+    fn drop(&mut self) {
+        let Some(storms) = &self.uncounted else { return };
+        let session = self.connection.session();
+        let client = ProducerClient { client_id: "", address: session.peer, principal: &session.principal };
+        storms.counts(Created::Connections).add(client, 1, host::clock::uptime());
+    }
+}
+
+impl net::Service for Service {
+    type Connection = Served;
+
+    fn connected(&self, peer: PeerInfo) -> Served {
+        let connection = Connection::new(peer, &self.0.config(), &self.0.security.logins, || self.0.security.clone());
+        Served { connection, uncounted: Some(self.0.storms.clone()) }
     }
 
-    fn request_max_bytes(&self, connection: &Connection) -> Option<i32> {
+    fn request_max_bytes(&self, Served { connection, .. }: &Served) -> Option<i32> {
         connection.request_max_bytes()
     }
 
@@ -45,7 +64,7 @@ impl net::Service for Service {
         }
     }
 
-    fn expects_throttle(&self, connection: &Connection) -> bool {
+    fn expects_throttle(&self, Served { connection, .. }: &Served) -> bool {
         connection.expects_throttle
     }
 
@@ -57,17 +76,21 @@ impl net::Service for Service {
         Some(self.0.metrics.requests.clone())
     }
 
-    fn metrics_slot(&self, connection: &Connection) -> Option<usize> {
+    fn metrics_slot(&self, Served { connection, .. }: &Served) -> Option<usize> {
         connection.metrics_slot
     }
 
-    async fn request(&self, connection: &mut Connection, frame: Frame) -> net::RequestOutcome {
+    async fn request(&self, served: &mut Served, frame: Frame) -> net::RequestOutcome {
+        let Served { connection, uncounted } = served;
         connection.metrics_slot = None;
         let Frame { mut bytes, permit } = frame;
         if let Some(outcome) = connection.authenticate(&bytes).await {
             return outcome;
         }
         let Some(context) = connection.decode_header(APIS, &mut bytes) else { return net::RequestOutcome::Close };
+        if let Some(storms) = uncounted.take() {
+            storms.count(Created::Connections, &context, 1);
+        }
         connection.metrics_slot = crate::metrics::request_slot(&context);
         let key = context.key();
         connection.writes.wait_for_turn(key).await;

@@ -1,4 +1,4 @@
-//! The keys that Ottla has in addition to those of Apache Kafka 4.4. DescribeConfigs does not list them.
+//! The keys that Ottla has in addition to those of Apache Kafka 4.4. DescribeConfigs lists only those that are set.
 
 use crate::key::keys;
 use crate::validator::{any, at_least};
@@ -51,4 +51,14 @@ keys! {
         "Time after which a broker that most controllers do not hear from leaves its partitions. If broker.session.timeout.ms is set, this applies only if it is set too.";
     "ottla.broker.replace.after.ms" Long "0" at_least(0), Medium ReadOnly,
         "Time after which the controller moves the replicas of a broker that is down to the others. 0 means never.";
+    "ottla.max.partitions" Long "-1" at_least(-1), Medium ClusterWide,
+        "The most partitions that the cluster may have. Further ones are refused. -1 means no cap.";
+    "ottla.max.groups.per.broker" Long "-1" at_least(-1), Medium ClusterWide,
+        "A broker that coordinates this many groups refuses new ones. -1 means no cap.";
+    "ottla.producer.ids.budget" Long "-1" at_least(-1), Medium ClusterWide,
+        "The producer ids that a broker should hold, counted once in each replica. Near it, idle ones expire early, and clients that leak them are slowed down. -1 means a million, or fewer under a memory limit. 0 turns it off.";
+    "ottla.producer.ids.min.expiration.ms" Long "900000" at_least(1_000), Low ClusterWide,
+        "Time for which a producer must be idle before the budget expires it. Keep it above the producers' delivery.timeout.ms: a later retry may be stored twice.";
+    "ottla.group.stall.ms" Long "180000" at_least(0), Medium ClusterWide,
+        "Time without progress after which a group with members and unread records is reported. 0 turns all warnings about groups off.";
 }

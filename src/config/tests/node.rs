@@ -237,3 +237,13 @@ fn only_dynamic_keys_are_applied_whatever_their_prefix() {
         assert!(config::validate_broker_configs(&changed, &more, true).is_ok(), "{setting} blocks other changes");
     }
 }
+
+#[test]
+fn the_caps_are_off_by_default_and_change_while_a_node_runs() {
+    let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+    assert_eq!((node.guards.max_partitions, node.guards.max_groups), (-1, -1));
+    let set = |value: &str| config::Settings::from([("ottla.max.partitions".to_owned(), value.to_owned())]);
+    assert!(config::validate_broker_configs(&node, &set("many"), false).is_err());
+    let (changed, ignored) = node.with_dynamic(&set("7"), &config::Settings::new()).unwrap();
+    assert_eq!((changed.guards.max_partitions, ignored.len(), changed.dynamic_warnings().len()), (7, 0, 0));
+}

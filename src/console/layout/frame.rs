@@ -39,6 +39,8 @@ pub struct Header<'a> {
     pub has_session: bool,
     pub sees_cluster: bool,
     pub has_mirrors: bool,
+    /// True if the node knows of no active controller, which alone updates the metadata.
+    pub is_stale: bool,
     /// What the page lacks, because a node did not respond.
     pub missing: Vec<String>,
 }
@@ -47,7 +49,17 @@ impl<'a> Header<'a> {
     pub fn of_nobody(console: &'a Console) -> Self {
         let (cluster_id, node_id) = (console.cluster_id.as_str(), console.node_id);
         let (has_mirrors, missing) = ((console.has_mirrors)(), Vec::new());
-        Self { cluster_id, node_id, user: None, has_session: false, sees_cluster: false, has_mirrors, missing }
+        let is_stale = !(console.has_controller)();
+        Self {
+            cluster_id,
+            node_id,
+            user: None,
+            has_session: false,
+            sees_cluster: false,
+            has_mirrors,
+            is_stale,
+            missing,
+        }
     }
 }
 
@@ -80,7 +92,7 @@ pub fn page(header: &Header<'_>, view: &View) -> Page {
                     div.actions { (view.actions) }
                 }
                 (view.tabs)
-                div #missing { (missing(&header.missing)) }
+                div #missing { @if header.is_stale { (stale()) } (missing(&header.missing)) }
                 (view.content)
             }
         }
@@ -104,6 +116,14 @@ fn top(header: &Header<'_>) -> Markup {
             }
         }
     }
+}
+
+fn stale() -> Markup {
+    let text = html! {
+        strong { "This node knows of no active controller." }
+        p { "Leaders, in-sync replicas and the states of brokers are the last that it heard of, and may be wrong." }
+    };
+    notice(Tone::Warn, text)
 }
 
 fn missing(missing: &[String]) -> Markup {

@@ -29,7 +29,10 @@ async fn pages_show_topic_producers_and_rebalance_reasons() {
     write(&mut cluster, "orders", &[("1", "first"), ("2", "second")]).await;
     let (_, page) = get(&console, request("/topic", &[("name", "orders")], None)).await;
     let section = page.split("Who writes").nth(1).unwrap();
-    assert!(section.contains("<td>ottla</td><td class=\"wide\">127.0.0.1</td><td>User:ANONYMOUS</td>"), "{section}");
+    assert!(
+        section.contains("<td>ottla-console</td><td class=\"wide\">127.0.0.1</td><td>User:ANONYMOUS</td>"),
+        "{section}"
+    );
     join_and_leave(&mut cluster).await.unwrap();
     let (_, page) = get(&console, request("/group", &[("name", "billing")], None)).await;
     let section = page.split("Why it rebalanced").nth(1).unwrap();

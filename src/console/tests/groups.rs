@@ -71,3 +71,36 @@ async fn records_in_flight_are_reported_only_to_those_who_may_describe_the_group
     }
     running.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_warning_is_shown_only_to_those_who_may_see_its_group_and_topic() {
+    let (_dir, running, console) = start(&[&SECURED[..], &[("ottla.group.stall.ms", "2000")]].concat()).await;
+    let mut cluster = connect_as(&console, "root").await;
+    write(&mut cluster, "orders", &[("key", "value"); 6]).await;
+    commit(&mut cluster, 1).await;
+    let run = async |command: &str| {
+        let words = Vec::from_iter(command.split(' ').map(str::to_owned));
+        assert!(!tools::queries::run(connect_as(&console, "root").await, &words).await.unwrap().has_failures());
+    };
+    run("topic trim orders --to-offset 4").await;
+    let deadline = host::clock::monotonic().plus_ms(60_000);
+    while tools::queries::group_warnings(&mut cluster, &[1]).await.is_empty() {
+        assert!(host::clock::monotonic() < deadline, "the loss should be reported");
+        host::task::sleep(Duration::from_millis(50)).await;
+    }
+    let loss = "has lost records: offsets 1 to 3 of orders-0";
+    for (path, part) in [("/", loss), ("/group", loss), ("/groups", "lost records"), ("/clients", "User:root")] {
+        let (_, page) = users::as_user(&console, "root", request(path, &[("name", "billing")], None)).await;
+        assert!(page.contains(part), "{path}: {page}");
+    }
+
+    let mut alice = connect_as(&console, "alice").await;
+    assert!(tools::queries::busiest_clients(&mut alice, &[1]).await.is_empty());
+    for resource in ["group:billing", "topic:orders"] {
+        assert!(tools::queries::group_warnings(&mut alice, &[1]).await.is_empty(), "without {resource}");
+        let acl = [("principal", "User:alice"), ("operation", "Describe"), ("resource", resource)];
+        assert_eq!(users::as_user(&console, "root", form("/allow", &acl)).await.0, StatusCode::OK);
+    }
+    assert_eq!(tools::queries::group_warnings(&mut alice, &[1]).await.len(), 1);
+    running.stop().await.unwrap();
+}

@@ -54,7 +54,7 @@ impl Groups {
     }
 
     /// Returns true if members of the group subscribe to the topic.
-    pub(super) fn is_subscribed(&self, id: &str, group: &Group, topic: &str) -> bool {
+    pub(crate) fn is_subscribed(&self, id: &str, group: &Group, topic: &str) -> bool {
         match group {
             Group::Share(_) => false, // It has no committed offsets.
             Group::Classic(_) => self.classic_group(id).is_some_and(|classic| classic.is_subscribed_to(topic)),

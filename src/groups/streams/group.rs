@@ -63,6 +63,11 @@ impl StreamsGroup {
         !self.is_empty() && self.readers.contains_key(topic)
     }
 
+    /// Returns the subtopology that reads a topic.
+    pub(crate) fn reader_of(&self, topic: &str) -> Option<&SubtopologyId> {
+        self.readers.get(topic)
+    }
+
     /// The number of tasks that members hold, in any role.
     pub(super) fn held_tasks(&self) -> usize {
         self.holders.size()

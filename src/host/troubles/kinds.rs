@@ -108,5 +108,10 @@ troubles! {
     Handshake "handshake" WARNING "fails a TLS handshake with itself on",
         "correct its key store or trust store, unless the other nodes have different ones that match";
     IdentityProvider "identity_provider" DEGRADED "cannot renew", RETRIES;
+    Storm "storm" WARNING "sees a storm of new",
+        "have the application reuse its clients and names; see \"Storms\" in docs/health.md";
+    ProducerIds "producer_ids" WARNING "nears or exceeds its budget of producer ids",
+        "have the application reuse its producers, or raise ottla.producer.ids.budget";
+    GroupCap "group_cap" WARNING "refuses new groups", "delete unused groups, or raise ottla.max.groups.per.broker";
     Logged "logged" DEGRADED "keeps logging an error in", "see its log";
 }

@@ -5,7 +5,7 @@ use std::io::{self, IoSlice};
 use std::ops::RangeInclusive;
 
 use model::batch::{Batch, BatchError, Batches, LEADER_EPOCH_AT};
-use model::{LeaderEpoch, Offset, Timestamp};
+use model::{LeaderEpoch, Offset, ProducerId, Timestamp};
 use replication::AppendOrigin;
 use replication::head::{Beginning, Origin};
 use replication::producers::{BatchCheck, ProducerError};
@@ -32,6 +32,8 @@ pub struct LogAppendInfo {
     pub append_time: Timestamp,
     /// True if the producer had sent the batch before: nothing was appended, and the offsets are those of the original.
     pub duplicate: bool,
+    /// On a leader, the producer if the log did not know it before.
+    pub new_producer: Option<ProducerId>,
 }
 
 impl LogAppendInfo {
@@ -78,7 +80,9 @@ impl Log {
             let check = producers.check(info, validated.origin, validated.transaction)?;
             // In the first epoch, no other broker can have lost an earlier batch.
             if validated.origin == AppendOrigin::Client && epoch.0 > 0 {
-                producers.admit(info, epoch, now)?;
+                let admitted = producers.admit(info, epoch, now);
+                self.producers.recount(&producers);
+                admitted?;
             }
             drop(producers);
             if let BatchCheck::Duplicate(written) = check {
@@ -90,6 +94,7 @@ impl Log {
                     log_start_offset: self.start_offset(),
                     append_time: written.timestamp,
                     duplicate: true,
+                    new_producer: None,
                 });
             }
         }
@@ -117,7 +122,11 @@ impl Log {
             slices.push(IoSlice::new(body.unwrap_or_default()));
         }
         let epoch_start = placed.first().map(|batch| (epoch, batch.base));
-        let appended = self.write(&mut writer, &slices, &placed, epoch_start, validated.append_time, now)?;
+        let held = self.producers.held();
+        let mut appended = self.write(&mut writer, &slices, &placed, epoch_start, validated.append_time, now)?;
+        if self.producers.held() > held {
+            appended.new_producer = placed.first().map(|batch| batch.info.producer_id);
+        }
         self.flush_if_many(writer)?;
         Ok(appended)
     }
@@ -288,7 +297,7 @@ impl Log {
 
     fn appended(&self, first_offset: Offset, last_offset: Offset, append_time: Timestamp) -> LogAppendInfo {
         let log_start_offset = self.start_offset();
-        LogAppendInfo { first_offset, last_offset, log_start_offset, append_time, duplicate: false }
+        LogAppendInfo { first_offset, last_offset, log_start_offset, append_time, duplicate: false, new_producer: None }
     }
 }
 

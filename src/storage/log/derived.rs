@@ -68,6 +68,7 @@ impl Derived {
         let last_offset = batch.last_offset();
         if let Some(producers) = &mut self.state.producers {
             update_producers(producers, &mut self.aborted, batch)?;
+            options.disk.producers.bound(producers);
             if batch.next_offset() == options.high_watermark && options.config.is_replicated {
                 self.savepoints.take(producers);
             }

@@ -169,6 +169,7 @@ impl Log {
         let end = LogEnd { end: loaded.end, base, size };
         let (head, durable_head) = head_at_load::heads(&options, loaded.stored_head, loaded.start..loaded.end);
         let is_sealed_dirty = loaded.segments.iter().rev().skip(1).any(|segment| segment.is_dirty());
+        let producers = ProducerState::new(loaded.producers, options.disk.producers.clone());
         let log = Self {
             partition_dir,
             disk: options.disk,
@@ -176,7 +177,7 @@ impl Log {
             view: View::new(Shape { head, segments: loaded.segments.into(), end }, options.high_watermark),
             head_file: HeadFile::new(durable_head),
             epochs: LeaderEpochs::new(loaded.epochs, loaded.epochs_changed),
-            producers: ProducerState::new(loaded.producers),
+            producers,
             writer: Mutex::new(Writer {
                 snapshots: loaded.snapshots,
                 savepoints: loaded.savepoints,

@@ -1,12 +1,14 @@
 //! Lists and expires a log's producers, and checks their transactions.
 
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 use host::sync::{Mutex, MutexGuard};
-use model::{Offset, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
+use model::{Offset, ProducerId, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
 use replication::producers::{ActiveProducer, ProducerError, Producers};
 
 use super::{Log, Writer};
+use crate::producer_budget::ProducerBudget;
 
 /// The producer state of a log. It changes under the writer lock, except when the high watermark advances, which must
 /// not wait for a write.
@@ -14,14 +16,37 @@ use super::{Log, Writer};
 pub(super) struct ProducerState {
     state: Mutex<Producers>,
     first_unstable: AtomicI64,
+    /// The number of producers that `budget` counts for this log.
+    held: AtomicUsize,
+    budget: Arc<ProducerBudget>,
+}
+
+impl Drop for ProducerState {
+    fn drop(&mut self) {
+        self.budget.recount(self.held(), 0);
+    }
 }
 
 impl ProducerState {
-    pub(super) fn new(producers: Producers) -> Self {
-        Self { first_unstable: first_unstable_of(&producers).into(), state: Mutex::new(producers) }
+    pub(super) fn new(mut producers: Producers, budget: Arc<ProducerBudget>) -> Self {
+        budget.fit(&mut producers, 0);
+        budget.recount(0, producers.held());
+        let first_unstable = first_unstable_of(&producers).into();
+        Self { first_unstable, held: producers.held().into(), state: Mutex::new(producers), budget }
     }
 
-    /// Locks the state for a query, or for a change that opens and ends no transaction.
+    pub(super) fn held(&self) -> usize {
+        self.held.load(Ordering::Relaxed)
+    }
+
+    /// Tells the budget if the number of producers has changed. The caller holds the lock of `producers`.
+    pub(super) fn recount(&self, producers: &Producers) {
+        if producers.held() != self.held() {
+            self.budget.recount(self.held.swap(producers.held(), Ordering::Relaxed), producers.held());
+        }
+    }
+
+    /// Locks the state for a query, or for a change that opens and ends no transaction, and keeps the producers.
     pub(super) fn lock(&self) -> MutexGuard<'_, Producers> {
         self.state.lock()
     }
@@ -31,12 +56,14 @@ impl ProducerState {
         let mut producers = self.state.lock();
         let result = change(&mut producers);
         self.first_unstable.store(first_unstable_of(&producers), Ordering::Release);
+        self.recount(&producers);
         result
     }
 
     /// Replaces the state while `publish` replaces the records, and returns their high watermark. Meanwhile the last
     /// stable offset passes no transaction of either state.
     pub(super) fn replace_during(&self, mut new: Producers, publish: impl FnOnce() -> Offset) {
+        self.budget.fit(&mut new, self.held());
         self.change(|producers| {
             self.first_unstable.fetch_min(first_unstable_of(&new), Ordering::AcqRel);
             new.on_high_watermark(publish());
@@ -103,7 +130,30 @@ impl Log {
     pub fn expire_producers(&self, now: Timestamp) -> usize {
         let expiration = self.config.load().producer_expiration_ms;
         let _writer = self.writer.lock();
-        self.producers.lock().expire(now, expiration)
+        self.producers.change(|producers| producers.expire(now, expiration))
+    }
+
+    /// Returns true if the log has the state of a producer.
+    pub fn knows_producer(&self, id: ProducerId) -> bool {
+        self.producers.lock().knows(id)
+    }
+
+    /// Notes the time, by which later calls tell who is idle. If `forgets` is true, also removes the producers that have
+    /// been idle for `idle_ms`, and returns their number. Does nothing while the disk is slow.
+    pub fn age_producers(&self, idle_ms: i64, forgets: bool) -> usize {
+        if self.producers.held() == 0 || self.disk.is_slow() {
+            return 0;
+        }
+        let _writer = self.writer.lock();
+        let uptime = host::clock::uptime();
+        self.producers.change(|producers| {
+            let before = producers.held();
+            producers.note_time(uptime, idle_ms);
+            if forgets {
+                producers.forget_idle(uptime, host::clock::now(), idle_ms);
+            }
+            before - producers.held()
+        })
     }
 
     /// Writes a snapshot of the producer state, which has reached `end`.

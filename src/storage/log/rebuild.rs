@@ -219,6 +219,7 @@ fn replay(producers: &mut Producers, segment: &Segment, upto: Offset) -> io::Res
             is_whole = false;
         } else if let Ok(info) = BatchInfo::of(&batch, 0) {
             producers.append(&info, batch.base_offset());
+            segment.disk().producers.bound(producers);
         }
         Ok(if producers.end_offset() < upto { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
     })?;

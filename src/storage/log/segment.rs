@@ -226,6 +226,10 @@ impl Segment {
         *self.max_timestamp_so_far.lock()
     }
 
+    pub(super) fn disk(&self) -> &crate::disk::Disk {
+        self.files.disk()
+    }
+
     /// Returns true if the time index ends with the largest timestamp, as it does after a roll.
     pub(super) fn has_indexed_max_timestamp(&self) -> bool {
         let newest = self.max_timestamp_so_far();

@@ -36,6 +36,10 @@ enum State {
 }
 
 impl SegmentFiles {
+    pub(super) fn disk(&self) -> &crate::disk::Disk {
+        &self.partition_dir.disk
+    }
+
     pub(super) fn new(partition_dir: &Arc<PartitionDir>, base: Offset, temp_suffix: &'static str) -> Self {
         let watcher = Arc::new(SegmentWatcher { condition: Arc::default(), dir: partition_dir.clone() });
         Self {

@@ -1,6 +1,7 @@
 //! `ottla cluster health`.
 
 mod brokers;
+mod clients;
 pub mod controllers;
 mod damage;
 mod dropped;
@@ -26,6 +27,7 @@ use crate::partition::state::{self, PartitionState};
 use crate::report::{Report, lines};
 use crate::time::parse_duration;
 use crate::txn::hanging::MIN_AGE_MS;
+pub use clients::{BusyClient, GroupWarning, busiest_clients, group_warnings};
 use controllers::START_VOTERS;
 use problem::problem;
 pub use problem::{Problem, Severity};
@@ -39,6 +41,9 @@ pub struct HealthArgs {
     /// Reports transactions that have been open for longer, and so block `read_committed` consumers.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "15m")]
     max_transaction_age: i64,
+    /// Exits with 1 also if there is a warning, such as a stuck consumer.
+    #[arg(long)]
+    fail_on_warnings: bool,
 }
 
 /// The output of `ottla cluster health`.
@@ -52,9 +57,13 @@ pub struct Health {
     pub partitions: usize,
     /// The problems, the worst first. Among equally bad ones, causes come before their effects.
     pub problems: Vec<Problem>,
-    /// What will become a problem unless someone acts, and dropped records. The cluster still counts as healthy.
+    /// What will become a problem unless someone acts, dropped records, and the troubles of groups. The cluster still
+    /// counts as healthy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Problem>,
+    /// The groups that need attention. Each entry also has a warning.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<GroupWarning>,
     /// The committed records that were dropped in the last 24 hours. Each entry also has a warning.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<dropped::DroppedRecords>,
@@ -74,7 +83,8 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
         problems => lines(problems.iter().filter(|problem| !problem.is_summed_up())),
     };
     let warnings = lines(health.warnings.iter().map(|warning| format!("warning: {warning}")));
-    Ok(Report::new(text + &warnings + &lines(&health.repairs), &health).failed_if(!health.is_healthy))
+    let has_failed = !health.is_healthy || (args.fail_on_warnings && !health.warnings.is_empty());
+    Ok(Report::new(text + &warnings + &lines(&health.repairs), &health).failed_if(has_failed))
 }
 
 /// Finds the problems of a cluster, including disks that are more than `max_disk_usage` percent full.
@@ -82,7 +92,7 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
 /// # Errors
 /// The broker does not respond, or the client may not describe the cluster.
 pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, ToolError> {
-    examine(cluster, &HealthArgs { max_disk_usage, max_transaction_age: MIN_AGE_MS }).await
+    examine(cluster, &HealthArgs { max_disk_usage, max_transaction_age: MIN_AGE_MS, fail_on_warnings: false }).await
 }
 
 async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, ToolError> {
@@ -139,13 +149,15 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
                 problems.extend(error.is_transient().then(|| brokers::silent(id, error, &partitions)));
             }
         }
-        listed_brokers.push(ListedBroker::new(broker, &partitions, dirs.and_then(|dirs| dirs.as_ref().ok())));
+        listed_brokers.push(ListedBroker::new(broker, &partitions, dirs));
     }
     if let Some((id, reported)) = active.filter(|(id, _)| !reachable.contains(id)) {
         troubles::add(&format!("controller {id}"), reported, &mut problems, &mut warnings);
     }
     dropped::merge(&mut dropped);
     warnings.extend(dropped.iter().map(dropped::DroppedRecords::warning));
+    let groups = group_warnings(cluster, &reachable).await;
+    warnings.extend(groups.iter().map(GroupWarning::to_problem));
     problems.extend(topic_problems);
     problems.extend(probes::offsets_topic(cluster, &reachable, running.len()).await?);
     // The partitions without a reachable leader have been reported.
@@ -165,6 +177,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
         partitions: partitions.len(),
         problems,
         warnings,
+        groups,
         dropped,
         repairs,
         listed_brokers,

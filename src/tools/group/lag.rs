@@ -86,7 +86,7 @@ async fn share_lags(
 }
 
 /// Returns the committed offsets of each group, with one request to each coordinator.
-async fn committed_offsets<'a>(
+pub async fn committed_offsets<'a>(
     cluster: &mut Cluster,
     groups: &[&'a ListedGroup],
 ) -> Vec<(&'a ListedGroup, Result<BTreeMap<TopicPartition, i64>, ClientError>)> {

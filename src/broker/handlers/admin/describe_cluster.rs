@@ -8,6 +8,7 @@ use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use requests::{BROKERS, CONTROLLERS};
 use share_state::in_flight::InFlightQuery;
+use wire::own_fields::{BusiestClients, GroupWarnings, TaggedFields, UnreadQuery};
 use wire::{Context, Handle, HandlerResponse, own_fields};
 
 use crate::metrics::activity::BrokerReport;
@@ -64,6 +65,7 @@ impl Handle<DescribeClusterRequest> for Node {
                 &Box::pin(BrokerReport::of(&self.replicas, &self.groups, &self.metrics)).await,
             );
         }
+        self.add_client_reports(context, &request.unknown_tagged_fields, &mut response.unknown_tagged_fields).await;
         if let Some(query) = own_fields::get::<InFlightQuery>(&request.unknown_tagged_fields) {
             let rights = self.authorization(context);
             if rights.group(AclOperation::Describe, &query.group) {
@@ -77,7 +79,7 @@ impl Handle<DescribeClusterRequest> for Node {
         {
             let fields = &mut response.unknown_tagged_fields;
             if call.address.is_empty() {
-                own_fields::insert(fields, &registry.answer_tool(call, context.session()).await);
+                own_fields::insert(fields, &registry.answer_tool(call, context).await);
             } else if *context.session().listener == *self.config().listeners.inter_broker
                 && self.authorization(context).cluster(AclOperation::ClusterAction)
             {
@@ -85,10 +87,30 @@ impl Handle<DescribeClusterRequest> for Node {
             }
         }
         if request.unknown_tagged_fields.contains_key(&mirroring::TAG) {
-            let rights = self.authorization(context);
-            let may = |operation| rights.cluster(operation);
-            response.unknown_tagged_fields.extend(self.mirrors.answer(&request.unknown_tagged_fields, &may).await);
+            let answer = self.answer_mirror_order(context, &request.unknown_tagged_fields).await;
+            response.unknown_tagged_fields.extend(answer);
         }
         response.into()
+    }
+}
+
+impl Node {
+    /// Adds what the request asks for about groups and storms.
+    async fn add_client_reports(&self, context: &Context, request: &TaggedFields, response: &mut TaggedFields) {
+        if own_fields::is_requested::<GroupWarnings>(request) {
+            own_fields::insert(response, &self.group_watch.visible_warnings(&self.authorization(context)));
+        }
+        if own_fields::is_requested::<BusiestClients>(request)
+            && self.authorization(context).cluster(AclOperation::Describe)
+        {
+            own_fields::insert(response, &self.storms.busiest());
+        }
+        if own_fields::is_requested::<UnreadQuery>(request)
+            && self.authorization(context).cluster(AclOperation::ClusterAction)
+            && let Some(query) = own_fields::get(request)
+            && let Some(report) = Box::pin(self.group_watch.leader.answer(query)).await
+        {
+            own_fields::insert(response, &report);
+        }
     }
 }

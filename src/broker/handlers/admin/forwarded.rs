@@ -14,6 +14,7 @@ use wire::messages::unregister_controller::{UnregisterControllerRequest, Unregis
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
+use crate::storms::Created;
 
 macro_rules! forwarded {
     ($( $request:ident -> $response:ident; )*) => {
@@ -31,7 +32,6 @@ forwarded! {
     AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse;
     AlterUserScramCredentialsRequest -> AlterUserScramCredentialsResponse;
     CreatePartitionsRequest -> CreatePartitionsResponse;
-    CreateTopicsRequest -> CreateTopicsResponse;
     DeleteTopicsRequest -> DeleteTopicsResponse;
     DescribeQuorumRequest -> DescribeQuorumResponse;
     ElectLeadersRequest -> ElectLeadersResponse;
@@ -39,4 +39,18 @@ forwarded! {
     UnregisterBrokerRequest -> UnregisterBrokerResponse;
     UnregisterControllerRequest -> UnregisterControllerResponse;
     UpdateFeaturesRequest -> UpdateFeaturesResponse;
+}
+
+impl Handle<CreateTopicsRequest> for Node {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: CreateTopicsRequest,
+    ) -> HandlerResponse<CreateTopicsResponse, FileSlice> {
+        if !request.validate_only {
+            let new = request.topics.iter().filter(|topic| self.metadata.topic_id(&topic.name).is_none()).count();
+            self.storms.count(Created::Topics, context, new);
+        }
+        self.controllers.forward(context, request).await
+    }
 }

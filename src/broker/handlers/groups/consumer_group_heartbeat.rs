@@ -39,6 +39,11 @@ impl Handle<ConsumerGroupHeartbeatRequest> for Node {
         if let Err(error) = heartbeat.check(self.groups.assignors()) {
             return error_response(error).into();
         }
+        if heartbeat.member_epoch == 0
+            && let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &heartbeat.group)).await
+        {
+            return error_response(ApiError::code(error)).into();
+        }
         let pending = self.groups.send(&heartbeat.group.clone(), Box::new(heartbeat));
         coordinator_response(pending, move |result| match result {
             Ok(Ok(heartbeat)) => to_response(heartbeat),

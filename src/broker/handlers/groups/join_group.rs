@@ -27,6 +27,10 @@ impl Handle<JoinGroupRequest> for Node {
             Err(ErrorCode::GroupAuthorizationFailed)
         } else if group.is_empty() {
             Err(ErrorCode::InvalidGroupId)
+        } else if member.is_empty()
+            && let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &group)).await
+        {
+            Err(error)
         } else {
             self.groups.send(&group, to_group_request(context, request, reason.clone()))
         };

@@ -1,6 +1,6 @@
 //! OffsetCommit v2 to v10: commits the offsets of a group for partitions that exist.
 
-use coordinator_runtime::coordinator_response;
+use coordinator_runtime::{coordinator_response, coordinator_result};
 use groups::{CommitPartition, CommitTopic, RejectedOffset};
 use indexmap::IndexMap;
 use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
@@ -12,10 +12,14 @@ use model::acl::AclOperation;
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use requests::Authorization;
 use requests::FileSlice;
+use requests::audit::Caller;
 use requests::text::owned_or_none;
 use wire::committed_offsets::OffsetCommit;
 use wire::{Context, Handle, HandlerResponse};
 
+use crate::handlers::audit;
+use crate::handlers::audit::offsets::OutsideCommit;
+use crate::handlers::audit::streaks::continues_streak;
 use crate::node::Node;
 
 impl Handle<OffsetCommit> for Node {
@@ -27,6 +31,10 @@ impl Handle<OffsetCommit> for Node {
         let by_id = context.topics_by_id();
         let (rights, mut errors) = (self.authorization(context), Vec::new());
         if !rights.group(AclOperation::Read, &request.group_id) {
+            if request.generation_id_or_member_epoch < 0 {
+                let denial = requests::audit::denial(model::acl::ResourceType::Group);
+                Caller::of(context).refused(&format!("group {}", request.group_id.as_str()), &denial);
+            }
             let denied = to_response(request.topics, by_id, Err(ErrorCode::GroupAuthorizationFailed));
             return OffsetCommitResponse::default().with_topics(denied).into();
         }
@@ -51,9 +59,7 @@ impl Handle<OffsetCommit> for Node {
             retention_ms: (request.retention_time_ms != -1).then_some(request.retention_time_ms),
             topics,
         };
-        let pending = self.groups.send(&request.group_id, commit);
-        coordinator_response(pending, move |result| {
-            let outcome = result.flatten();
+        let respond = move |outcome| {
             let entries = to_response(requested, by_id, outcome);
             if errors.is_empty() {
                 return OffsetCommitResponse::default().with_topics(entries);
@@ -61,6 +67,29 @@ impl Handle<OffsetCommit> for Node {
             // List unknown and unauthorized partitions first, followed by the coordinator's results.
             errors.extend(entries);
             merge_topics(errors)
+        };
+        if commit.generation >= 0 {
+            let pending = self.groups.send(&request.group_id, commit);
+            return coordinator_response(pending, move |result| respond(result.flatten()));
+        }
+        let is_of_mirror = request.unknown_tagged_fields.contains_key(&mirroring::TAG);
+        let is_streak = continues_streak(context.session(), &commit.group);
+        // Without a cap, only the first commit of a streak has to be counted.
+        if (!is_streak || self.config().guards.max_groups >= 0)
+            && let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &commit.group)).await
+        {
+            return respond(Err(error)).into();
+        }
+        let is_routine = is_of_mirror || is_streak;
+        let audited = OutsideCommit::begin(self, Caller::of(context), &commit, is_routine);
+        let pending = self.groups.send(&request.group_id, commit);
+        if let Err(error) = &pending {
+            return respond(Err(*error)).into();
+        }
+        audit::to_the_end(async move {
+            let outcome = coordinator_result(pending).await.flatten();
+            audited.finish(&outcome).await;
+            respond(outcome)
         })
     }
 }

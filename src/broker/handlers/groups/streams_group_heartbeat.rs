@@ -36,6 +36,11 @@ impl Handle<StreamsGroupHeartbeatRequest> for Node {
             Ok(heartbeat) => heartbeat,
             Err(error) => return error_response(error).into(),
         };
+        if heartbeat.member_epoch == 0
+            && let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &heartbeat.group)).await
+        {
+            return error_response(ApiError::code(error)).into();
+        }
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let (pending, context) = (self.groups.send(&heartbeat.group.clone(), Box::new(heartbeat)), context.clone());
         coordinator_response(pending, move |result| match result {

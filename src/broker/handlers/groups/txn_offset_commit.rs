@@ -40,6 +40,12 @@ impl Handle<TxnOffsetCommitRequest> for Node {
         if topics.is_empty() {
             return response(context, merge_topics(responses)).into();
         }
+        if request.generation_id_or_member_epoch < 0
+            && let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &request.group_id)).await
+        {
+            responses.extend(to_response(requested, by_id, Err(error)));
+            return response(context, merge_topics(responses)).into();
+        }
         let producer = ProducerIdAndEpoch { id: request.producer_id, epoch: request.producer_epoch };
         let pending = match self.verify_commit(context, &request.group_id, &request.transactional_id, producer).await {
             Err(error) => Err(error),

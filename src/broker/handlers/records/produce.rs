@@ -96,6 +96,13 @@ impl Handle<ProduceRequest> for Node {
                             }
                             _ => Ok(()),
                         };
+                        let admitted = match &led {
+                            Ok(led) if self.storms.producer_ids.is_tight() => {
+                                let records = partition.records.as_deref().unwrap_or_default();
+                                Box::pin(self.storms.admit_batch(context, led, records)).await
+                            }
+                            _ => Ok(()),
+                        };
                         let turn = match &led {
                             Ok(led) => led.write_turn().await,
                             Err(_) => None,
@@ -105,6 +112,7 @@ impl Handle<ProduceRequest> for Node {
                             let transaction = verified.take(at)?;
                             let led = (led?, turn.ok_or(ErrorCode::NotLeaderOrFollower)?);
                             schemas?;
+                            admitted?;
                             self.append(context, led, acks, partition, transaction)
                         })
                     }
@@ -239,6 +247,9 @@ impl Node {
         }
         let params = AppendParams { acks_all: acks == -1, allows_zstd: context.knows_zstd(), transaction };
         let append_result = self.replicas.append(&turn, &partition, &data.records.unwrap_or_default(), params)?;
+        if let Some(id) = append_result.appended.new_producer {
+            self.storms.count_producer(context, id);
+        }
         Ok((partition, append_result))
     }
 

@@ -36,6 +36,11 @@ impl Handle<ShareGroupHeartbeatRequest> for Node {
         if let Err(error) = heartbeat.check() {
             return error_response(error).into();
         }
+        if heartbeat.member_epoch == 0
+            && let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &heartbeat.group)).await
+        {
+            return error_response(ApiError::code(error)).into();
+        }
         let pending = self.groups.send(&heartbeat.group.clone(), Box::new(heartbeat));
         let rebalances = self.groups.share_rebalances.clone();
         coordinator_response(pending, move |result| {

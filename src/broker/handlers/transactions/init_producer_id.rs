@@ -42,6 +42,9 @@ impl Handle<InitProducerIdRequest> for Node {
         }
         let Some(id) = request.transactional_id else {
             let allocated = self.transactions.producer_ids.next().await;
+            if allocated.is_ok_and(|id| self.storms.count_producer(context, id)) {
+                self.storms.producer_ids.wait_for_queue().await;
+            }
             return respond(allocated.map(|id| ProducerIdAndEpoch { id, epoch: ProducerEpoch(0) })).into();
         };
         let init = InitProducerId {
@@ -50,7 +53,11 @@ impl Handle<InitProducerIdRequest> for Node {
             expected: (expected.id != ProducerId::NONE).then_some(expected),
         };
         let context = context.clone();
+        let storms = self.storms.clone();
         coordinator_response(self.transactions.send(&id, init), move |result| {
+            if let Ok(Ok(producer)) = &result {
+                storms.count_producer(&context, producer.id);
+            }
             respond(match result {
                 Ok(result) => result.map_err(|error| client_error(&context, error)),
                 Err(error) => Err(error),

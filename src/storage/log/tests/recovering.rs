@@ -326,3 +326,24 @@ fn the_remains_of_a_killed_replica_have_the_epochs_that_it_has_not_stored() {
         Vec::from_iter(log.leader_epochs().entries())
     );
 }
+
+#[test]
+fn a_recovery_brings_back_no_more_producers_than_the_budget() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, LogConfig::default());
+    for id in 0..500 {
+        let appended = log.append_as_leader(&check(batch(&["x"], NOW, idempotent(&[], id, 0, 0))), EPOCH, NOW);
+        assert_eq!(appended.unwrap().new_producer, Some(ProducerId(id)));
+    }
+    let disk = log.disk().clone();
+    assert_eq!(disk.producers.held(), 500);
+    drop(log);
+    assert_eq!(disk.producers.held(), 0);
+
+    disk.producers.set(40, 20, 1_000);
+    let options = OpenOptions { disk: disk.clone(), ..OpenOptions::new(dir.path(), LogConfig::default()) };
+    let log = Log::open(options, NOW).unwrap();
+    assert!((40..=50).contains(&disk.producers.held()), "{}", disk.producers.held());
+    let retry = log.append_as_leader(&check(batch(&["x"], NOW, idempotent(&[], 470, 0, 0))), EPOCH, NOW).unwrap();
+    assert!(retry.duplicate && retry.new_producer.is_none());
+}

@@ -134,3 +134,23 @@ fn a_future_log_that_diverges_below_the_start_offset_is_copied_again() {
     future.copy_from(&current, 1 << 20, NOW).unwrap();
     assert_eq!((future.start_offset(), future.end_offset()), (Offset(1), Offset(3)));
 }
+
+#[test]
+fn the_used_retention_reaches_100_when_a_segment_is_deleted() {
+    let by_time = LogConfig { retention_ms: 1_000, ..small() };
+    let by_size = LogConfig { retention_ms: -1, retention_bytes: 3_000, ..small() };
+    for config in [by_time, by_size] {
+        let dir = tempfile::tempdir().unwrap();
+        let log = unclean(&dir, config);
+        let mut now = NOW;
+        let mut used = Vec::new();
+        while log.start_offset() == Offset(0) {
+            append(&log, &["value"]);
+            now = now.plus_ms(7);
+            used.push(log.retention_used(Offset(0), now));
+            log.enforce_retention(now).unwrap();
+        }
+        assert!(used.is_sorted() && used[used.len() - 2] < 100 && used[used.len() - 2] > 90, "{used:?}");
+        assert_eq!((used[0], used.last()), (0, Some(&100)));
+    }
+}

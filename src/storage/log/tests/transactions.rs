@@ -195,3 +195,16 @@ fn a_truncation_keeps_a_transaction_open_that_began_below_the_log_start() {
         assert_eq!(aborted(&log, 0, 3), [(1, 0, 2, 3)]);
     }
 }
+
+#[test]
+fn markers_and_aborted_records_are_not_unread() {
+    use crate::log::Unread;
+
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, small());
+    append_transactions(&log);
+    let unread = |from, upto| log.first_unread(Offset(from)..Offset(upto)).unwrap();
+    assert_eq!(unread(0, 8), Unread::At(Offset(1)));
+    assert_eq!(unread(2, 8), Unread::At(Offset(7)));
+    assert_eq!(unread(2, 7), Unread::NoneBefore(Offset(7)));
+}

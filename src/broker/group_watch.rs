@@ -1,0 +1,254 @@
+//! Watches the groups that this broker coordinates, for health, the console and the metrics.
+//!
+//! [`groups::watch`] decides. This module feeds it with the coordinators' state and with the answers of the partitions'
+//! leaders, which `leader.rs` gives.
+
+mod leader;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use client::{Address, Pool};
+use coordinator_runtime::coordinator_result;
+use groups::watch::{Finding, Kind, Question, Round, Watch};
+use groups::{FindOwner, ObserveGroups, ObservedGroup};
+use host::task::{JoinSet, Worker};
+use kafka_protocol::messages::DescribeClusterRequest;
+use model::acl::{AclOperation, ResourceType};
+use model::{NodeId, Timestamp};
+use replicas::ReplicaManager;
+use requests::Authorization;
+use wire::own_fields::{self, GroupWarning, GroupWarnings, UnreadAnswer, UnreadPosition, UnreadQuery, UnreadReport};
+
+use crate::groups::GroupCoordinators;
+use crate::peers::Connector;
+use leader::Leader;
+
+/// The bounds of the time between two rounds, which is a tenth of `ottla.group.stall.ms`.
+const MIN_INTERVAL_MS: u64 = 200;
+const MAX_INTERVAL_MS: u64 = 10_000;
+/// The time that a leader has to answer, and the positions that it is asked for at once.
+const TIMEOUT: Duration = Duration::from_secs(3);
+const POSITIONS: usize = 20_000;
+/// Further warnings are only counted. The worst kinds come first.
+const MAX_WARNINGS: usize = 1_000;
+/// The most new warnings that a round logs.
+const MAX_LOGGED: usize = 10;
+/// A longer name of a group is cut.
+const MAX_NAME_BYTES: usize = 1_000;
+
+/// The watch of a broker.
+pub struct GroupWatch {
+    replicas: Arc<ReplicaManager>,
+    groups: Arc<GroupCoordinators>,
+    pool: Arc<Pool>,
+    pub leader: Leader,
+    latest: ArcSwap<GroupWarnings>,
+}
+
+impl GroupWatch {
+    pub fn new(replicas: Arc<ReplicaManager>, groups: Arc<GroupCoordinators>, connector: &Connector) -> Self {
+        let pool = Arc::new(connector.pool("group-watch"));
+        Self { leader: Leader::new(replicas.clone()), replicas, groups, pool, latest: ArcSwap::default() }
+    }
+
+    /// Returns the warnings of the latest round.
+    pub fn warnings(&self) -> Arc<GroupWarnings> {
+        self.latest.load_full()
+    }
+
+    /// Returns the warnings about the groups and topics that a client may describe.
+    pub fn visible_warnings(&self, rights: &Authorization) -> GroupWarnings {
+        let mut visible = GroupWarnings::clone(&self.warnings());
+        let sees = |kind, name: &str| rights.lists(AclOperation::Describe, kind, name);
+        visible.warnings.retain(|it| {
+            sees(ResourceType::Group, &it.group) && (it.topic.is_empty() || sees(ResourceType::Topic, &it.topic))
+        });
+        if visible.omitted > 0 && !rights.cluster(AclOperation::Describe) {
+            visible.omitted = 0;
+        }
+        visible
+    }
+
+    /// Starts the task.
+    pub fn start(self: &Arc<Self>) -> Worker {
+        let this = self.clone();
+        Worker::restarted("group watch", move |stop| {
+            let this = this.clone();
+            async move {
+                tokio::select! {
+                    biased;
+                    () = stop.wait() => {}
+                    () = this.run() => {}
+                }
+            }
+        })
+    }
+
+    async fn run(&self) {
+        let mut watch = Watch::default();
+        let mut events_after = Timestamp(0);
+        loop {
+            let stall_ms = self.replicas.metadata.config().guards.group_stall_ms;
+            let mut findings = Vec::new();
+            if stall_ms == 0 {
+                watch = Watch::default();
+            } else {
+                let now = host::clock::now();
+                findings = self.round(&mut watch, events_after, stall_ms).await;
+                // The rounds overlap, so that no event falls between two.
+                events_after = now.plus_ms(-1_000);
+            }
+            self.publish(findings).await;
+            let interval_ms = match stall_ms.unsigned_abs() {
+                0 => MAX_INTERVAL_MS,
+                stall_ms => (stall_ms / 10).clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS),
+            };
+            host::task::sleep(Duration::from_millis(interval_ms)).await;
+        }
+    }
+
+    async fn round(&self, watch: &mut Watch, events_after: Timestamp, stall_ms: i64) -> Vec<Finding> {
+        let groups = self.observe(events_after).await;
+        if groups.is_empty() {
+            *watch = Watch::default();
+            return Vec::new();
+        }
+        let questions = host::task::cpu_bound(async { watch.questions(&groups) }).await;
+        let answers = self.ask(questions).await;
+        let may_have_lost = answers.iter().any(|(question, answer)| question.offset < answer.start);
+        let afterwards = if may_have_lost { self.observe(Timestamp(i64::MAX)).await } else { Vec::new() };
+        let round = Round {
+            groups: &groups,
+            groups_afterwards: &afterwards,
+            answers: &answers,
+            uptime: host::clock::uptime(),
+            now: host::clock::now(),
+            stall_ms,
+        };
+        host::task::cpu_bound(async { watch.update(&round) }).await
+    }
+
+    /// Leaves out the groups of coordinators that are loading.
+    async fn observe(&self, events_after: Timestamp) -> Vec<ObservedGroup> {
+        let mut groups = Vec::new();
+        for pending in self.groups.send_to_all(&ObserveGroups(events_after)) {
+            // A coordinator may be stuck in its disk.
+            if let Ok(Ok(observed)) = host::task::timeout(TIMEOUT, coordinator_result(pending)).await {
+                groups.extend(observed);
+            }
+        }
+        groups
+    }
+
+    /// Asks all leaders at once. Those that run Apache Kafka or an earlier release give no answer.
+    async fn ask(&self, questions: BTreeSet<Question>) -> BTreeMap<Question, UnreadAnswer> {
+        let metadata = &self.replicas.metadata;
+        let published = metadata.published();
+        let mut by_leader = BTreeMap::<NodeId, Vec<(Question, UnreadPosition)>>::new();
+        for question in questions {
+            let Some(topic) = published.image.topic(&question.at.topic) else { continue };
+            let Some(partition) = topic.partitions.get(&question.at.partition) else { continue };
+            let position = UnreadPosition {
+                topic_id: topic.id,
+                partition: question.at.partition,
+                offset: question.offset,
+                searches: question.searches,
+                ..UnreadPosition::default()
+            };
+            by_leader.entry(partition.leader).or_default().push((question, position));
+        }
+        let mut calls = JoinSet::new();
+        for (node, asked) in by_leader {
+            let Some((host, port)) = metadata.address_of(node, &metadata.config().listeners.inter_broker) else {
+                continue;
+            };
+            let source = match node == metadata.id() {
+                true => Source::Here(self.leader.clone()),
+                false => Source::Peer(self.pool.clone(), Address { node, host, port }),
+            };
+            calls.spawn(source.ask_all(asked));
+        }
+        let mut answers = BTreeMap::new();
+        while let Some(answered) = calls.join_next().await {
+            answers.extend(answered.unwrap_or_default());
+        }
+        answers
+    }
+
+    async fn publish(&self, findings: Vec<Finding>) {
+        let omitted = i32::try_from(findings.len().saturating_sub(MAX_WARNINGS)).unwrap_or(i32::MAX);
+        let before = self.warnings();
+        let known = BTreeSet::from_iter(before.warnings.iter().map(|it| (&it.group, &it.kind)));
+        let mut warnings = Vec::new();
+        let mut logged = 0;
+        for mut finding in findings.into_iter().take(MAX_WARNINGS) {
+            if let Some((at, _)) = &finding.position {
+                let owner = self.groups.send(&finding.group, FindOwner(finding.group.clone(), at.clone()));
+                finding.client = coordinator_result(owner).await.ok().flatten();
+            }
+            let warning = to_warning(finding);
+            if logged < MAX_LOGGED && !known.contains(&(&warning.group, &warning.kind)) {
+                logged += 1;
+                tracing::warn!(group = ?warning.group, what = ?warning.message, "a group needs attention");
+            }
+            warnings.push(warning);
+        }
+        self.latest.store(Arc::new(GroupWarnings { warnings, omitted, ..GroupWarnings::default() }));
+    }
+}
+
+/// A leader.
+enum Source {
+    Here(Leader),
+    Peer(Arc<Pool>, Address),
+}
+
+impl Source {
+    async fn ask_all(self, asked: Vec<(Question, UnreadPosition)>) -> Vec<(Question, UnreadAnswer)> {
+        let mut answered = Vec::new();
+        for chunk in asked.chunks(POSITIONS) {
+            let positions = chunk.iter().map(|(_, position)| position.clone()).collect();
+            let Some(report) = self.ask(UnreadQuery { positions, ..UnreadQuery::default() }).await else { break };
+            let questions = chunk.iter().map(|(question, _)| question.clone());
+            answered.extend(questions.zip(report.answers).filter(|(_, answer)| answer.is_known));
+        }
+        answered
+    }
+
+    async fn ask(&self, query: UnreadQuery) -> Option<UnreadReport> {
+        match self {
+            Self::Here(leader) => leader.answer(query).await,
+            Self::Peer(pool, address) => {
+                let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&query));
+                own_fields::get(&pool.call(address, &request, TIMEOUT).await.ok()?.unknown_tagged_fields)
+            }
+        }
+    }
+}
+
+fn to_warning(Finding { group, kind, mut message, position, client }: Finding) -> GroupWarning {
+    match &client {
+        Some(client) => message += &format!(" (client {} at {})", client.id, client.host),
+        None if kind == Kind::Stalled => message += " (no member has the partition)",
+        None => {}
+    }
+    let client = client.unwrap_or_default();
+    let mut warning = GroupWarning {
+        group: model::cut(&group, MAX_NAME_BYTES).to_owned(),
+        kind: kind.name().to_owned(),
+        message,
+        advice: kind.advice().to_owned(),
+        client_id: client.id,
+        host: client.host,
+        ..GroupWarning::default()
+    };
+    if let Some((at, offset)) = position {
+        warning.topic = at.topic.to_string();
+        warning.partition = at.partition;
+        warning.offset = offset;
+    }
+    warning
+}

@@ -1,0 +1,208 @@
+//! Keeps the producer state of a broker within `ottla.producer.ids.budget`.
+//!
+//! | the broker holds | what happens |
+//! |---|---|
+//! | over an eighth | the logs note the time, to tell later who is idle |
+//! | over half | producers expire after `ottla.producer.ids.min.expiration.ms` |
+//! | over three quarters | clients that make a storm get new producers only as fast as the last quarter can expire |
+//!
+//! No producer is forgotten sooner than that, so the retries of all clients are still recognized. Clients that make no
+//! storm are never delayed, even above the budget.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use host::clock::{Instant, monotonic};
+use host::troubles::{Held, Trouble};
+use model::{ErrorCode, ProducerId};
+use parking_lot::Mutex;
+use replicas::ReplicaManager;
+use telemetry::Counter;
+
+/// The default budget, and the share of a memory limit that it may take, at this size of a producer.
+const DEFAULT_BUDGET: u64 = 1_000_000;
+const MEMORY_SHARE: u64 = 10;
+const PRODUCER_BYTES: u64 = 256;
+/// The sweeps within the shortened expiration.
+const SWEEPS: u64 = 8;
+/// A request waits at most this long for its turn.
+const MAX_WAIT: Duration = Duration::from_secs(1);
+/// Turns are saved up for this long, because a sleep lasts longer than one of them.
+const SAVED_TURNS: Duration = Duration::from_millis(20);
+/// The number of ids in each generation of [`Recent`].
+const RECENT_IDS: usize = 20_000;
+/// The warning stays for this long after a sweep has ended its cause.
+const WARNED_MS: u64 = 10 * 60 * 1_000;
+
+/// The budget of a broker.
+pub struct ProducerIds {
+    replicas: Arc<ReplicaManager>,
+    default_budget: u64,
+    is_tight: AtomicBool,
+    recent: Mutex<Recent>,
+    /// When the next producer of a storm may write.
+    next_turn: Mutex<Instant>,
+    pub forgotten: Counter,
+    pub delayed: Counter,
+}
+
+/// The latest new ids, so that a producer is counted once and not for each of its partitions.
+#[derive(Default)]
+struct Recent {
+    newer: BTreeSet<ProducerId>,
+    older: BTreeSet<ProducerId>,
+}
+
+/// The state of the periodic task.
+#[derive(Default)]
+pub(super) struct Sweeper {
+    swept: Option<Instant>,
+    over_half: Option<Instant>,
+    warning: Option<Held>,
+}
+
+impl ProducerIds {
+    pub(super) fn new(replicas: Arc<ReplicaManager>) -> Self {
+        let fitting = host::limits::memory().map_or(u64::MAX, |limit| limit / MEMORY_SHARE / PRODUCER_BYTES);
+        Self {
+            replicas,
+            default_budget: DEFAULT_BUDGET.min(fitting),
+            is_tight: AtomicBool::new(false),
+            recent: Mutex::default(),
+            next_turn: Mutex::new(monotonic()),
+            forgotten: Counter::default(),
+            delayed: Counter::default(),
+        }
+    }
+
+    /// Returns the number of producers in all logs.
+    pub fn held(&self) -> usize {
+        self.replicas.logs.dirs().map(|dir| dir.disk().producers.held()).sum()
+    }
+
+    /// Returns the budget; `None` if it is turned off.
+    pub fn budget(&self) -> Option<usize> {
+        match self.replicas.metadata.config().guards.producer_ids_budget {
+            0 => None,
+            ..0 => usize::try_from(self.default_budget).ok(),
+            budget => usize::try_from(budget).ok(),
+        }
+    }
+
+    fn idle_ms(&self) -> i64 {
+        self.replicas.metadata.config().guards.producer_ids_min_expiration_ms
+    }
+
+    /// Tells the log directories of the budget. Call it before their logs are loaded.
+    pub fn configure(&self) {
+        let budget = self.budget().unwrap_or(usize::MAX);
+        let half_of_share = budget / 2 / self.replicas.logs.dirs().count().max(1);
+        for dir in self.replicas.logs.dirs() {
+            dir.disk().producers.set(budget, half_of_share, self.idle_ms());
+        }
+    }
+
+    /// Returns true while the new producers of a storm must take turns.
+    pub fn is_tight(&self) -> bool {
+        self.is_tight.load(Relaxed)
+    }
+
+    fn update_tightness(&self) {
+        let is_tight = self.budget().is_some_and(|budget| self.held() >= budget / 4 * 3);
+        // Every Produce request reads this, so leave the cache line alone if possible.
+        if is_tight != self.is_tight() {
+            self.is_tight.store(is_tight, Relaxed);
+        }
+    }
+
+    /// Notes a producer that is new to a partition or to the cluster. Returns false if it was noted lately.
+    pub(super) fn note(&self, id: ProducerId) -> bool {
+        self.update_tightness();
+        let mut recent = self.recent.lock();
+        if recent.newer.len() >= RECENT_IDS {
+            recent.older = std::mem::take(&mut recent.newer);
+        }
+        recent.newer.insert(id) && !recent.older.contains(&id)
+    }
+
+    /// Waits until a storm may add a producer to a partition.
+    pub(super) async fn take_turn(&self) -> Result<(), ErrorCode> {
+        let Some(budget) = self.budget() else { return Ok(()) };
+        self.delayed.increment();
+        // A producer stays until a sweep has noted it, for the expiration, and until the next sweep.
+        let idle_ms = self.idle_ms().unsigned_abs();
+        let stay = Duration::from_millis(idle_ms + 2 * (idle_ms / SWEEPS)) + 2 * super::TICK;
+        let interval = stay / u32::try_from(budget / 4).unwrap_or(u32::MAX).max(1);
+        let now = monotonic();
+        let wait = {
+            let mut next_turn = self.next_turn.lock();
+            let turn = (*next_turn).max(now.minus(SAVED_TURNS));
+            let wait = turn.duration_since(now);
+            if wait <= MAX_WAIT {
+                *next_turn = turn.plus(interval);
+            }
+            wait
+        };
+        if !wait.is_zero() {
+            host::task::sleep(wait.min(MAX_WAIT)).await;
+        }
+        if wait <= MAX_WAIT { Ok(()) } else { Err(ErrorCode::NotEnoughReplicas) }
+    }
+
+    /// Delays the InitProducerId of a storm while its batches have to wait.
+    pub async fn wait_for_queue(&self) {
+        let wait = self.next_turn.lock().duration_since(monotonic());
+        if self.is_tight() && !wait.is_zero() {
+            host::task::sleep(wait.min(MAX_WAIT)).await;
+        }
+    }
+}
+
+impl Sweeper {
+    /// Does what is due. `busiest` describes the client with the most new ids.
+    pub(super) async fn run(&mut self, ids: &ProducerIds, busiest: Option<String>) {
+        ids.configure();
+        ids.update_tightness();
+        let Some(budget) = ids.budget() else {
+            *self = Self::default();
+            return;
+        };
+        let held = ids.held();
+        let idle_ms = ids.idle_ms();
+        let is_over_half = held > budget / 2;
+        if is_over_half {
+            self.over_half = Some(monotonic());
+        }
+        if self.over_half.is_some_and(|at| at.elapsed_ms() < WARNED_MS) {
+            let busiest = busiest.map(|client| format!("; the most are {client}")).unwrap_or_default();
+            let cause = format!(
+                "it holds {held} of {budget}, and above half expires them after {} s{busiest}",
+                idle_ms / 1_000
+            );
+            if self.warning.is_none() {
+                tracing::warn!(?cause, "the broker nears its budget of producer ids");
+            }
+            Trouble::ProducerIds.keep(&mut self.warning, "", cause);
+        } else {
+            self.warning = None;
+        }
+        let is_due = self.swept.is_none_or(|at| at.elapsed_ms() >= idle_ms.unsigned_abs() / SWEEPS);
+        if !is_due || held <= budget / 8 {
+            return;
+        }
+        self.swept = Some(monotonic());
+        let logs = ids.replicas.logs.clone();
+        let sweep = move || {
+            let all = logs.all().into_iter().map(|(_, log)| log);
+            all.map(|log| log.age_producers(idle_ms, is_over_half)).sum::<usize>()
+        };
+        let forgotten = host::task::blocking(sweep).await.unwrap_or(0);
+        ids.update_tightness();
+        if forgotten > 0 {
+            ids.forgotten.add(forgotten as u64);
+            tracing::info!(forgotten, held = ids.held(), budget, idle_ms, "idle producer ids have expired early");
+        }
+    }
+}

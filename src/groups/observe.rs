@@ -1,0 +1,140 @@
+//! Queries with which the broker watches its groups, and caps their number.
+
+use model::{PartitionIndex, Timestamp, TopicName, TopicPartition};
+
+use crate::modern::{GroupMember, Membership};
+use crate::protocol::ConsumerProtocolAssignment;
+use crate::streams::tasks::{Role, TaskId};
+use crate::{CommittedOffset, Group, GroupEvent, GroupId, Groups, Map, State};
+
+/// Asks whether a group exists, and how many groups its coordinator has.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CountGroups(pub String);
+
+/// The reply to [`CountGroups`]. It includes groups whose records are not committed yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupCount {
+    /// True if the group exists.
+    pub exists: bool,
+    /// The number of groups.
+    pub groups: usize,
+}
+
+/// Asks for all groups of a coordinator, with their events after this time.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ObserveGroups(pub Timestamp);
+
+/// A group as [`crate::watch`] needs it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ObservedGroup {
+    /// The group id.
+    pub id: GroupId,
+    /// The members.
+    pub members: Vec<Client>,
+    /// The generation, or the group epoch.
+    pub epoch: i32,
+    /// The shortest rebalance timeout of the members. Consumers send their `max.poll.interval.ms`.
+    pub rebalance_timeout_ms: Option<i32>,
+    /// The committed offsets. If the group has members, only in the topics that they subscribe to.
+    pub offsets: Vec<(TopicName, Map<PartitionIndex, CommittedOffset>)>,
+    /// The recent events, oldest first.
+    pub events: Vec<GroupEvent>,
+}
+
+/// What stays the same when a member leaves and joins again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Client {
+    /// The `client.id`.
+    pub id: String,
+    /// The address.
+    pub host: String,
+}
+
+/// Asks for the member of a group to which a partition is assigned.
+#[derive(Clone, Debug, PartialEq)]
+pub struct FindOwner(pub GroupId, pub TopicPartition);
+
+impl Client {
+    pub(crate) fn new(id: &str, host: &str) -> Self {
+        const MAX_BYTES: usize = 200;
+        Self { id: model::cut(id, MAX_BYTES).to_owned(), host: host.trim_start_matches('/').to_owned() }
+    }
+
+    fn of_member([_, id, host]: [&str; 3]) -> Self {
+        Self::new(id, host)
+    }
+}
+
+impl ObservedGroup {
+    fn add_member(&mut self, names: [&str; 3], rebalance_timeout_ms: i32) {
+        self.members.push(Client::of_member(names));
+        if rebalance_timeout_ms > 0 && self.rebalance_timeout_ms.is_none_or(|known| rebalance_timeout_ms < known) {
+            self.rebalance_timeout_ms = Some(rebalance_timeout_ms);
+        }
+    }
+
+    fn add_members<M: GroupMember, T>(&mut self, group: &Membership<M, T>) {
+        self.epoch = group.epoch;
+        for member in group.members() {
+            self.add_member(member.names(), member.rebalance_timeout_ms());
+        }
+    }
+}
+
+impl Groups {
+    pub(crate) fn observe(&self, state: &State, events_after: Timestamp) -> Vec<ObservedGroup> {
+        state.groups.iter().map(|(id, group)| self.observe_group(state, id, group, events_after)).collect()
+    }
+
+    fn observe_group(&self, state: &State, id: &GroupId, group: &Group, events_after: Timestamp) -> ObservedGroup {
+        let events = self.history.after(id, events_after);
+        let mut observed = ObservedGroup { id: id.clone(), events, ..ObservedGroup::default() };
+        match (self.classic_group(id), group) {
+            (Some(classic), _) => {
+                observed.epoch = classic.generation;
+                for member in classic.members.values() {
+                    let names = [&*member.id, &member.client_id, &member.client_host];
+                    observed.add_member(names, member.rebalance_timeout_ms);
+                }
+            }
+            (None, Group::Classic(saved)) => observed.epoch = saved.generation,
+            (None, Group::Consumer(group)) => observed.add_members(group),
+            (None, Group::Share(group)) => observed.add_members(group),
+            (None, Group::Streams(group)) => observed.add_members(group),
+        }
+        for (topic, partitions) in state.offsets.of_group(id).into_iter().flatten() {
+            if observed.members.is_empty() || self.is_subscribed(id, group, topic) {
+                observed.offsets.push((topic.clone(), partitions.clone()));
+            }
+        }
+        observed
+    }
+
+    pub(crate) fn find_owner(&self, state: &State, FindOwner(id, at): &FindOwner) -> Option<Client> {
+        match state.group(id)? {
+            Group::Classic(_) => {
+                let owner = self.classic_group(id)?.members.values().find(|member| {
+                    ConsumerProtocolAssignment::partitions_of(&member.assignment)
+                        .unwrap_or_default()
+                        .iter()
+                        .any(|assigned| assigned.topic == at.topic && assigned.partitions.contains(&at.partition))
+                })?;
+                Some(Client::new(&owner.client_id, &owner.client_host))
+            }
+            Group::Consumer(group) => {
+                let topic = self.cluster.topic(&at.topic)?.id;
+                let has = |partitions| crate::consumer::partitions::epoch_of(partitions, topic, at.partition).is_some();
+                let owner = group.members().find(|member| has(&member.assigned) || has(&member.revoking))?;
+                Some(Client::of_member(owner.names()))
+            }
+            Group::Streams(group) => {
+                let subtopology = group.reader_of(&at.topic)?.clone();
+                let task = (Role::Active, TaskId { subtopology, partition: at.partition });
+                let mut members = group.members();
+                let owner = members.find(|it| it.assigned.contains_key(&task) || it.revoking.contains_key(&task))?;
+                Some(Client::of_member(owner.names()))
+            }
+            Group::Share(_) => None,
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Judges the members of a group: those that keep leaving and joining, and rebalances that never end.
+//!
+//! A deployment replaces each member once, and is over after some minutes. Neither raises a warning.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use model::Timestamp;
+
+use super::{Finding, Kind, duration};
+use crate::history::Movement;
+use crate::{Client, GroupEvent, ObservedGroup};
+
+/// Returns are counted over this many times `ottla.group.stall.ms`.
+const WINDOW: i64 = 10;
+/// A member is reported after this many returns that follow a timeout, or this many of any kind.
+const RETURNS_AFTER_TIMEOUT: usize = 3;
+const RETURNS: usize = 10;
+/// A group is reported if it has rebalanced in this many rounds, and for half the window without a rest.
+const RESTLESS_ROUNDS: usize = 10;
+/// The most clients of a group, and returns of a client, that are remembered. The oldest are forgotten.
+const MAX_CLIENTS: usize = 64;
+const MAX_RETURNS: usize = 100;
+
+/// What is remembered of a group's members.
+#[derive(Debug, Default)]
+pub(super) struct Rebalances {
+    clients: BTreeMap<Client, Visits>,
+    last_event: Timestamp,
+    /// Of the latest members.
+    rebalance_timeout_ms: Option<i32>,
+    epoch: Option<i32>,
+    unrest: Option<Unrest>,
+}
+
+/// Rebalances that were at most `ottla.group.stall.ms` apart.
+#[derive(Clone, Copy, Debug)]
+struct Unrest {
+    first: Timestamp,
+    last: Timestamp,
+    rounds: usize,
+}
+
+#[derive(Debug, Default)]
+struct Visits {
+    joined: Option<Timestamp>,
+    /// The latest departure.
+    left: Option<Departure>,
+    is_away: bool,
+    /// When it came back, and whether it may have been away because of a timeout.
+    returns: VecDeque<(Timestamp, bool)>,
+}
+
+#[derive(Debug)]
+struct Departure {
+    at: Timestamp,
+    reason: String,
+    is_poll_timeout: bool,
+    may_be_timeout: bool,
+}
+
+impl Rebalances {
+    pub(super) fn update(&mut self, group: &ObservedGroup, now: Timestamp, stall_ms: i64) -> Option<Finding> {
+        let window_ms = stall_ms.saturating_mul(WINDOW);
+        self.rebalance_timeout_ms = group.rebalance_timeout_ms.or(self.rebalance_timeout_ms);
+        let seen = self.last_event;
+        for event in group.events.iter().filter(|event| event.timestamp > seen) {
+            self.note(event);
+        }
+        self.clients.retain(|_, visits| now.ms_since(visits.latest()) <= window_ms);
+        self.note_epoch(group.epoch, now, stall_ms);
+
+        let finding = |kind, message, client: Option<&Client>| {
+            Some(Finding { group: group.id.clone(), kind, message, position: None, client: client.cloned() })
+        };
+        // A member that overruns each time comes back less often than its timeout.
+        let quiet_ms = stall_ms.max(2 * i64::from(self.rebalance_timeout_ms.unwrap_or(0)));
+        for (client, visits) in &mut self.clients {
+            visits.returns.retain(|(at, _)| now.ms_since(*at) <= window_ms);
+            let Some(left) = &visits.left else { continue };
+            let namesakes = group.members.iter().filter(|member| *member == client).count().max(1);
+            let after_timeout = visits.returns.iter().filter(|(_, may_be_timeout)| *may_be_timeout).count();
+            let all = visits.returns.len();
+            let is_frequent = after_timeout >= RETURNS_AFTER_TIMEOUT * namesakes || all >= RETURNS * namesakes;
+            if is_frequent && now.ms_since(left.at) <= quiet_ms {
+                let times = format!("{all} times within {}", duration(window_ms));
+                let message =
+                    format!("keeps rebalancing: a member has come back {times}, and the last time it {}", left.reason);
+                return finding(Kind::Rebalancing, message, Some(client));
+            }
+        }
+        if let Some(Unrest { first, last, rounds }) = self.unrest
+            && rounds >= RESTLESS_ROUNDS
+            && last.ms_since(first) >= window_ms / 2
+        {
+            let message = format!("keeps rebalancing: it has had no rest for {}", duration(last.ms_since(first)));
+            return finding(Kind::Rebalancing, message, None);
+        }
+        for (client, visits) in &self.clients {
+            if let Some(left) = &visits.left
+                && left.is_poll_timeout
+                && (visits.is_away || now.ms_since(left.at) <= stall_ms)
+            {
+                let ago = duration(now.ms_since(left.at));
+                let message = format!("lost a member {ago} ago that did not poll within max.poll.interval.ms");
+                return finding(Kind::PollTimeout, message, Some(client));
+            }
+        }
+        None
+    }
+
+    fn note(&mut self, event: &GroupEvent) {
+        let at = event.timestamp;
+        self.last_event = self.last_event.max(at);
+        let Some(movement) = Movement::of(event) else { return };
+        let client = Client::new(&event.client_id, &event.client_host);
+        if self.clients.len() >= MAX_CLIENTS && !self.clients.contains_key(&client) {
+            let least = self.clients.iter().min_by_key(|(_, visits)| (visits.returns.len(), visits.latest()));
+            if let Some(least) = least.map(|(client, _)| client.clone()) {
+                self.clients.remove(&least);
+            }
+        }
+        let visits = self.clients.entry(client).or_default();
+        if movement == Movement::Joined {
+            if visits.is_away {
+                visits.returns.push_back((at, visits.left.as_ref().is_some_and(|left| left.may_be_timeout)));
+            }
+            if visits.returns.len() > MAX_RETURNS {
+                visits.returns.pop_front();
+            }
+            visits.joined = Some(at);
+            visits.is_away = false;
+            return;
+        }
+        // Most clients give no reason. One that has stayed for less than its timeout cannot have exceeded it.
+        let stayed_ms = visits.joined.map_or(i64::MAX, |joined| at.ms_since(joined));
+        let has_outstayed = self.rebalance_timeout_ms.is_some_and(|timeout_ms| stayed_ms >= timeout_ms.into());
+        visits.left = Some(Departure {
+            at,
+            reason: event.reason.clone(),
+            is_poll_timeout: movement == Movement::MissedPoll,
+            may_be_timeout: movement != Movement::Left || has_outstayed,
+        });
+        visits.is_away = true;
+    }
+
+    fn note_epoch(&mut self, epoch: i32, now: Timestamp, stall_ms: i64) {
+        self.unrest.take_if(|unrest| now.ms_since(unrest.last) > stall_ms);
+        if self.epoch.replace(epoch).is_some_and(|before| before != epoch) {
+            let unrest = self.unrest.get_or_insert(Unrest { first: now, last: now, rounds: 0 });
+            unrest.last = now;
+            unrest.rounds += 1;
+        }
+    }
+}
+
+impl Visits {
+    fn latest(&self) -> Timestamp {
+        self.joined.max(self.left.as_ref().map(|left| left.at)).unwrap_or_default()
+    }
+}

@@ -1,0 +1,194 @@
+use model::{PartitionIndex, TopicName};
+
+use super::*;
+use crate::history::{SESSION_EXPIRED, event};
+use crate::records::{OffsetCommitKey, OffsetCommitValue};
+use crate::{GroupEvent, Offsets};
+
+const ROUND_MS: i64 = 10_000;
+const STALL_MS: i64 = 30_000;
+
+/// A group with one member, and a leader with one partition.
+struct Scene {
+    watch: Watch,
+    group: ObservedGroup,
+    now: Timestamp,
+    start: i64,
+    /// For each offset, whether it is a record.
+    log: Vec<bool>,
+    retention_used: i8,
+    /// What the group commits while the leader is asked.
+    commits_meanwhile: Option<i64>,
+}
+
+fn with_offset(group: &ObservedGroup, offset: i64) -> ObservedGroup {
+    let topic = TopicName::from("t");
+    let key =
+        OffsetCommitKey { group: "g".into(), topic: topic.clone(), partition: PartitionIndex(0), ..Default::default() };
+    let mut offsets = Offsets::default();
+    offsets.replay(&key, Some(&OffsetCommitValue { offset: Offset(offset), ..Default::default() }));
+    let partitions = offsets.of_group("g").unwrap().get("t").unwrap().clone();
+    ObservedGroup { offsets: vec![(topic, partitions)], ..group.clone() }
+}
+
+impl Scene {
+    /// `log` has an `r` for each record and an `m` for each marker.
+    fn new(log: &str, committed: i64) -> Self {
+        let members = vec![Client::new("app", "/10.0.0.1")];
+        let group = ObservedGroup { id: "g".into(), members, rebalance_timeout_ms: Some(8_000), ..Default::default() };
+        Self {
+            watch: Watch::default(),
+            group: with_offset(&group, committed),
+            now: Timestamp(1_000_000),
+            start: 0,
+            log: log.chars().map(|kind| kind == 'r').collect(),
+            retention_used: 0,
+            commits_meanwhile: None,
+        }
+    }
+
+    fn commit(&mut self, offset: i64) {
+        self.group = with_offset(&self.group, offset);
+    }
+
+    fn happens(&mut self, after_ms: i64, reason: &str) {
+        let timestamp = self.now.plus_ms(after_ms);
+        self.group.events.push(GroupEvent { timestamp, ..event(["member", "app", "/10.0.0.1"], reason) });
+    }
+
+    fn answer(&self, question: &Question) -> UnreadAnswer {
+        let end = self.log.len() as i64;
+        let mut answer = UnreadAnswer {
+            start: Offset(self.start),
+            end: Offset(end),
+            skipped_to: question.offset,
+            retention_used: self.retention_used,
+            ..UnreadAnswer::default()
+        };
+        if question.searches && question.offset.0 >= self.start {
+            let record = (question.offset.0..end).find(|offset| self.log[*offset as usize]);
+            answer.skipped_to = Offset(record.unwrap_or(end));
+            answer.has_record = record.is_some();
+        }
+        answer
+    }
+
+    /// Returns the messages of the last round.
+    fn rounds(&mut self, count: usize) -> Vec<String> {
+        let mut findings = Vec::new();
+        for _ in 0..count {
+            self.now = self.now.plus_ms(ROUND_MS);
+            let groups = &[self.group.clone()];
+            let questions = self.watch.questions(groups);
+            let answers = &questions.iter().map(|question| (question.clone(), self.answer(question))).collect();
+            if let Some(offset) = self.commits_meanwhile.take() {
+                self.commit(offset);
+            }
+            let groups_afterwards = &[self.group.clone()];
+            let now = self.now;
+            findings =
+                self.watch.update(&Round { groups, groups_afterwards, answers, uptime: now, now, stall_ms: STALL_MS });
+        }
+        findings.into_iter().map(|finding| finding.message).collect()
+    }
+}
+
+#[test]
+fn a_group_is_stalled_only_while_it_has_members_and_a_record() {
+    let mut scene = Scene::new("rrmm", 2);
+    assert!(scene.rounds(20).is_empty(), "markers should be no lag");
+    scene.log.push(true);
+    let members = std::mem::take(&mut scene.group.members);
+    assert!(scene.rounds(20).is_empty());
+    scene.group.members = members;
+    assert!(scene.rounds(2).is_empty(), "the time without members should not count");
+    assert_eq!(scene.rounds(1), ["has not moved from offset 2 of t-0 for 30 s, with a lag of 1"]);
+    scene.commit(5);
+    assert!(scene.rounds(1).is_empty());
+}
+
+#[test]
+fn a_loss_is_told_for_an_hour_after_the_group_has_moved_on() {
+    let mut scene = Scene::new("rrrrr", 1);
+    scene.start = 4;
+    let loss = ["has lost records: offsets 1 to 3 of t-0 were deleted before it committed them"];
+    assert_eq!(scene.rounds(1), loss);
+    scene.commit(5);
+    assert_eq!(scene.rounds(360), loss);
+    assert!(scene.rounds(1).is_empty());
+}
+
+#[test]
+fn deleted_markers_and_a_trim_after_a_commit_are_no_loss() {
+    let mut searched = Scene::new("rmmm", 1);
+    searched.rounds(2);
+    searched.start = 4;
+    let mut unsearched = Scene::new("rm", 1);
+    unsearched.start = 2;
+    let mut trimmed = Scene::new("rrrrr", 1);
+    trimmed.start = 5;
+    trimmed.commits_meanwhile = Some(5);
+    for mut scene in [searched, unsearched, trimmed] {
+        assert_eq!(scene.rounds(3), [""; 0]);
+    }
+    let mut single = Scene::new("rr", 1);
+    single.rounds(2);
+    single.start = 2;
+    assert_eq!(single.rounds(1).len(), 1, "a single record that was seen should count");
+}
+
+#[test]
+fn retention_threatens_only_a_group_that_is_behind() {
+    let mut scene = Scene::new("rrrrrr", 0);
+    scene.retention_used = 85;
+    scene.rounds(1);
+    scene.commit(1);
+    assert_eq!(
+        scene.rounds(1),
+        ["is about to lose records: offset 1 of t-0 has used up 85 % of its retention, with a lag of 5"]
+    );
+    scene.commit(6);
+    scene.log.extend([true; 5]);
+    assert!(scene.rounds(1).is_empty());
+}
+
+#[test]
+fn a_member_that_keeps_coming_back_is_named_until_it_stays() {
+    for (stay_ms, reason, visits) in [(9_000, "left", 4), (1_000, SESSION_EXPIRED, 4), (1_000, "left", 11)] {
+        let mut scene = Scene::new("", 0);
+        for visit in 1..=visits {
+            scene.happens(1, "joined");
+            scene.happens(stay_ms, reason);
+            assert_eq!(scene.rounds(1).len(), usize::from(visit == visits), "{reason}: visit {visit}");
+        }
+        assert!(scene.rounds(1)[0].ends_with(&format!("times within 5 min, and the last time it {reason}")));
+        assert!(scene.rounds(3).is_empty());
+    }
+}
+
+#[test]
+fn a_deployment_raises_no_warning_but_endless_rebalances_do() {
+    let mut scene = Scene::new("", 0);
+    scene.group.members = vec![scene.group.members[0].clone(); 12];
+    for _ in 0..12 {
+        scene.happens(9_000, "left");
+        scene.happens(9_001, "joined");
+        scene.group.epoch += 2;
+        assert!(scene.rounds(1).is_empty());
+    }
+    for _ in 0..5 {
+        scene.group.epoch += 1;
+        scene.rounds(1);
+    }
+    assert_eq!(scene.rounds(1), ["keeps rebalancing: it has had no rest for 2 min"]);
+    assert!(scene.rounds(3).is_empty());
+}
+
+#[test]
+fn a_single_poll_timeout_is_named_if_the_client_reports_it() {
+    let mut scene = Scene::new("", 0);
+    scene.happens(5_000, "left: consumer poll timeout has expired.");
+    assert_eq!(scene.rounds(6), ["lost a member 55 s ago that did not poll within max.poll.interval.ms"]);
+    scene.happens(1, "joined");
+    assert!(scene.rounds(1).is_empty());
+}

@@ -1,0 +1,171 @@
+//! Forgets producers before `producer.id.expiration.ms`, for a broker that holds too many.
+//!
+//! The retry of a forgotten producer is stored twice, so only producers that have long been idle may go. The timestamps
+//! of their records do not tell that: a backfill writes old ones. A running log therefore notes when it had which end
+//! offset. Open transactions always stay.
+
+use model::{Offset, ProducerId, Timestamp};
+
+use super::Producers;
+
+/// A log that was read again keeps this many of its latest producers, whatever their timestamps.
+const ALWAYS_KEPT: usize = 100;
+
+/// The end offset of a log at some time of a monotonic clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct EndAt {
+    uptime: Timestamp,
+    end: Offset,
+}
+
+impl Producers {
+    /// Returns the number of producers that take memory: the known ones, and those that were asked to retry.
+    pub fn held(&self) -> usize {
+        self.producers.len() + self.newcomers.len()
+    }
+
+    /// Returns true if the state has a batch or a marker of the producer.
+    pub fn knows(&self, id: ProducerId) -> bool {
+        self.producers.contains_key(&id)
+    }
+
+    /// Notes that all batches so far were written before `uptime`. Keeps only the notes that tell who has been idle for
+    /// `idle_ms`, now or later.
+    pub fn note_time(&mut self, uptime: Timestamp, idle_ms: i64) {
+        if self.producers.is_empty() {
+            self.ends = Vec::new();
+            return;
+        }
+        if self.ends.last().is_none_or(|last| last.end < self.end_offset) {
+            self.ends.push(EndAt { uptime, end: self.end_offset });
+        }
+        let old = self.ends.partition_point(|note| uptime.ms_since(note.uptime) >= idle_ms);
+        self.ends.drain(..old.saturating_sub(1));
+    }
+
+    /// Forgets the producers that, by [`Producers::note_time`], have written nothing for `idle_ms`.
+    pub fn forget_idle(&mut self, uptime: Timestamp, now: Timestamp, idle_ms: i64) {
+        self.newcomers.retain(|_, newcomer| now.ms_since(newcomer.since) < idle_ms);
+        let Some(note) = self.ends.iter().rfind(|note| uptime.ms_since(note.uptime) >= idle_ms) else { return };
+        self.producers.retain(|_, entry| {
+            let has_recent_batch = entry.last().is_some_and(|last| last.last_offset >= note.end);
+            // The offset of a marker is not kept, but its timestamp is from a broker's clock.
+            let has_recent_marker = entry.coordinator_epoch >= 0 && now.ms_since(entry.last_timestamp) < idle_ms;
+            entry.transaction.is_some() || has_recent_batch || has_recent_marker
+        });
+    }
+
+    /// Keeps only the latest `max` producers, once there are a quarter more. For a replay, which meets all the
+    /// producers that the running log had forgotten.
+    pub fn keep_latest(&mut self, max: usize) {
+        let without_transaction = self.producers.len().saturating_sub(self.ongoing.len());
+        if without_transaction <= max.saturating_add(max / 4) {
+            return;
+        }
+        let mut order = self.oldest_first();
+        order.truncate(order.len().saturating_sub(max));
+        for (_, id) in order {
+            self.producers.remove(&id);
+        }
+    }
+
+    /// As [`Producers::forget_idle`], for a state that was read again and has no notes. The log's clock is the highest
+    /// timestamp so far, so a backfill counts as recent if any earlier producer does.
+    pub fn forget_by_timestamps(&mut self, now: Timestamp, idle_ms: i64) {
+        let Some(newest) = self.producers.values().map(|entry| entry.last_timestamp).max() else { return };
+        let end = newest.min(now);
+        let mut order = self.oldest_first();
+        order.truncate(order.len().saturating_sub(ALWAYS_KEPT));
+        for (_, id) in order {
+            let is_idle = self.producers.get(&id).is_some_and(|entry| end.ms_since(entry.last_timestamp) >= idle_ms);
+            if !is_idle {
+                break;
+            }
+            self.producers.remove(&id);
+        }
+    }
+
+    /// Returns the producers without an open transaction, by the offset of their last batch. Those that have only a
+    /// marker come last, by its time.
+    fn oldest_first(&self) -> Vec<((Offset, Timestamp), ProducerId)> {
+        let mut order = Vec::with_capacity(self.producers.len());
+        for (id, entry) in &self.producers {
+            if entry.transaction.is_none() {
+                let offset = entry.last().map_or(self.end_offset, |last| last.last_offset);
+                order.push(((offset, entry.last_timestamp), *id));
+            }
+        }
+        order.sort_unstable();
+        order
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::batch::{Batch, BatchBuilder, BatchSettings};
+    use model::{ProducerEpoch, Sequence};
+
+    use super::*;
+    use crate::validate::BatchInfo;
+
+    const IDLE_MS: i64 = 1_000;
+    const NOW: Timestamp = Timestamp(1_000_000);
+
+    fn write(producers: &mut Producers, id: i64, timestamp: Timestamp, is_transactional: bool) {
+        let mut batch = BatchBuilder::new(BatchSettings {
+            producer_id: ProducerId(id),
+            producer_epoch: ProducerEpoch(0),
+            base_sequence: Sequence(0),
+            is_transactional,
+            ..BatchSettings::default()
+        });
+        batch.append(None, Some(b"value"), &[], timestamp);
+        let bytes = batch.build().unwrap();
+        let info = BatchInfo::of(&Batch::first(&bytes).unwrap(), 0).unwrap();
+        producers.append(&info, producers.end_offset());
+    }
+
+    fn ids(producers: &Producers) -> Vec<i64> {
+        producers.active().map(|producer| producer.producer_id.0).collect()
+    }
+
+    #[test]
+    fn idleness_is_judged_by_the_brokers_clock_and_open_transactions_stay() {
+        let mut producers = Producers::default();
+        write(&mut producers, 1, NOW.plus_ms(1_000_000), false);
+        write(&mut producers, 2, NOW, true);
+        producers.note_time(Timestamp(0), IDLE_MS);
+        write(&mut producers, 3, Timestamp(1), false);
+        producers.note_time(Timestamp(500), IDLE_MS);
+        producers.forget_idle(Timestamp(999), NOW, IDLE_MS);
+        assert_eq!(ids(&producers), [1, 2, 3]);
+        producers.forget_idle(Timestamp(1_499), NOW, IDLE_MS);
+        assert_eq!(ids(&producers), [2, 3], "a backfill should not look idle");
+        producers.forget_idle(Timestamp(1_500), NOW, IDLE_MS);
+        assert_eq!(ids(&producers), [2]);
+    }
+
+    #[test]
+    fn a_replay_keeps_the_latest_producers() {
+        let mut producers = Producers::default();
+        write(&mut producers, 5_000, NOW, true);
+        for id in (0..1_000).rev() {
+            write(&mut producers, id, NOW, false);
+            producers.keep_latest(8);
+            assert!(producers.len() <= 11);
+        }
+        assert!(producers.knows(ProducerId(5_000)) && (0..8).all(|id| producers.knows(ProducerId(id))));
+    }
+
+    #[test]
+    fn a_loaded_log_keeps_a_backfill_that_follows_a_recent_producer() {
+        let mut producers = Producers::default();
+        write(&mut producers, 0, NOW.plus_ms(-IDLE_MS), false);
+        write(&mut producers, 1, NOW, false);
+        for id in 2..300 {
+            write(&mut producers, id, Timestamp(1), false);
+        }
+        producers.forget_by_timestamps(NOW, IDLE_MS);
+        assert_eq!(ids(&producers), Vec::from_iter(1..300));
+    }
+}
