@@ -138,8 +138,8 @@ impl Controller {
             check_broker_exists(image, &resource.name)?;
         }
         rules::check_new_rules(resource, &current, &wanted)?;
-        if !is_new && rules::has_rules(image) {
-            rules::check_configs(&self.effective_config.node_config(image), image, resource, &wanted)?;
+        if !is_new {
+            self.check_configs(image, resource, &records)?;
         }
         Ok(records)
     }

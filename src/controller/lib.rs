@@ -100,6 +100,7 @@ pub struct Controller {
     partition_quota: partition_quota::PartitionQuota,
     reports: recovery::Reports,
     missing_replicas: missing_replicas::MissingReplicas,
+    nodes_by_defaults: rules::NodesByDefaults,
 }
 
 impl Controller {
@@ -108,8 +109,17 @@ impl Controller {
         let effective_config = effective_config::EffectiveConfig::new(config.node.clone(), config.node_id);
         let sessions = sessions::BrokerSessions::new(config.node.kraft.broker_session_timeout_ms);
         let partition_quota = partition_quota::PartitionQuota::new(&config.node);
-        let (periodic, reports, missing_replicas) = Default::default();
-        Self { config, effective_config, sessions, periodic, partition_quota, reports, missing_replicas }
+        let (periodic, reports, missing_replicas, nodes_by_defaults) = Default::default();
+        Self {
+            config,
+            effective_config,
+            sessions,
+            periodic,
+            partition_quota,
+            reports,
+            missing_replicas,
+            nodes_by_defaults,
+        }
     }
 
     /// Resets the broker sessions and the periodic task timers. Called when this node becomes the active controller.

@@ -1,13 +1,14 @@
 //! Enforces the operator's rules for topics (`CreateTopicPolicy`, `AlterConfigPolicy`).
 //!
-//! Rules judge effective values. Those depend on a node's own file, so a broker asks here too before it forwards a
-//! change of configs.
+//! Rules judge effective values, on every broker.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+mod defaults;
+
+use std::collections::BTreeMap;
 
 use config::topic_rule::{RULE_PREFIX, TopicRule, TopicState, check_rule_name, stored_rules};
 use config::{NodeConfig, Settings};
+use metadata::records::ConfigRecord;
 use metadata::{ConfigResource, Image, ResourceType, Topic};
 use model::ErrorCode;
 
@@ -16,10 +17,13 @@ use crate::reassignment::replication_factor;
 use crate::topics::policy;
 use crate::{ApiError, Controller};
 
+pub(crate) use defaults::NodesByDefaults;
+pub use defaults::{FILE_DEFAULTS_TAG, file_defaults, file_defaults_feature};
+
 const MAX_RULES: usize = 100;
 
 /// Returns true if the cluster has a rule.
-pub fn has_rules(image: &Image) -> bool {
+pub(crate) fn has_rules(image: &Image) -> bool {
     image.config(&broker_defaults()).is_some_and(|configs| configs.keys().any(|key| key.starts_with(RULE_PREFIX)))
 }
 
@@ -65,84 +69,82 @@ impl Controller {
         before: Size,
         after: Size,
     ) -> Result<(), ApiError> {
-        if !has_rules(image) {
+        self.check_size(image, &topic.name, &overrides(image, topic), Some(before), after)
+    }
+
+    /// Judges a topic that gets another size, or with no size `before`, a new one.
+    pub(crate) fn check_size(
+        &mut self,
+        image: &Image,
+        topic: &str,
+        overrides: &Settings,
+        before: Option<Size>,
+        after: Size,
+    ) -> Result<(), ApiError> {
+        let mut rules = rules(image);
+        rules.retain(|_, rule| rule.covers(topic));
+        if rules.is_empty() {
             return Ok(());
         }
-        let overrides = to_settings(image.config(&ConfigResource::topic(&topic.name)));
-        check_size(&self.effective_config.node_config(image), image, (&topic.name, &overrides), Some(before), after)
+        for (defaults, _) in defaults::of_brokers(&self.config.node, image, image) {
+            let node = self.nodes_by_defaults.get(&defaults).map_err(unjudged)?;
+            let state = TopicState::new(&node, overrides).map_err(unjudged)?;
+            let old = before.map(|size| state.with_size(size.partitions, size.replicas));
+            judge(&rules, topic, old.as_ref(), &state.with_size(after.partitions, after.replicas))?;
+        }
+        Ok(())
+    }
+
+    /// Judges the records that change the configs of an existing topic, of a broker, or of all brokers.
+    pub(crate) fn check_configs(
+        &mut self,
+        image: &Image,
+        resource: &ConfigResource,
+        records: &[ConfigRecord],
+    ) -> Result<(), ApiError> {
+        let rules = rules(image);
+        if rules.is_empty() {
+            return Ok(());
+        }
+        let mut topics = match resource.kind {
+            ResourceType::TOPIC => Vec::from_iter(image.topic(&resource.name)),
+            ResourceType::BROKER => Vec::from_iter(image.topics()),
+            _ => Vec::new(),
+        };
+        topics.retain(|topic| rules.values().any(|rule| rule.covers(&topic.name)));
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let mut after = image.clone();
+        records.iter().for_each(|record| after.replay(&record.clone().into()));
+        for (old_defaults, new_defaults) in defaults::of_brokers(&self.config.node, image, &after) {
+            if resource.kind == ResourceType::BROKER && old_defaults == new_defaults {
+                continue;
+            }
+            let old_node = self.nodes_by_defaults.get(&old_defaults).map_err(unjudged)?;
+            let new_node = self.nodes_by_defaults.get(&new_defaults).map_err(unjudged)?;
+            let mut old_states = States::new(&old_node, image);
+            let mut new_states = States::new(&new_node, &after);
+            for topic in &topics {
+                judge(&rules, &topic.name, Some(&old_states.of(topic)?), &new_states.of(topic)?)?;
+            }
+        }
+        Ok(())
     }
 }
 
-/// Judges a topic that gets another size, or with no size `before`, a new one.
-pub(crate) fn check_size(
-    node: &NodeConfig,
-    image: &Image,
-    (topic, overrides): (&str, &Settings),
-    before: Option<Size>,
-    after: Size,
+fn judge(
+    rules: &BTreeMap<String, TopicRule>,
+    topic: &str,
+    before: Option<&TopicState>,
+    after: &TopicState,
 ) -> Result<(), ApiError> {
-    for (name, rule) in rules(image).iter().filter(|(_, rule)| rule.covers(topic)) {
-        let state = state_on(node, overrides)?;
-        let before = before.map(|size| state.with_size(size.partitions, size.replicas));
-        if let Some(objection) = rule.objection(before.as_ref(), &state.with_size(after.partitions, after.replicas)) {
+    for (name, rule) in rules.iter().filter(|(_, rule)| rule.covers(topic)) {
+        if let Some(objection) = rule.objection(before, after) {
             return Err(violation(name, topic, &objection));
         }
     }
     Ok(())
-}
-
-/// Judges the `new` configs of a topic, of a broker, or of all brokers, with the file of `node`.
-///
-/// # Errors
-/// POLICY_VIOLATION.
-pub fn check_configs(
-    node: &Arc<NodeConfig>,
-    image: &Image,
-    resource: &ConfigResource,
-    new: &Settings,
-) -> Result<(), ApiError> {
-    let rules = rules(image);
-    if rules.is_empty() {
-        return Ok(());
-    }
-    let after = with_configs(image, resource, new);
-    let mut topics = match resource.kind {
-        ResourceType::TOPIC => Vec::from_iter(image.topic(&resource.name)),
-        ResourceType::BROKER if topic_defaults(image, resource) != topic_defaults(&after, resource) => {
-            Vec::from_iter(image.topics())
-        }
-        _ => Vec::new(),
-    };
-    topics.retain(|topic| rules.values().any(|rule| rule.covers(&topic.name)));
-    if topics.is_empty() {
-        return Ok(());
-    }
-    for (old_own, new_own) in own_defaults_of_brokers(image, &after) {
-        let mut old_states = States::new(node, image, &old_own)?;
-        let mut new_states = States::new(node, &after, &new_own)?;
-        for topic in &topics {
-            let old = old_states.of(topic)?;
-            let new = new_states.of(topic)?;
-            for (name, rule) in rules.iter().filter(|(_, rule)| rule.covers(&topic.name)) {
-                if let Some(objection) = rule.objection(Some(&old), &new) {
-                    return Err(violation(name, &topic.name, &objection));
-                }
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Returns the image in which a resource has these configs. The changes of one request are judged one after the other,
-/// since two that are harmless alone may not be so together.
-pub fn with_configs(image: &Image, resource: &ConfigResource, configs: &Settings) -> Image {
-    let mut image = image.clone();
-    let mut stored = metadata::Map::default();
-    for (key, value) in configs {
-        stored.insert_mut(key.clone(), value.clone());
-    }
-    image.configs.insert_mut(resource.clone(), stored);
-    image
 }
 
 /// Returns what a change stores under a key. A rule is deleted by setting it to nothing: tools that do not know rules
@@ -179,30 +181,21 @@ pub(crate) fn check_new_rules(resource: &ConfigResource, old: &Settings, new: &S
 
 /// The states of topics on one broker. Most topics have the same overrides.
 struct States<'a> {
-    node: Arc<NodeConfig>,
+    node: &'a NodeConfig,
     image: &'a Image,
     by_overrides: BTreeMap<Settings, TopicState>,
 }
 
 impl<'a> States<'a> {
-    /// `own` has the defaults for topics that were set on that broker alone.
-    fn new(node: &Arc<NodeConfig>, image: &'a Image, own: &Settings) -> Result<Self, ApiError> {
-        let shared = topic_defaults(image, &broker_defaults());
-        let layers = node.layers();
-        let is_applied = only_topic_defaults(Settings::clone(&layers.cluster)) == shared
-            && only_topic_defaults(Settings::clone(&layers.broker)) == *own;
-        let node = match is_applied {
-            true => node.clone(),
-            false => Arc::new(node.with_dynamic(&shared, own).map_err(unjudged)?.0),
-        };
-        Ok(Self { node, image, by_overrides: BTreeMap::new() })
+    fn new(node: &'a NodeConfig, image: &'a Image) -> Self {
+        Self { node, image, by_overrides: BTreeMap::new() }
     }
 
     fn of(&mut self, topic: &Topic) -> Result<TopicState, ApiError> {
-        let overrides = to_settings(self.image.config(&ConfigResource::topic(&topic.name)));
+        let overrides = overrides(self.image, topic);
         let state = match self.by_overrides.get(&overrides) {
             Some(state) => state.clone(),
-            None => state_on(&self.node, &overrides)?,
+            None => TopicState::new(self.node, &overrides).map_err(unjudged)?,
         };
         let size = Size::of(topic);
         let sized = state.with_size(size.partitions, size.replicas);
@@ -211,31 +204,8 @@ impl<'a> States<'a> {
     }
 }
 
-/// Returns each distinct pair of a broker's own defaults for topics, before and after a change.
-fn own_defaults_of_brokers(before: &Image, after: &Image) -> BTreeSet<(Settings, Settings)> {
-    let mut pairs = BTreeSet::new();
-    for id in before.brokers.keys() {
-        let broker = ConfigResource::new(ResourceType::BROKER, id.to_string());
-        pairs.insert((topic_defaults(before, &broker), topic_defaults(after, &broker)));
-    }
-    if pairs.is_empty() {
-        pairs.insert(Default::default());
-    }
-    pairs
-}
-
-fn topic_defaults(image: &Image, resource: &ConfigResource) -> Settings {
-    only_topic_defaults(to_settings(image.config(resource)))
-}
-
-fn only_topic_defaults(mut configs: Settings) -> Settings {
-    let is_default_of = |key: &config::Key, name: &str| config::topic_synonyms(key.name).iter().any(|it| it.0 == name);
-    configs.retain(|name, _| config::keys(config::Scope::Topic).any(|key| is_default_of(key, name)));
-    configs
-}
-
-fn state_on(node: &NodeConfig, overrides: &Settings) -> Result<TopicState, ApiError> {
-    TopicState::new(node, overrides).map_err(unjudged)
+fn overrides(image: &Image, topic: &Topic) -> Settings {
+    to_settings(image.config(&ConfigResource::topic(&topic.name)))
 }
 
 fn rules(image: &Image) -> BTreeMap<String, TopicRule> {

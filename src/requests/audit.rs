@@ -35,6 +35,8 @@ pub struct Caller {
     principal: String,
     address: IpAddr,
     client_id: String,
+    /// The budget that its changes are taken from.
+    kind: Kind,
 }
 
 /// How an attempt has ended.
@@ -62,7 +64,14 @@ impl Caller {
             principal: cut(&principal, MAX_NAME_BYTES),
             address: session.peer,
             client_id: cut(client_id, MAX_NAME_BYTES),
+            kind: Kind::Changed,
         }
+    }
+
+    /// Returns the same caller, for changes that may be its ordinary work. Those cannot use up the budget of its others.
+    #[must_use]
+    pub fn perhaps_routine(self) -> Self {
+        Self { kind: Kind::PerhapsRoutine, ..self }
     }
 
     /// Logs a committed change.
@@ -78,8 +87,8 @@ impl Caller {
     /// Logs an attempt, or only counts it if the caller has used up its share of the log.
     pub fn log(&self, outcome: Outcome<'_>, resource: &str, old: &str, new: &str) {
         let (kind, outcome, reason) = match outcome {
-            Outcome::Done => (Kind::Changed, "done", None),
-            Outcome::Unknown => (Kind::Changed, "unknown", None),
+            Outcome::Done => (self.kind, "done", None),
+            Outcome::Unknown => (self.kind, "unknown", None),
             // The message of any other error may quote a secret.
             Outcome::Refused(error) if error.code == ErrorCode::PolicyViolation => {
                 (Kind::Refused, error.code.name(), error.message.as_deref())
@@ -131,7 +140,8 @@ impl Caller {
     }
 }
 
-fn write_summaries() {
+/// Logs the counts of the changes that have had no line. Call it before the node stops.
+pub fn write_summaries() {
     let counts = BUDGETS.get().lock().take_counts();
     for (source, count) in counts {
         let (principal, address) = source.client.unzip();

@@ -184,6 +184,10 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
 async fn set(cluster: &mut Cluster, name: String, rule: TopicRule, is_dry_run: bool) -> Result<Report, ToolError> {
     let replaced = stored(cluster).await?.remove(&name);
     let (covered_topics, mut warnings) = effects::on_topics(cluster, &rule).await?;
+    let was_protected = replaced.as_deref().is_some_and(|old| TopicRule::parse(old).is_ok_and(|old| old.is_protected));
+    if was_protected && !rule.is_protected {
+        warnings.push("without --protected, the rule no longer protects its topics".to_owned());
+    }
     store(cluster, &name, Some(&rule), is_dry_run).await?;
     if !is_dry_run {
         warnings.extend(effects::on_brokers(cluster, &name).await);

@@ -2,6 +2,7 @@
 
 pub(super) mod mirrors;
 pub(super) mod offsets;
+pub(super) mod streaks;
 
 use model::{ApiError, ErrorCode};
 use requests::audit::{Caller, Outcome};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
+use controller::rules;
 use controller_server::Controllers;
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{BrokerId, BrokerRegistrationRequest};
@@ -37,6 +38,7 @@ pub fn registration_request(
 ) -> BrokerRegistrationRequest {
     let mut abilities = own_fields::request::<BrokerState>();
     abilities.insert(mirroring::TAG, bytes::Bytes::new());
+    abilities.insert(rules::FILE_DEFAULTS_TAG, rules::file_defaults(&metadata.config()).into());
     if metadata.config().registry.is_some() {
         abilities.extend(own_fields::request::<own_fields::RegistryCall>());
     }

@@ -87,6 +87,26 @@ fn the_longer_retention_of_one_broker_is_protected_too() {
 }
 
 #[test]
+fn a_default_that_only_a_new_broker_would_inherit_is_judged() {
+    let script = &mut with_rule("topics=t;protected=true");
+    (1..=3).for_each(|id| _ = set(script, 4, &id.to_string(), "log.retention.ms", "604800000"));
+    assert_refused(&set(script, 4, "", "log.retention.ms", "1000"));
+}
+
+#[test]
+fn the_file_of_each_broker_counts_and_not_that_of_the_controller() {
+    let script = &mut cluster_with(0, "log.retention.hours=1000");
+    let mut broker = registration(1);
+    broker.features.extend(rules::file_defaults_feature(b"log.retention.hours=1"));
+    send(script, "", Event::RegisterBroker(broker));
+    send_heartbeat(script, 1);
+    set(script, 4, "", "ottla.rule.r", "topics=*;protected=true;retention.ms=..7200000");
+    assert!(reply(script, create(vec![topic("t", 1, 1, 1)])).contains("+ Topic"));
+    assert_refused(&set(script, 2, "t", "retention.ms", "3599999"));
+    assert!(set(script, 2, "t", "retention.ms", "3600000").contains("+ Config"));
+}
+
+#[test]
 fn sizes_and_configs_of_new_and_growing_topics_are_judged() {
     let script = &mut with_rule("topics=*;min-replicas=2;max-partitions=4;max.message.bytes=..2000000");
     assert_refused(&reply(script, create(vec![topic("u", 2, 1, 1)])));

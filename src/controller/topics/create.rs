@@ -10,7 +10,7 @@ use super::{MAX_PARTITIONS, MAX_RECORDS, assignment, duplicate, policy};
 use crate::configs::ConfigOperation;
 use crate::partition_cap::PartitionRoom;
 use crate::placement::{Random, place};
-use crate::rules::{self, Size};
+use crate::rules::Size;
 use crate::{
     ApiError, Controller, CreateTopicResult, CreateTopics, CreatedConfig, CreatedTopic, Decision, NewTopic, Reply,
     batch_too_large,
@@ -77,11 +77,8 @@ impl Controller {
             crate::schemas_topic::guard(image, &topic.name, "must have one partition and cleanup.policy=compact")?;
         }
         let replicas = partitions.first().map_or(0, |it| it.replicas.len());
-        if rules::has_rules(image) {
-            let node = self.effective_config.node_config(image);
-            let size = Size { partitions: partitions.len(), replicas };
-            rules::check_size(&node, image, (&topic.name, &overrides(topic)), None, size)?;
-        }
+        let size = Size { partitions: partitions.len(), replicas };
+        self.check_size(image, &topic.name, &overrides(topic), None, size)?;
         self.partition_quota.take(image, partitions.len())?;
         room.take(&topic.name, partitions.len())?;
         let created = CreatedTopic {

@@ -13,6 +13,7 @@ const MAX_SOURCES: usize = 1_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Changed,
+    PerhapsRoutine,
     Refused,
     /// Only counted.
     Routine,
@@ -23,6 +24,7 @@ impl Kind {
     fn allowance(self) -> (i64, i64) {
         match self {
             Self::Changed => (8 << 20, 1_000),
+            Self::PerhapsRoutine => (1 << 20, 200),
             Self::Refused | Self::Routine => (64 << 10, 100),
         }
     }

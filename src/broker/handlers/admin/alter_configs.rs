@@ -3,9 +3,8 @@
 //! to the controller (`ConfigAdminManager`). Dynamic configurations take effect before the response is sent.
 
 use channels::SaslListener;
-use config::topic_rule::RULE_PREFIX;
 use config::{NodeConfig, Settings};
-use controller::{ConfigChange, altered_configs, check_logins_unchanged, rules};
+use controller::{ConfigChange, altered_configs, check_logins_unchanged};
 use host::environment::ProcessEnvironment;
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource as WholeConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
@@ -15,7 +14,7 @@ use kafka_protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use metadata::{ConfigResource, Image, ResourceType};
+use metadata::{ConfigResource, ResourceType};
 use model::acl::AclOperation;
 use model::{ApiError, ErrorCode};
 use requests::FileSlice;
@@ -126,7 +125,7 @@ impl Node {
     /// Removes the resources that this broker rejects; the rest are to be forwarded to the controller. Returns the
     /// outcome of the check for every resource, in request order.
     ///
-    /// The closure `altered` gives the new configs of a resource, or an error if the changes are malformed.
+    /// The closure `altered` gives the new configs of a broker resource, or an error if the changes are malformed.
     /// Repeated and unauthorized resources are left for the controller to reject.
     fn take_rejected<R>(
         &self,
@@ -142,7 +141,6 @@ impl Node {
                 && self.authorization(context).cluster_or_resource(AclOperation::AlterConfigs)
         });
         let mut checked = Vec::with_capacity(resources.len());
-        let mut draft = self.metadata.with_image(|image| rules::has_rules(image).then(|| image.clone()));
         resources.retain(|resource| {
             let (kind, name) = key(resource);
             let error = if kind == ResourceType::BROKER.0 && to_validate.iter().any(|it| it.as_str() == name.as_str()) {
@@ -154,47 +152,11 @@ impl Node {
             } else {
                 self.check_resource(ResourceType(kind), &name)
             };
-            let error = error.or_else(|| {
-                let draft = draft.as_mut()?;
-                let target = ConfigResource::new(ResourceType(kind), name.as_str());
-                let configs = altered(resource, &target).ok()?;
-                self.check_rules(context, draft, &target, configs).err().map(|it| ConfigError(it.code, it.message))
-            });
             let is_valid = error.is_none();
             checked.push(((kind, name), error));
             is_valid
         });
         checked
-    }
-
-    /// Asks the rules with this broker's file, whose defaults for topics the controller does not know. Adds the change to
-    /// `draft`. One that is invalid or not authorized is left for the controller to reject.
-    fn check_rules(
-        &self,
-        context: &Context,
-        draft: &mut Image,
-        resource: &ConfigResource,
-        mut new: Settings,
-    ) -> Result<(), ApiError> {
-        let node = self.config();
-        let rights = self.authorization(context);
-        let is_judged = match resource.kind {
-            ResourceType::BROKER => {
-                new.retain(|key, text| !(key.starts_with(RULE_PREFIX) && text.is_empty()));
-                rights.cluster_or_resource(AclOperation::AlterConfigs)
-            }
-            ResourceType::TOPIC => {
-                new.retain(|key, _| config::key(config::Scope::Topic, key).is_some());
-                rights.lists(AclOperation::AlterConfigs, model::acl::ResourceType::Topic, &resource.name)
-                    && config::validate_topic_configs(&node, &settings(draft, resource), &new).is_ok()
-            }
-            _ => false,
-        };
-        if is_judged {
-            rules::check_configs(&node, draft, resource, &new)?;
-            *draft = rules::with_configs(draft, resource, &new);
-        }
-        Ok(())
     }
 
     /// Returns the new configs of a broker, if the client may store them. A controller of Apache Kafka would not check.

@@ -8,17 +8,12 @@ use groups::share::ShareGroupPartitions;
 use groups::{CommitTopic, FetchTopic, OffsetFetch};
 use model::{ErrorCode, Offset, PartitionIndex, TopicName};
 use requests::audit::Caller;
-use wire::Session;
 
 use crate::groups::PendingGroupReply;
 use crate::node::Node;
 
 /// A line has the offsets of so many bytes on either side. More get further lines.
 const LINE_BYTES: usize = 6_000;
-/// A connection that commits for the same group again within this time is a consumer at work.
-const STREAK_MS: i64 = 60_000;
-/// Groups are told apart by the start of their names.
-const GROUP_BYTES: usize = 256;
 /// A change goes ahead without the old offsets of a share group that cannot be read in this time.
 const SHARE_STATE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -121,21 +116,14 @@ impl OutsideCommit {
         }
         let is_rewind = new.iter().any(|(key, offset)| old.get(key).is_some_and(|old| offset < old));
         let code = result.as_ref().err().copied().unwrap_or(ErrorCode::None);
-        if is_rewind || !self.is_routine {
+        if is_rewind {
             log_moves(&self.caller, code, &self.group, &old, &new);
+        } else if !self.is_routine {
+            log_moves(&self.caller.perhaps_routine(), code, &self.group, &old, &new);
         } else if code == ErrorCode::None {
             self.caller.sum_up();
         }
     }
-}
-
-/// Notes a commit, and returns true if the connection's last one was for the same group and not long ago. A tool that
-/// resets offsets makes one commit, and a consumer many.
-pub fn continues_streak(session: &Session, group: &str) -> bool {
-    let now = host::clock::uptime();
-    let group = &group[..group.floor_char_boundary(GROUP_BYTES)];
-    let previous = session.last_outside_commit.lock().replace((group.to_owned(), now));
-    previous.is_some_and(|(previous, at)| previous == group && now.ms_since(at) < STREAK_MS)
 }
 
 /// Logs the partitions in `new`, with those of their old offsets that exist.

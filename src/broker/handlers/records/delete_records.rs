@@ -37,11 +37,12 @@ impl Handle<DeleteRecordsRequest> for Node {
         let mut results: Vec<DeleteRecordsTopicResult> = Vec::with_capacity(topics.len());
         for (name, requested) in topics {
             let permitted = self.may_trim(&rights, &caller, &name);
+            let is_routine = is_repartition_topic(&name) && audit::streaks::continues_streak(context.session(), &name);
             let mut partitions = Vec::with_capacity(requested.len());
             for (index, offset) in requested {
                 let mut response = DeleteRecordsPartitionResult::default().with_partition_index(index);
                 let deleted = match permitted {
-                    Ok(()) => self.trim(&caller, &name, PartitionIndex(index), offset).await,
+                    Ok(()) => self.trim(&caller, &name, PartitionIndex(index), offset, is_routine).await,
                     Err(error) => Err(error),
                 };
                 let low_watermark = deleted.as_ref().map_err(|error| *error).and_then(|(it, _)| it.low_watermark());
@@ -95,13 +96,14 @@ impl Node {
         topic: &str,
         index: PartitionIndex,
         offset: i64,
+        is_routine: bool,
     ) -> Result<(Arc<Partition>, Offset), ErrorCode> {
         let old = self.replicas.partitions.led_by_name(topic, index).map(|partition| partition.log().start_offset());
         let deleted = self.replicas.delete_before(topic, index, offset).await;
         let resource = format!("partition {topic}-{index}");
         match (old, &deleted) {
             (Ok(old), Ok((_, new))) if *new <= old => {}
-            (_, Ok(_)) if is_repartition_topic(topic) => caller.sum_up(),
+            (_, Ok(_)) if is_routine => caller.sum_up(),
             (old, Ok((_, new))) => {
                 let old = old.map(|old| format!("start={old}")).unwrap_or_default();
                 caller.changed(&resource, &old, &format!("start={new}"));

@@ -1,7 +1,7 @@
 //! BrokerRegistration v0 to v4: registers a broker's new incarnation, and returns its broker epoch (KIP-631, KIP-858,
 //! KIP-966).
 
-use controller::{Event, MIRRORS_FEATURE, REGISTRY_FEATURE, REPORTS_FEATURE, RegisterBroker, Reply};
+use controller::{Event, MIRRORS_FEATURE, REGISTRY_FEATURE, REPORTS_FEATURE, RegisterBroker, Reply, rules};
 use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use metadata::records::{BrokerEndpoint, BrokerFeature};
 use model::acl::AclOperation;
@@ -51,12 +51,14 @@ impl Handle<BrokerRegistrationRequest> for ControllerNode {
             .unknown_tagged_fields
             .contains_key(&mirroring::TAG)
             .then(|| BrokerFeature { name: MIRRORS_FEATURE.to_owned(), ..BrokerFeature::default() });
+        let defaults = request.unknown_tagged_fields.get(&rules::FILE_DEFAULTS_TAG);
+        let defaults = defaults.and_then(|field| rules::file_defaults_feature(field));
         let registration = RegisterBroker {
             broker: NodeId(request.broker_id.0),
             cluster_id: ClusterId(request.cluster_id.to_string()),
             incarnation: Uuid::from(request.incarnation_id),
             endpoints: endpoints.collect(),
-            features: features.chain(reports).chain(registry).chain(mirrors).collect(),
+            features: features.chain(reports).chain(registry).chain(mirrors).chain(defaults).collect(),
             rack: owned_or_none(request.rack),
             log_dirs: request.log_dirs.into_iter().map(Uuid::from).collect(),
             previous_epoch: BrokerEpoch(request.previous_broker_epoch),

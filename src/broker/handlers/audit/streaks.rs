@@ -1,0 +1,42 @@
+//! Tells a client's ordinary work from an operator's command. A tool changes a thing once, and an application again
+//! and again on the same connection.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use host::system::PerProcess;
+use model::Timestamp;
+use parking_lot::Mutex;
+use wire::Session;
+
+/// The longest pause within a streak.
+const STREAK_MS: i64 = 60_000;
+/// Any further change counts as the first of its kind.
+const MAX_STREAKS: usize = 20_000;
+/// Names are told apart by their start.
+const NAME_BYTES: usize = 256;
+
+static STREAKS: PerProcess<Mutex<Streaks>> = PerProcess::new(Mutex::default);
+
+#[derive(Default)]
+struct Streaks {
+    /// By the client's address and port, and the name of what it changes.
+    last_change: BTreeMap<(IpAddr, u16, String), Timestamp>,
+    swept_at: i64,
+}
+
+/// Notes a change of a group or a topic, and returns true if the connection has made one not long ago.
+pub fn continues_streak(session: &Session, name: &str) -> bool {
+    let now = host::clock::uptime();
+    let key = (session.peer, session.port, name[..name.floor_char_boundary(NAME_BYTES)].to_owned());
+    let streaks = STREAKS.get();
+    let mut streaks = streaks.lock();
+    if now.0 - streaks.swept_at > STREAK_MS {
+        streaks.last_change.retain(|_, at| now.ms_since(*at) < STREAK_MS);
+        streaks.swept_at = now.0;
+    }
+    if streaks.last_change.len() >= MAX_STREAKS && !streaks.last_change.contains_key(&key) {
+        return false;
+    }
+    streaks.last_change.insert(key, now).is_some_and(|previous| now.ms_since(previous) < STREAK_MS)
+}
