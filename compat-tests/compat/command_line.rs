@@ -53,7 +53,7 @@ use Expected::{Complete, Details, Entries, Failure};
 const COMMANDS: &[(&str, &str, [Expected; 2])] = &[
     ("acl list", "User:alice", [Complete; 2]),
     ("acl why User:alice Read topic:other", "allowed", [Complete; 2]),
-    ("broker can-stop GOOD", "cannot stop", [Failure; 2]),
+    ("broker can-stop GOOD", "would be offline", [Failure; 2]),
     ("broker list", "rack-BAD", [Details, Complete]),
     ("cluster features list", "metadata.version", [Complete; 2]),
     ("cluster health --max-disk-usage 100", "broker BAD", [Entries, Failure]),

@@ -18,7 +18,9 @@ pub fn without_secrets(mut error: clap::Error, arguments: &[String]) -> clap::Er
         }
         // A secret with a blank in it, or without its option, is left over as an argument.
         ErrorKind::UnknownArgument => {
-            let is_option = text(ContextKind::InvalidArg).starts_with("--");
+            let word = text(ContextKind::InvalidArg);
+            let is_password = arguments.windows(2).any(|pair| pair[0] == "--password" && pair[1].starts_with(&word));
+            let is_option = word.starts_with("--") && !is_password;
             (ContextKind::InvalidArg, !is_option && mentions_secret(arguments))
         }
         ErrorKind::InvalidSubcommand => {

@@ -3,6 +3,7 @@
 //! A task of its own watches for the signals, because a command may be blocked on stdin or stdout. Commands leave their
 //! progress here, or [`take_over`] to end by themselves. In the console nothing is watched, and nothing is recorded.
 
+use std::io::{IsTerminal as _, stderr};
 use std::os::unix::process::CommandExt as _;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -11,7 +12,7 @@ use tokio::sync::mpsc;
 
 use crate::changes::Changes;
 use crate::error::ToolError;
-use crate::report::{Report, note};
+use crate::report::{self, Report, note};
 
 static STATE: OnceLock<Mutex<State>> = OnceLock::new();
 
@@ -76,6 +77,9 @@ fn print(progress: Progress, signal: &str, as_json: bool) {
         Progress::Changes(changes) => changes.report("done"),
         Progress::Report(report) => *report,
     };
+    if stderr().is_terminal() {
+        report::progress("");
+    }
     if let Err(error) = report.ended_by(Some(error)).print(as_json) {
         error.print(false);
     }

@@ -26,7 +26,6 @@ pub async fn send(
     let mut start = first;
     while start < outcomes.len() {
         let end = start + batch_length(&outcomes[start..]);
-        show_progress(start - first, outcomes.len() - first, is_dry_run);
         if !is_dry_run {
             for outcome in &mut outcomes[start..end] {
                 outcome.is_sent = true;
@@ -34,6 +33,7 @@ pub async fn send(
             }
             on_progress(outcomes);
         }
+        show_progress(start - first, outcomes.len() - first, is_dry_run);
         let steps = Vec::from_iter(outcomes[start..end].iter().map(|outcome| &outcome.step));
         let results = send_batch(cluster, &steps, is_dry_run).await;
         let must_stop = results.iter().any(|result| result.as_ref().is_err_and(|it| !is_dry_run || it.is_transient()));

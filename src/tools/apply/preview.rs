@@ -9,6 +9,7 @@ use super::outcome::Outcome;
 use super::step::{Step, new_values};
 use crate::configs::{self, ResourceType};
 use crate::consequences::{ConfigChanges, Forecast, Removal};
+use crate::report::first_few;
 use crate::{acl, quota};
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -66,14 +67,32 @@ impl Preview {
 
     /// Returns the warnings for these steps of the plan, besides those for their removals.
     pub fn warnings(&self, steps: &[&Step]) -> Vec<String> {
-        let mut warnings = Vec::from_iter(steps.iter().filter_map(|step| self.warning(step)));
+        let mut warnings = Vec::from_iter(steps.iter().filter_map(|step| Self::warning(step)));
+        warnings.extend(self.few_replicas(steps));
         if steps.iter().any(|step| matches!(step, Step::Configure(..))) {
             warnings.extend(self.gap.clone());
         }
         warnings
     }
 
-    fn warning(&self, step: &Step) -> Option<String> {
+    /// The export of a laptop's node gives each topic one replica.
+    fn few_replicas(&self, steps: &[&Step]) -> Option<String> {
+        let default = self.default_replicas?;
+        let mut topics = Vec::new();
+        for step in steps {
+            if let Step::CreateTopic { name, replication_factor: Some(factor), .. } = step
+                && *factor < default
+            {
+                topics.push(name);
+            }
+        }
+        if topics.is_empty() {
+            return None;
+        }
+        Some(format!("new topics with fewer replicas than the cluster's default of {default}: {}", first_few(topics)))
+    }
+
+    fn warning(step: &Step) -> Option<String> {
         match step {
             Step::AddAcl(acl) => acl::reach::warning(acl),
             Step::SetQuotas(entity, changes) if changes.iter().any(|change| change.new.is_some()) => {
@@ -89,10 +108,6 @@ impl Preview {
                     return None;
                 }
                 Some(format!("rule {name}: topics that match {} may lose their protection", old.topics.join(",")))
-            }
-            Step::CreateTopic { name, replication_factor: Some(factor), .. } => {
-                let default = self.default_replicas.filter(|default| default > factor)?;
-                Some(format!("topic {name}: replication_factor {factor} is below the cluster's default of {default}"))
             }
             Step::Configure(resource, changes) if resource.kind == ResourceType::Broker => {
                 let change = changes.iter().find(|change| change.key == MIN_ISR)?;

@@ -20,7 +20,7 @@ async fn a_node_may_stop_only_while_the_others_can_stand_in() {
         until ottla broker can-stop 1; do test $SECONDS -lt 60; done
         cannot 'quorum: needs 2 of the voters 1,2,3, and 1 would be left' 1 2
         grep -q 'could not commit: billing' said
-        ottla topic create single -p 3 -r 1
+        echo 'topics: [{name: single, partitions: 3, replication_factor: 1}]' | ottla apply - 2>&1 | grep 'default of 3: single'
         until ottla topic describe single; do test $SECONDS -lt 90; done
         cannot 'topic single: partition .: would be offline' 1
         ottla broker can-stop 1 --ignore-topic 's*'

@@ -9,6 +9,11 @@ async fn a_mistake_does_not_echo_a_password() {
     for (line, cause) in [
         ("run --user 'al ice:hunter2' -- true", "NAME must consist of"),
         ("schema list --schema-registry al:hunter2@127.0.0.1:1", "must start with http"),
+        ("user set alice --password --hunter2", "unexpected argument"),
+        (
+            "topic list -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X 'sasl.jaas.config=M required password=x hunter2;'",
+            "in JAAS config",
+        ),
         ("user set alice hunter2", "unexpected argument"),
         ("topic list -X sasl.jaas.config=Module required password=hunter2 --jsn", "unexpected argument"),
         ("topic list -X ssl.key.password:hunter2", "KEY=VALUE"),
