@@ -40,9 +40,7 @@ pub fn has_gaps(mut next: Offset, bytes: &[u8]) -> bool {
     Batches::new(bytes).map_while(Result::ok).any(|batch| {
         let follows_gap = next < batch.base_offset();
         next = batch.next_offset();
-        // The batch that has ended an earlier mirror never had a record.
-        let is_seal = batch.is_control() && !batch.producer_id().is_some();
-        follows_gap || (batch.count() <= batch.last_offset_delta() && !is_seal)
+        follows_gap || batch.count() <= batch.last_offset_delta()
     })
 }
 

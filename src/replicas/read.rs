@@ -4,6 +4,7 @@
 mod batches;
 pub(crate) mod local;
 pub(crate) mod remote;
+mod seals;
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -9,9 +9,9 @@ use crate::kit::segments::segments;
 use crate::raw::record::{self, Record, StoredBatch};
 use crate::raw::split_batches;
 
-/// The keys of the records of control batches.
-pub const ABORT: &[&[u8]] = &[&[0, 0, 0, 0]];
-pub const END_OF_MIRROR: &[&[u8]] = &[];
+/// The keys of control records.
+pub const ABORT: &[u8] = &[0, 0, 0, 0];
+pub const END_OF_MIRROR: &[u8] = &[0, 0, 0x4f, 0x6d];
 const IS_CONTROL: i16 = 0x20;
 
 /// The complete batches of a replica.
@@ -42,13 +42,12 @@ impl Log {
         self.0.last().and_then(|bytes| split_batches(bytes).next()).map_or(0, |batch| batch.base + batch.offsets)
     }
 
-    /// Removes the control batches with exactly these keys from the end, and returns their number.
-    pub fn strip(&mut self, keys: &[&[u8]]) -> Result<usize> {
-        let has_keys = |batch: &&StoredBatch| {
-            let found = batch.records.iter().map(|it| it.key.as_deref());
-            batch.attributes & IS_CONTROL != 0 && found.eq(keys.iter().copied().map(Some))
+    /// Removes the control batches with this key from the end, and returns their number.
+    pub fn strip(&mut self, key: &[u8]) -> Result<usize> {
+        let has_key = |batch: &&StoredBatch| {
+            batch.attributes & IS_CONTROL != 0 && batch.records.iter().any(|it| it.key.as_deref() == Some(key))
         };
-        let count = self.batches()?.iter().rev().take_while(has_keys).count();
+        let count = self.batches()?.iter().rev().take_while(has_key).count();
         self.0.truncate(self.count() - count);
         Ok(count)
     }

@@ -208,3 +208,30 @@ async fn many_directory_assignments_go_in_several_requests() {
     let sizes = Vec::from_iter(requests.iter().map(|request| request.directories[0].topics[0].partitions.len()));
     assert_eq!(sizes, [2_000, 2_000, 500]);
 }
+
+#[test]
+fn only_an_old_consumer_reads_around_the_end_of_a_mirror() {
+    let broker = TestBroker::new();
+    let partition = broker.create("t", &[1], &[1]);
+    broker.produce(&partition, 2);
+    let log = partition.log();
+    let append_in_next_epoch = |bytes: Bytes| {
+        let epoch = LeaderEpoch(log.epoch_at(Offset(0)).unwrap().0 + 1);
+        let mut bytes = bytes.to_vec();
+        bytes[..8].copy_from_slice(&log.end_offset().0.to_be_bytes());
+        bytes[12..16].copy_from_slice(&epoch.0.to_be_bytes());
+        log.append_as_follower(&bytes, epoch, host::clock::now()).unwrap();
+        log.set_high_watermark(log.end_offset());
+    };
+    let bases = |offset, reader| match broker.read(&partition, offset, reader).unwrap() {
+        Found::Batches(found) => {
+            Vec::from_iter(found.batches.boundaries(Offset(9)).unwrap().iter().map(|it| it.offsets.start().0))
+        }
+        _ => Vec::new(),
+    };
+    append_in_next_epoch(replication::producers::end_of_mirror(Offset(0), Offset(2), host::clock::now()).unwrap());
+    assert_eq!([bases(0, CONSUMER), bases(2, CONSUMER)], [vec![0], vec![]]);
+    append_in_next_epoch(batch(1));
+    assert_eq!([bases(0, CONSUMER), bases(2, CONSUMER)], [vec![0], vec![3]]);
+    assert_eq!(bases(0, Reader::Consumer { from_followers: true }), [0, 2, 3]);
+}

@@ -170,8 +170,6 @@ fn last_batches(log: &Log, timestamp: Timestamp) -> Result<Vec<bytes::Bytes>, Ba
         EndTransactionMarker { commit: false, coordinator_epoch: it.coordinator_epoch.max(0), timestamp }
             .batch(it.producer_id, it.producer_epoch)
     });
-    let offset = log.end_offset().plus(aborts.clone().count() as i64);
-    // With a timestamp, it would hide the newest record from a search for the largest one.
-    let last = end_of_mirror(log.start_offset(), offset, Timestamp::NONE);
+    let last = end_of_mirror(log.start_offset(), log.end_offset().plus(aborts.clone().count() as i64), timestamp);
     aborts.chain([last]).collect()
 }

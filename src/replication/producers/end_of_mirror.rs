@@ -1,16 +1,15 @@
 //! The batch that ends a mirror's copy. The producer ids before it are another cluster's, and this one gives them too.
 //!
-//! It is a control batch without a producer id, and without records: some clients hand control records to the
-//! application. Its base sequence is its distance from its leader's log start offset.
+//! It is a control batch without a producer id. Its base sequence is its distance from its leader's log start offset.
 
 use bytes::Bytes;
-use model::batch::{Batch, BatchBuilder, BatchError, BatchSettings, ControlRecordType, empty_batch_header};
+use model::batch::{BatchBuilder, BatchError, BatchSettings, ControlRecordType};
 use model::{Offset, Sequence, Timestamp};
 
 use super::Producers;
 use crate::validate::BatchInfo;
 
-/// The type of the record that the batches of earlier releases have.
+/// The type of its record. Clients and Apache Kafka skip it.
 pub const END_OF_MIRROR: ControlRecordType = ControlRecordType::Unknown(0x4f6d);
 
 /// Builds the batch for `offset`, in a log that begins at `start`.
@@ -20,10 +19,9 @@ pub const END_OF_MIRROR: ControlRecordType = ControlRecordType::Unknown(0x4f6d);
 pub fn end_of_mirror(start: Offset, offset: Offset, timestamp: Timestamp) -> Result<Bytes, BatchError> {
     let base_sequence = (offset.0 - start.0).try_into().map_or(Sequence::NONE, Sequence);
     let mut batch = BatchBuilder::new(BatchSettings { is_control: true, base_sequence, ..BatchSettings::default() });
-    // The builder needs a record to give the batch an offset.
-    batch.append(None, None, &[], timestamp);
-    let with_record = batch.build()?;
-    Ok(Bytes::copy_from_slice(&empty_batch_header(&Batch::first(&with_record)?)))
+    // As long as a marker's value, for readers that take each control record for one.
+    batch.append(Some(&END_OF_MIRROR.key()), Some(&[0; 6]), &[], timestamp);
+    batch.build()
 }
 
 impl Producers {

@@ -138,7 +138,12 @@ impl ReplicaManager {
             with_aborted: params.committed_only,
             purpose: params.reader.purpose(),
         };
-        let (size, next_offset, read) = match self.reads.read(partition, &wanted) {
+        let (from, read) = match params.reader {
+            // The clients that deliver control records are all among those that cannot fetch from followers.
+            Reader::Consumer { from_followers: false } => self.reads.read_around_seals(partition, wanted.clone()),
+            _ => (from, self.reads.read(partition, &wanted)),
+        };
+        let (size, next_offset, read) = match read {
             Read::Batches(records) => {
                 (records.batches.size(), records.next_offset.unwrap_or(from), Found::Batches(records))
             }
@@ -149,7 +154,7 @@ impl ReplicaManager {
         response.bytes += size;
         let has_left_records = match &read {
             Found::Batches(records) => records.next_offset.is_some_and(|next| next < end),
-            Found::Nothing => wanted.offsets.start < wanted.offsets.end,
+            Found::Nothing => from < wanted.offsets.end,
             _ => false,
         };
         if has_left_records && bytes_left < own_max && response.bytes >= params.min_bytes.max(1) {

@@ -67,12 +67,9 @@ impl RecordFilter<'_> {
         let is_past_horizon = batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
         // It may have become obsolete through any record up to `first_dirty`.
         let is_obsolete_elsewhere = batch.next_offset().max(self.first_dirty) <= self.compacted_elsewhere;
-        // A replica that replays the log needs it to forget the producers of a mirror's source.
-        let ends_mirror = batch.is_control() && !batch.producer_id().is_some();
         Ok(BatchRetention {
             drop_records: obsolete && (!batch.is_control() || (is_past_horizon && is_obsolete_elsewhere)),
-            keep_empty: ends_mirror
-                || self.is_last_of_producer(batch)
+            keep_empty: self.is_last_of_producer(batch)
                 || self.retried.contains(&batch.last_offset())
                 || batch.next_offset() == self.high_watermark,
             is_obsolete_marker: obsolete && batch.is_control(),
