@@ -4,7 +4,7 @@ mod committed;
 mod configs;
 mod share;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::ClientError;
 use client::cluster::{Cluster, CoordinatorType};
@@ -46,14 +46,14 @@ pub struct Pass<'a> {
     pub ends: &'a Ends,
     pub known: &'a mut Known,
     pub purpose: Purpose,
-    pub has_configs: bool,
 }
 
 #[derive(Default)]
 pub struct Outcome {
     pub problems: Vec<Notice>,
     pub warnings: Vec<Notice>,
-    pub config_warnings: Vec<Notice>,
+    /// The groups with offsets in the mirrored partitions.
+    pub groups: BTreeSet<String>,
     /// The lowest offset in each partition at the source, and its group.
     pub slowest: BTreeMap<TopicPartition, (i64, String)>,
 }
@@ -139,13 +139,12 @@ impl Mirror {
         let mut at_source = pass.at_source(&there).await?;
         pass.known.retain(|group, _| at_source.contains_key(group));
         let mut groups = Vec::new();
-        let mut placed = Vec::new();
-        for (coordinator, listed) in &there {
+        for (_, listed) in &there {
             let id = listed.group_id.as_str();
             match at_source.remove(id) {
                 Some(Ok(offsets)) if !offsets.is_empty() => {
                     outcome.note_slowest(id, &offsets);
-                    placed.push((*coordinator, id));
+                    outcome.groups.insert(id.to_owned());
                     groups.push(Group { there: listed, here: here.get(id).copied(), offsets });
                 }
                 Some(Err(error)) => outcome.note_failure(listed, &error),
@@ -162,14 +161,6 @@ impl Mirror {
                     break;
                 }
             }
-        }
-        if pass.has_configs {
-            let is_dry_run = pass.purpose == Purpose::Rehearse;
-            outcome.config_warnings = match self.copy_group_configs(pass.source, pass.here, &placed, is_dry_run).await {
-                Ok(warnings) => warnings,
-                Err(error) if error.is_transient() => return Err(error),
-                Err(error) => vec![Notice::general(format!("the configs of groups are not copied: {error}"))],
-            };
         }
         Ok(outcome)
     }

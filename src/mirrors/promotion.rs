@@ -82,11 +82,11 @@ impl Mirror {
         host::task::sleep_until(still_since.plus(STILLNESS)).await;
 
         let purpose = if is_dry_run { Purpose::Rehearse } else { Purpose::Promote };
-        let pass = Pass { source, here, ends: &ends, known: &mut known, purpose, has_configs: true };
+        let pass = Pass { source, here, ends: &ends, known: &mut known, purpose };
         let outcome = self.copy_groups(pass).await?;
         warnings.extend(shortened(compare_starts(&copies, &starts, &outcome)?));
         warnings.extend(texts(outcome.warnings));
-        warnings.extend(shortened(texts(outcome.config_warnings)));
+        warnings.extend(shortened(texts(self.copy_group_configs(source, here, &outcome.groups, is_dry_run).await?)));
         reasons.extend(texts(outcome.problems));
         for (partition, end) in source_offsets(source, &partitions, LATEST, false).await? {
             if ends.get(&partition) != Some(&end) {

@@ -94,8 +94,9 @@ impl Steward {
         let ends = ends(mirror, &listing).await;
         let renews = self.renewed_at.is_none_or(|at| at.elapsed_ms() > RENEW_MS);
         let purpose = if renews { Purpose::Renew } else { Purpose::Follow };
-        let pass = Pass { source, here, ends: &ends, known: &mut known, purpose, has_configs: is_thorough };
+        let pass = Pass { source, here, ends: &ends, known: &mut known, purpose };
         let outcome = mirror.copy_groups(pass).await?;
+        drop(known);
         if renews {
             self.renewed_at = Some(began);
         }
@@ -108,7 +109,7 @@ impl Steward {
         self.problems.extend(outcome.problems);
         self.offset_warnings = outcome.warnings;
         if is_thorough {
-            self.config_warnings = outcome.config_warnings;
+            self.config_warnings = mirror.copy_group_configs(source, here, &outcome.groups, false).await?;
         }
         Ok(has_changed)
     }

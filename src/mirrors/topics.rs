@@ -184,11 +184,30 @@ impl Mirror {
                 let now = listing.topics.get(&TopicName::from(it.name.as_str()));
                 now.is_some_and(|now| now.error_code == 0 && TopicId::from(now.topic_id).to_string() == it.source_id)
             });
-            let failures = self.all.change(Change::Copy { mirror: self.name.clone(), topics }).await?;
+            let failures = self.all.change(Change::Copy { mirror: self.name.clone(), topics: topics.clone() }).await?;
             has_changed |= failures.len() < chunk.len();
+            topics.retain(|topic| failures.iter().any(|(name, _)| *name == topic.name));
+            self.copy_configs_singly(topics).await?;
             problems.extend(failures.iter().map(|(topic, problem)| Notice::topic(topic, problem)));
         }
         Ok((problems, has_changed))
+    }
+
+    /// One config that is refused here, as by a rule, must not hold up the others. The next survey finds it again.
+    async fn copy_configs_singly(&self, refused: Vec<TopicCopy>) -> Result<()> {
+        let mut topics = Vec::new();
+        for topic in refused {
+            if topic.configs.len() < 2 || self.all.metadata.topic_id(&topic.name).is_none() {
+                continue;
+            }
+            for (key, value) in &topic.configs {
+                topics.push(TopicCopy { configs: BTreeMap::from([(key.clone(), value.clone())]), ..topic.clone() });
+            }
+        }
+        if !topics.is_empty() {
+            self.all.change(Change::Copy { mirror: self.name.clone(), topics }).await?;
+        }
+        Ok(())
     }
 }
 

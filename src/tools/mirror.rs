@@ -97,6 +97,9 @@ impl Run for Command {
 
 async fn refill(cluster: &mut Cluster, RefillArgs { name, topics, dry_run }: RefillArgs) -> Result<Report, ToolError> {
     let Target { name, topics } = orders::expand(cluster, Target { name, topics }).await?;
+    for topic in &topics {
+        crate::rule::check_deletion(cluster, topic).await?;
+    }
     orders::send(cluster, &Order::Refill { mirror: name, topics: topics.clone(), is_dry_run: dry_run }).await?;
     let mut changes = Changes::new(dry_run);
     for topic in topics {

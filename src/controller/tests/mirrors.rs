@@ -210,3 +210,29 @@ fn a_bundle_of_authorities_is_stored_in_parts_and_leaves_none_behind() {
         assert_eq!((Definition::stored(image, "m").len(), Definition::names(image).count()), (configs, 1));
     }
 }
+
+#[test]
+fn an_orphan_fits_no_topic_until_it_is_refilled_once() {
+    let script = &mut mirrored();
+    change(script, Change::Orphan { mirror: mirror(), topic_ids: vec![id(1).to_string()] });
+    assert!(Tag::of(script.shard.latest(), "t").unwrap().is_replaced_by(model::TopicId::ZERO));
+    let copy = TopicCopy {
+        name: "t".into(),
+        source_id: String::new(),
+        partitions: 2,
+        replication_factor: 1,
+        now_ms: 10,
+        horizon_ms: 0,
+        configs: [].into(),
+        replaces: Some(id(1).to_string()),
+    };
+    for new_id in [id(2), id(3)] {
+        let epoch = heartbeat(script, 1).epoch;
+        let change = Change::Copy { mirror: mirror(), topics: vec![copy.clone()] };
+        let request = ChangeMirror { broker: NodeId(1), epoch, change, topic_ids: vec![new_id] };
+        send(script, "", Event::ChangeMirror(request));
+        let image = script.shard.latest();
+        assert_eq!(image.topic("t").map(|topic| (topic.id, topic.partitions.size())), Some((id(2), 2)));
+        assert!(!Tag::of(image, "t").unwrap().is_orphan);
+    }
+}

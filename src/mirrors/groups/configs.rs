@@ -1,5 +1,7 @@
 //! Sets the configs that groups have at the source. None is removed: it may have been set here on purpose.
 
+use std::collections::BTreeSet;
+
 use client::cluster::Cluster;
 use client::error;
 use client::protocol::string;
@@ -7,37 +9,61 @@ use config::ConfigSource;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use kafka_protocol::messages::{
+    ConsumerGroupDescribeRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
+};
 use kafka_protocol::protocol::Request;
 use metadata::{ConfigResource, Image, ResourceType};
 use mirroring::Notice;
 use model::ErrorCode;
 
-use crate::calls::call_all;
+use crate::calls::{call_all, unanswered};
 use crate::{Mirror, Result};
 
-const GROUPS_PER_REQUEST: usize = 500;
+const GROUPS_PER_REQUEST: usize = 100;
+/// From this version on, ListConfigResources lists groups (KIP-1142).
+const WITH_GROUPS: i16 = 1;
 
 impl Mirror {
-    /// Takes groups with their coordinators. Returns warnings: a group works without its configs, if not as it did.
-    pub(super) async fn copy_group_configs(
+    /// Returns warnings: a group works without its configs, if not as it did.
+    pub(crate) async fn copy_group_configs(
         &self,
         source: &mut Cluster,
         here: &mut Cluster,
-        groups: &[(i32, &str)],
+        groups: &BTreeSet<String>,
+        is_dry_run: bool,
+    ) -> Result<Vec<Notice>> {
+        match self.set_group_configs(source, here, groups, is_dry_run).await {
+            Err(error) if !error.is_transient() => {
+                Ok(vec![Notice::general(format!("the configs of groups are not copied: {error}"))])
+            }
+            result => result,
+        }
+    }
+
+    async fn set_group_configs(
+        &self,
+        source: &mut Cluster,
+        here: &mut Cluster,
+        groups: &BTreeSet<String>,
         is_dry_run: bool,
     ) -> Result<Vec<Notice>> {
         let mut warnings = Vec::new();
         // Groups have configs since KIP-848.
-        if !source.supports(ConsumerGroupDescribeRequest::KEY, 0) {
+        if groups.is_empty() || !source.supports(ConsumerGroupDescribeRequest::KEY, 0) {
             return Ok(warnings);
         }
+        let groups = with_own_configs(source, groups).await?;
+        if groups.is_empty() {
+            return Ok(warnings);
+        }
+        let any = source.bootstrap_id().await?.ok_or_else(unanswered)?;
         let all_keys =
             DescribeConfigsResource::default().with_resource_type(ResourceType::GROUP.0).with_configuration_keys(None);
         let mut requests = Vec::new();
         for chunk in groups.chunks(GROUPS_PER_REQUEST) {
-            let resources = chunk.iter().map(|(_, id)| all_keys.clone().with_resource_name(string(id))).collect();
-            requests.push((chunk[0].0, DescribeConfigsRequest::default().with_resources(resources)));
+            let resources = chunk.iter().map(|id| all_keys.clone().with_resource_name(string(id))).collect();
+            requests.push((any, DescribeConfigsRequest::default().with_resources(resources)));
         }
         let responses = call_all(source, &requests).await?;
         let published = self.all.metadata.published();
@@ -71,6 +97,22 @@ impl Mirror {
         }
         Ok(warnings)
     }
+}
+
+/// Leaves out the groups without configs, if the source tells which they are. A description has all the defaults too.
+async fn with_own_configs<'a>(source: &mut Cluster, groups: &'a BTreeSet<String>) -> Result<Vec<&'a String>> {
+    if source.supports(ListConfigResourcesRequest::KEY, WITH_GROUPS) {
+        let request = ListConfigResourcesRequest::default().with_resource_types(vec![ResourceType::GROUP.0]);
+        let response = source.call(&request).await?;
+        if response.error_code == 0 {
+            return Ok(response
+                .config_resources
+                .iter()
+                .filter_map(|it| groups.get(it.resource_name.as_str()))
+                .collect());
+        }
+    }
+    Ok(groups.iter().collect())
 }
 
 fn uncopied(group: &str, cause: impl std::fmt::Display) -> Notice {

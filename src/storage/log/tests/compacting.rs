@@ -389,3 +389,22 @@ fn a_hole_below_the_log_start_offset_does_not_stop_compaction() {
     assert!(compact(&log, NOW));
     assert_eq!(table(&log), before);
 }
+
+#[test]
+fn a_sieve_removes_only_the_given_records_and_keeps_transactions_as_they_are() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = fresh(&dir);
+    put(&log, &[("a", "1"), ("b", "1")]);
+    put_as(&log, &[("c", "1")], in_transaction(1, 0));
+    put_as(&log, &[("d", "1")], in_transaction(1, 1));
+    end(&log, 1, false);
+    let aborted = log.aborted_txns(Offset(0), Offset(5)).unwrap();
+    let removed = [Offset(0)..Offset(1), Offset(2)..Offset(3)];
+    let mut sieve = log.begin_sieve(&removed, NOW).unwrap().unwrap();
+    assert!(log.begin_sieve(&removed, NOW).unwrap().is_none(), "only one rewrite should run at a time");
+    while sieve.step().unwrap() != CleanStep::Done(Offset(5)) {}
+    drop(sieve);
+    let log = reopen(dir.path(), false, &log);
+    assert_eq!(one_line(&log), "1:b=1 2:empty 3:d=1 4:marker");
+    assert_eq!(log.aborted_txns(Offset(0), Offset(5)).unwrap(), aborted);
+}
