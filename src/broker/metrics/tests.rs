@@ -1,5 +1,6 @@
 //! The metrics of a node after some traffic.
 
+use host::clock::monotonic;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -67,7 +68,8 @@ async fn share_groups_are_counted_by_state() {
 async fn every_metric_is_reported_and_the_traffic_counted() {
     let dir = tempfile::tempdir().unwrap();
     let listeners = [config::METRICS_LISTENER, config::REGISTRY_LISTENER].map(|key| (key, "127.0.0.1:0"));
-    let running = start(1, &dir, &[share_fetches::SETTINGS, &listeners].concat()).await;
+    let running =
+        start(1, &dir, &[share_fetches::SETTINGS, &listeners, &[("ottla.group.stall.ms", "2000")]].concat()).await;
     let mut client = TestClient::connect(running.addresses()[0]).await;
     create_orders(&mut client, 2).await;
     let mut batch = BatchBuilder::new(BatchSettings::default());
@@ -87,6 +89,16 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
     );
     // The sizes of the logs are surveyed only now and then.
     while !pages.collect().await.contains(metrics::DIRECTORY_GROWTH.source) {
+        host::task::sleep(std::time::Duration::from_millis(200)).await;
+    }
+    commit(&mut client, "late", 0, 0).await;
+    let trimmed = pages.sources.logs.get(&model::TopicPartition::new("orders", 0)).unwrap();
+    trimmed.increment_log_start_offset(model::Offset(2)).unwrap();
+    let loss =
+        r#"ottla_consumergroup_warning{consumergroup="late",kind="lost",topic="orders",partition="0",offset="0""#;
+    let deadline = monotonic().plus_ms(60_000);
+    while !pages.collect().await.contains(loss) {
+        assert!(monotonic() < deadline, "the loss should be reported");
         host::task::sleep(std::time::Duration::from_millis(200)).await;
     }
     let _worker = share_fetches::reject_a_record(&running).await;
