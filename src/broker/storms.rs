@@ -168,7 +168,8 @@ impl Storms {
                     for (kind, warning) in Created::ALL.into_iter().zip(&mut warnings) {
                         storms.warn(kind, warning);
                     }
-                    let busiest = storms.counts(Created::ProducerIds).busiest(1, uptime());
+                    let mut busiest = storms.counts(Created::ProducerIds).busiest(1, uptime());
+                    busiest.retain(|creator| creator.count >= Created::ProducerIds.storm() / 10);
                     sweeper.run(&storms.producer_ids, busiest.first().map(describe)).await;
                 }
             }

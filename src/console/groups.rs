@@ -96,7 +96,7 @@ fn warning_badge(kind: &str) -> Markup {
     match kind {
         "lost" => layout::badge(Tone::Bad, "lost records"),
         "retention" => layout::badge(Tone::Warn, "about to lose records"),
-        other => layout::badge(Tone::Warn, &other.replace('_', " ")),
+        other => layout::badge(Tone::Warn, other.replace('_', " ")),
     }
 }
 

@@ -8,7 +8,7 @@ use replication::producers::Producers;
 #[derive(Debug)]
 pub struct ProducerBudget {
     held: AtomicUsize,
-    /// The budget of the whole broker, which no single log exceeds.
+    /// The budget of the whole broker.
     of_broker: AtomicUsize,
     /// While the directory holds more, a log that is read again forgets its idle producers.
     relaxed_upto: AtomicUsize,
@@ -41,8 +41,10 @@ impl ProducerBudget {
     }
 
     /// Bounds a state during a replay. Call it after each batch.
+    ///
+    /// A running log may exceed the budget a little. A producer goes only after twice as many newer ones.
     pub(crate) fn bound(&self, replayed: &mut Producers) {
-        replayed.keep_latest(self.of_broker.load(Relaxed));
+        replayed.keep_latest(self.of_broker.load(Relaxed).saturating_mul(2));
     }
 
     /// Makes a state that was read again fit in. It replaces one with `replaced` producers.
@@ -50,7 +52,6 @@ impl ProducerBudget {
         let returned = loaded.held().saturating_sub(replaced);
         if returned > 0 && self.held() + returned > self.relaxed_upto.load(Relaxed) {
             loaded.forget_by_timestamps(host::clock::now(), self.idle_ms.load(Relaxed));
-            self.bound(loaded);
         }
     }
 }

@@ -5,6 +5,7 @@
 pub use crate::acl::{ListedAcl, acls};
 pub use crate::broker::{ListedBroker, brokers};
 pub use crate::cluster::health::controllers::problems as quorum_problems;
+pub use crate::cluster::health::{BusyClient, GroupWarning, busiest_clients, group_warnings};
 pub use crate::cluster::health::{Health, Problem, Severity, check as health};
 pub use crate::cluster::quorum::{Quorum, QuorumNode, Role, read as quorum};
 pub use crate::commands::{run, run_while_awaited};

@@ -48,8 +48,6 @@ pub struct Session {
     pub is_follower: Arc<AtomicBool>,
     /// The batches that the client has yet to retry.
     pub rejected_batches: Arc<crate::RejectedBatches>,
-    /// The group for which the connection has last committed offsets without being its member, and when.
-    pub last_outside_commit: Arc<parking_lot::Mutex<Option<(String, model::Timestamp)>>>,
     /// What ends the share sessions that the connection has opened. It is dropped with the connection.
     pub share_sessions: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
@@ -72,7 +70,6 @@ impl Session {
             software: Arc::default(),
             is_follower: Arc::default(),
             rejected_batches: Arc::default(),
-            last_outside_commit: Arc::default(),
             share_sessions: Arc::default(),
         }
     }

@@ -6,7 +6,7 @@
 //! | over half | producers expire after `ottla.producer.ids.min.expiration.ms` |
 //! | over three quarters | clients that make a storm get new producers only as fast as the last quarter can expire |
 //!
-//! No producer is forgotten sooner than that, so the retries of all clients are still recognized. Clients that make no
+//! A running log forgets no producer sooner than that, so the retries of all clients are still recognized. Clients that make no
 //! storm are never delayed, even above the budget.
 
 use std::collections::BTreeSet;
@@ -98,9 +98,9 @@ impl ProducerIds {
     /// Tells the log directories of the budget. Call it before their logs are loaded.
     pub fn configure(&self) {
         let budget = self.budget().unwrap_or(usize::MAX);
-        let half_of_share = budget / 2 / self.replicas.logs.dirs().count().max(1);
+        let share = budget / self.replicas.logs.dirs().count().max(1);
         for dir in self.replicas.logs.dirs() {
-            dir.disk().producers.set(budget, half_of_share, self.idle_ms());
+            dir.disk().producers.set(budget, share, self.idle_ms());
         }
     }
 

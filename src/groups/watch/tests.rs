@@ -78,13 +78,13 @@ impl Scene {
         let mut findings = Vec::new();
         for _ in 0..count {
             self.now = self.now.plus_ms(ROUND_MS);
-            let groups = &[self.group.clone()];
+            let groups = std::slice::from_ref(&self.group);
             let questions = self.watch.questions(groups);
             let answers = &questions.iter().map(|question| (question.clone(), self.answer(question))).collect();
             if let Some(offset) = self.commits_meanwhile.take() {
                 self.commit(offset);
             }
-            let groups_afterwards = &[self.group.clone()];
+            let groups_afterwards = std::slice::from_ref(&self.group);
             let now = self.now;
             findings =
                 self.watch.update(&Round { groups, groups_afterwards, answers, uptime: now, now, stall_ms: STALL_MS });

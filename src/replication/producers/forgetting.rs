@@ -8,8 +8,8 @@ use model::{Offset, ProducerId, Timestamp};
 
 use super::Producers;
 
-/// A log that was read again keeps this many of its latest producers, whatever their timestamps.
-const ALWAYS_KEPT: usize = 100;
+/// In a log that was read again, a producer counts as idle only if this many later ones look idle too.
+const WITNESSES: usize = 100;
 
 /// The end offset of a log at some time of a monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,19 +69,17 @@ impl Producers {
         }
     }
 
-    /// As [`Producers::forget_idle`], for a state that was read again and has no notes. The log's clock is the highest
-    /// timestamp so far, so a backfill counts as recent if any earlier producer does.
+    /// As [`Producers::forget_idle`], for a state that was read again and has no notes.
+    ///
+    /// One producer's timestamp proves nothing, since it may write a backfill. So all earlier producers must look idle
+    /// too, and so must the next [`WITNESSES`], which wrote after it.
     pub fn forget_by_timestamps(&mut self, now: Timestamp, idle_ms: i64) {
         let Some(newest) = self.producers.values().map(|entry| entry.last_timestamp).max() else { return };
         let end = newest.min(now);
-        let mut order = self.oldest_first();
-        order.truncate(order.len().saturating_sub(ALWAYS_KEPT));
-        for (_, id) in order {
-            let is_idle = self.producers.get(&id).is_some_and(|entry| end.ms_since(entry.last_timestamp) >= idle_ms);
-            if !is_idle {
-                break;
-            }
-            self.producers.remove(&id);
+        let order = self.oldest_first();
+        let looking_idle = order.iter().take_while(|((_, timestamp), _)| end.ms_since(*timestamp) >= idle_ms).count();
+        for (_, id) in &order[..looking_idle.saturating_sub(WITNESSES)] {
+            self.producers.remove(id);
         }
     }
 
@@ -158,14 +156,17 @@ mod tests {
     }
 
     #[test]
-    fn a_loaded_log_keeps_a_backfill_that_follows_a_recent_producer() {
+    fn a_loaded_log_keeps_a_backfill_before_and_after_recent_producers() {
         let mut producers = Producers::default();
-        write(&mut producers, 0, NOW.plus_ms(-IDLE_MS), false);
-        write(&mut producers, 1, NOW, false);
-        for id in 2..300 {
+        for id in 0..120 {
+            write(&mut producers, id, NOW.plus_ms(-IDLE_MS), false);
+        }
+        write(&mut producers, 120, Timestamp(1), false);
+        write(&mut producers, 121, NOW, false);
+        for id in 122..400 {
             write(&mut producers, id, Timestamp(1), false);
         }
         producers.forget_by_timestamps(NOW, IDLE_MS);
-        assert_eq!(ids(&producers), Vec::from_iter(1..300));
+        assert_eq!(ids(&producers), Vec::from_iter(21..400));
     }
 }
