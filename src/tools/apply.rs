@@ -71,19 +71,25 @@ impl Run for ApplyArgs {
             summary.warnings.extend(fit::fit(&mut cluster, &mut file).await?);
         }
         check_cluster_id(&mut cluster, &file).await?;
-        let mut new_state = None;
+        let mut states = None;
         if let Some(path) = &self.state {
-            let state = State::of(&file, crate::cluster::read_id(&mut cluster).await?);
-            let previous = state.previous(path);
-            summary.warnings.extend(state::keep_only_edits(&mut cluster, &mut file, previous.as_ref()).await?);
-            if previous.as_ref() != Some(&state) {
-                new_state = Some((state, path));
+            let mut state = State::of(&file, crate::cluster::read_id(&mut cluster).await?);
+            state.read_topic_ids(&mut cluster).await?;
+            let mut previous = state.previous(path);
+            if let Some(previous) = &mut previous {
+                previous.forget_recreated(&state);
             }
+            summary.warnings.extend(state::keep_only_edits(&mut cluster, &mut file, previous.as_ref()).await?);
+            states = Some((state, previous, path));
         }
         let outcomes = self.apply(&mut cluster, &file, &mut summary).await?;
         if !self.dry_run && outcomes.iter().all(Outcome::is_done) {
-            if let Some((state, path)) = new_state {
-                state.write(path);
+            if let Some((mut state, previous, path)) = states {
+                // The ids of new topics. If they cannot be read, the next run notes them.
+                let _ = state.read_topic_ids(&mut cluster).await;
+                if previous.as_ref() != Some(&state) {
+                    state.write(path);
+                }
             }
             let limit = SETTLE_TIMEOUT.min(cluster.patience.timeout());
             if !outcomes.is_empty() && host::task::timeout(limit, self.settle(&mut cluster, &file)).await.is_err() {

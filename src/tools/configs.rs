@@ -299,6 +299,9 @@ async fn change_one(
     is_dry_run: bool,
 ) -> Result<(), ToolError> {
     let removed: Vec<&str> = changes.iter().filter(|(_, value)| value.is_none()).map(|(key, _)| &**key).collect();
+    if let Some((key, _)) = removed.iter().find_map(|key| key.split_once('=')) {
+        return Err(ToolError::Usage(format!("{key}: to unset a key, give it without a value")));
+    }
     if !removed.is_empty() {
         let present = describe_all(cluster, std::slice::from_ref(resource), None).await?;
         let is_set =

@@ -1,5 +1,6 @@
 //! What `--prune` may delete.
 
+use config::topic_rule::TopicRule;
 use model::acl::{Acl, PatternType, ResourceType};
 use regex::Regex;
 
@@ -62,8 +63,10 @@ impl Prune {
             && (!has_longer_names || self.covers(Kind::Acls, Some(&longer)))
     }
 
-    pub fn covers_rule(&self, name: &str) -> bool {
-        self.covers(Kind::Rules, Some(name))
+    /// A rule is in the scope if its name is, and all its topics.
+    pub fn covers_rule(&self, name: &str, text: &str) -> bool {
+        let topics = TopicRule::parse(text).map_or_else(|_| vec!["*".to_owned()], |rule| rule.topics);
+        self.covers(Kind::Rules, Some(name)) && topics.iter().all(|topic| self.covers(Kind::Rules, Some(topic)))
     }
 
     /// A quota goes by its user, or else by its client id or address.

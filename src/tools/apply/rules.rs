@@ -76,7 +76,7 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
             steps.push((Step::SetRule { name: name.clone(), old, new: Some(rule.clone()) }, Some(place.clone())));
         }
     }
-    others.retain(|name, _| prune.covers_rule(name));
+    others.retain(|name, text| prune.covers_rule(name, text));
     if file.rules.is_empty() && !others.is_empty() {
         return refuse_to_delete_all("rules");
     }

@@ -6,16 +6,17 @@
 //! |---|---|---|
 //! | the file's value | only the cluster has changed | it stays, with a warning |
 //! | the cluster's value | only the file has changed | the file wins |
-//! | neither | both have changed | the file wins, unless that deletes records and there are several brokers: another may have applied this edit long ago |
-//! | nothing, as on a new disk | either may be newer | the file wins, unless that deletes records or shortens a retention that somebody has set |
+//! | neither | both have changed | the file wins with one broker. With several, another may have applied this edit long ago: see the next row |
+//! | nothing, as on a new disk | either may be newer | the file wins, unless that deletes records, or weakens what somebody has set: a retention, a minimum ISR, a rule |
 //!
-//! A missing topic is always created. What cannot be done, such as removing partitions, gets a warning.
+//! A missing topic is always created, and one that was created again gets the file's configs. What cannot be done, such as removing partitions, gets a warning.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
 use client::cluster::Cluster;
+use client::leaders;
 use serde::{Deserialize, Serialize};
 
 use super::current::{self, OwnConfigs};
@@ -30,7 +31,8 @@ use crate::{acl, quota, rule};
 /// The key for the text of a rule.
 const RULE: &str = "rule";
 const CHANGED_SINCE: &str =
-    "it was changed after the file was applied: update the file, or run `ottla apply` without --state";
+    "the file had the same at the last run: update the file, or run `ottla apply` without --state";
+const MAY_WEAKEN: &str = "the file may be out of date: check it with `ottla apply --dry-run`";
 const MAY_DELETE: &str = "the file may be out of date, and could delete records: check it with `ottla apply --dry-run`";
 
 /// What a file said when it was applied to a cluster.
@@ -39,6 +41,9 @@ pub struct State {
     cluster_id: String,
     /// The values of each entry, by the name that the output has for it.
     entries: BTreeMap<String, Configs>,
+    /// The ids of the file's topics, by the names of their entries.
+    #[serde(default)]
+    topic_ids: BTreeMap<String, String>,
 }
 
 impl State {
@@ -56,7 +61,27 @@ impl State {
         for (name, (_, rule)) in &file.rules {
             entries.insert(format!("rule {name}"), Configs::from([(RULE.to_owned(), rule.to_string())]));
         }
-        Self { cluster_id, entries }
+        Self { cluster_id, entries, topic_ids: BTreeMap::new() }
+    }
+
+    /// Notes the ids that the file's topics have now.
+    pub async fn read_topic_ids(&mut self, cluster: &mut Cluster) -> Result<(), ToolError> {
+        for topic in leaders::topics(cluster, &[]).await? {
+            let entry = Resource::topic(leaders::name(&topic).as_ref()).to_string();
+            if self.entries.contains_key(&entry) {
+                self.topic_ids.insert(entry, topic.topic_id.to_string());
+            }
+        }
+        Ok(())
+    }
+
+    /// Forgets the topics that have been deleted and created again: the file has never been applied to those.
+    pub fn forget_recreated(&mut self, present: &Self) {
+        for (entry, id) in &self.topic_ids {
+            if present.topic_ids.get(entry).is_some_and(|present| present != id) {
+                self.entries.remove(entry);
+            }
+        }
     }
 
     /// Returns the state of the last run against the same cluster, if any.
@@ -109,8 +134,8 @@ pub async fn keep_only_edits(
     if let Some(previous) = previous {
         kept.extend(quotas(cluster, file, previous).await?);
         kept.extend(acls(cluster, file, previous).await?);
-        kept.extend(rules(cluster, file, previous).await?);
     }
+    kept.extend(rules(cluster, file, previous).await?);
     Ok(kept)
 }
 
@@ -182,6 +207,10 @@ async fn held_back(
         if !is_sure && keys::decides_retention(key) {
             doubtful.push(key.clone());
         }
+        let number = |text: &str| text.trim().parse::<i64>().ok();
+        if !is_sure && key == "min.insync.replicas" && present.and_then(number) > number(value) {
+            held.push((key.clone(), MAY_WEAKEN));
+        }
     }
     if doubtful.is_empty() {
         return Ok(held);
@@ -189,7 +218,7 @@ async fn held_back(
     let forecast = Forecast::of_configs(cluster, &vec![(resource.clone(), edits)]).await;
     let shortened = forecast.removals();
     let loses_records = forecast.warning().is_some() || shortened.iter().any(Removal::may_lose_records);
-    let was_set = previous.is_none() && doubtful.iter().any(|key| own.contains_key(key));
+    let was_set = doubtful.iter().any(|key| own.contains_key(key));
     if loses_records || (was_set && !shortened.is_empty()) {
         // A part of a new retention may delete what the whole keeps, so none of it is applied.
         for (key, value) in wanted.iter().filter(|(key, _)| keys::decides_retention(key)) {
@@ -240,18 +269,29 @@ async fn acls(cluster: &mut Cluster, file: &mut File, previous: &State) -> Resul
     Ok(kept)
 }
 
-async fn rules(cluster: &mut Cluster, file: &mut File, previous: &State) -> Result<Vec<String>, ToolError> {
+async fn rules(cluster: &mut Cluster, file: &mut File, previous: Option<&State>) -> Result<Vec<String>, ToolError> {
     let mut kept = Vec::new();
     if file.rules.is_empty() {
         return Ok(kept);
     }
     let present = rule::stored(cluster).await.map_err(|error| error.context("the rules"))?;
+    let is_alone = cluster.broker_ids().await?.len() == 1;
     file.rules.retain(|name, (_, rule)| {
-        let is_edited = previous.value(&format!("rule {name}"), RULE) != Some(&rule.to_string());
-        if !is_edited && !rules::is_same(present.get(name), rule) {
-            kept.push(format!("rule {name} stays as it is, although the file differs; {CHANGED_SINCE}"));
+        let stored = present.get(name);
+        if rules::is_same(stored, rule) {
+            return false;
         }
-        is_edited
+        let last = previous.and_then(|previous| previous.value(&format!("rule {name}"), RULE));
+        let is_untouched = stored.is_none_or(|stored| Some(stored.as_str()) == last);
+        let reason = if last == Some(&rule.to_string()) {
+            CHANGED_SINCE
+        } else if is_untouched || (previous.is_some() && is_alone) {
+            return true;
+        } else {
+            MAY_WEAKEN
+        };
+        kept.push(format!("rule {name} stays as it is, although the file differs; {reason}"));
+        false
     });
     Ok(kept)
 }

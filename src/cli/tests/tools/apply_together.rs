@@ -89,6 +89,15 @@ async fn a_restart_applies_only_the_edits_of_its_file() {
     assert!(shell.ok("ottla apply f.yaml --state state").contains("retention.ms: 2592000000 -> 172800000"));
     shell.ok("ottla topic delete t");
     shell.until("ottla apply f.yaml --state state", |it| it.contains("+ topic t"));
+    shell.ok("ottla topic delete t && ottla topic create t -p 2");
+    assert!(shell.ok("ottla apply f.yaml --state state").contains("retention.ms: (not set) -> 172800000"));
+
+    shell.ok("ottla topic alter t --config min.insync.replicas=2 && ottla rule set r --topics t --protected");
+    let weaker =
+        "topics: [{name: t, configs: {min.insync.replicas: 1}}]\nrules: [{name: r, topics: t, max_partitions: 9}]\n";
+    shell.write("weaker.yaml", weaker);
+    let said = shell.ok("ottla apply weaker.yaml --state new");
+    assert!(said.contains("min.insync.replicas stays 2") && said.contains("rule r stays"), "{said}");
     shell.running.stop().await.unwrap();
 }
 
