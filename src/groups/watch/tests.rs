@@ -78,7 +78,8 @@ impl Scene {
         let mut findings = Vec::new();
         for _ in 0..count {
             self.now = self.now.plus_ms(ROUND_MS);
-            let groups = std::slice::from_ref(&self.group);
+            let before = self.group.clone();
+            let groups = std::slice::from_ref(&before);
             let questions = self.watch.questions(groups);
             let answers = &questions.iter().map(|question| (question.clone(), self.answer(question))).collect();
             if let Some(offset) = self.commits_meanwhile.take() {
