@@ -61,10 +61,12 @@ impl Controller {
             Change::Delete { mirror } => delete(image, &mirror),
             Change::Copy { mirror, topics } => self.copy_topics(image, &mirror, topics.iter().zip(topic_ids), failures),
             Change::Move { mirror, topics, to } => move_to(image, &mirror, &topics, to),
-            Change::Open { mirror, topics, ends } => {
+            Change::Open { mirror, topics, ends, aborted } => {
                 let mut records = Vec::new();
                 for (name, epochs) in &topics {
-                    records.extend(open(image, &mirror, name, epochs, ends.get(name).map_or(&[], Vec::as_slice)));
+                    let ends = ends.get(name).map(Vec::as_slice).unwrap_or_default();
+                    let aborted = aborted.get(name).map(Vec::as_slice).unwrap_or_default();
+                    records.extend(open(image, &mirror, name, epochs, ends, aborted));
                 }
                 Ok(records)
             }
@@ -225,8 +227,16 @@ fn move_to(image: &Image, name: &str, names: &[String], to: State) -> Result<Vec
 }
 
 /// A later leader seals again, and would then forget the first new producers.
-fn open(image: &Image, mirror: &str, name: &str, sealed_in: &[i32], ends: &[i64]) -> Vec<Record> {
-    let (Some(topic), Some(tag)) = (image.topic(name), Tag::of(image, name)) else { return Vec::new() };
+fn open(
+    image: &Image,
+    mirror: &str,
+    name: &str,
+    sealed_in: &[i32],
+    ends: &[i64],
+    aborted: &[(i32, i64)],
+) -> Vec<Record> {
+    let Some(topic) = image.topic(name) else { return Vec::new() };
+    let Some(tag) = Tag::of(image, name) else { return Vec::new() };
     let is_stopping = tag.mirror == mirror && tag.state == State::Stopping;
     let has_same_leaders = topic.partitions.values().map(|partition| &partition.leader_epoch.0).eq(sealed_in);
     if !is_stopping || !has_same_leaders {
@@ -234,7 +244,7 @@ fn open(image: &Image, mirror: &str, name: &str, sealed_in: &[i32], ends: &[i64]
     }
     // Nothing is compared with the source after the stop, so a doubt that is left stays for good.
     let may_lack_deletes = tag.may_lack_deletes || !Mark::Doubt.all_of(image, name).is_empty();
-    let mut records = marks::end(image, &topic.name, ends);
+    let mut records = marks::end(image, &topic.name, ends, aborted);
     records.push(tag_record(name, Some(Tag { state: State::Stopped, may_lack_deletes, ..tag })));
     // The seals are committed, so no leader needs the starts any more.
     records.extend(marks::forget(image, name, &[Mark::Start, Mark::Doubt]));

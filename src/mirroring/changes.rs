@@ -37,12 +37,15 @@ pub enum Change {
     /// Pauses, resumes or begins to stop `topics`; if that is empty, all of them and the mirror.
     Move { mirror: String, topics: Vec<String>, to: State },
     /// Opens topics that are stopping, if their partitions are still in the leader epochs in which they were sealed.
-    /// `ends` has the offsets at which their copied records end.
+    /// `ends` has the offsets at which their copied records end, and `aborted` the partitions that have a
+    /// [`Mark::Aborted`](crate::Mark::Aborted), each with that offset.
     Open {
         mirror: String,
         topics: Vec<(String, Vec<i32>)>,
         #[serde(default)]
         ends: BTreeMap<String, Vec<i64>>,
+        #[serde(default)]
+        aborted: BTreeMap<String, Vec<(i32, i64)>>,
     },
 }
 

@@ -25,6 +25,8 @@ pub enum Mark {
     Doubt,
     /// From the stop on, the offset at which the copied records end.
     End,
+    /// From the stop on, the first offset of the transactions that it has aborted. The source may have committed them.
+    Aborted,
 }
 
 /// The topic, the name and the new value of a config.
@@ -32,7 +34,7 @@ pub type MarkConfig = (TopicName, String, Option<String>);
 
 impl Mark {
     /// All kinds.
-    pub const ALL: [Self; 4] = [Self::Start, Self::Skipped, Self::Doubt, Self::End];
+    pub const ALL: [Self; 5] = [Self::Start, Self::Skipped, Self::Doubt, Self::End, Self::Aborted];
 
     fn prefix(self) -> String {
         let kind = match self {
@@ -40,6 +42,7 @@ impl Mark {
             Self::Skipped => "skipped.",
             Self::Doubt => "doubts.",
             Self::End => "ends.",
+            Self::Aborted => "aborted.",
         };
         format!("{PREFIX}{kind}")
     }

@@ -103,6 +103,8 @@ pub struct Remainder {
     pub from: i64,
     /// The offset after the last.
     pub end: i64,
+    /// The end of the copy, if they begin before it because the stop has aborted transactions.
+    pub repeats_below: Option<i64>,
 }
 
 /// What a mirror finds at its source.
@@ -211,6 +213,9 @@ pub struct Progress {
     pub copied_end: Option<i64>,
     /// The number of open transactions that the stop has aborted.
     pub aborted_transactions: usize,
+    /// Their first offset.
+    #[serde(default)]
+    pub aborted_from: Option<i64>,
 }
 
 impl PartitionStatus {

@@ -137,7 +137,8 @@ impl Mirror {
         let here = BTreeMap::from_iter(here.iter().map(|(_, group)| (group.group_id.as_str(), group)));
         let mut outcome = Outcome::default();
         let mut at_source = pass.at_source(&there).await?;
-        pass.known.retain(|group, _| at_source.contains_key(group));
+        // A group that is deleted at the source may come back with lower offsets, which must replace the copied ones.
+        pass.known.retain(|group, _| at_source.contains_key(group) || here.contains_key(group.as_str()));
         let mut groups = Vec::new();
         for (_, listed) in &there {
             let id = listed.group_id.as_str();

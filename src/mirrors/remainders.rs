@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use client::leaders::{self, EARLIEST, LATEST};
-use mirroring::{Mark, Remainder, SourceView, State, Tag, Uncopied};
+use mirroring::{Mark, Misfit, Remainder, SourceView, State, Tag, Uncopied};
 use model::{InternalTopic, TopicPartition};
 
 use crate::groups::Ends;
 use crate::promotion::source_offsets;
+use crate::source::Obstacle;
 use crate::{Mirror, Result, refused};
 
 /// The source may be gone for good.
@@ -44,7 +45,10 @@ impl Mirror {
                 }
                 continue;
             };
-            if listing.original(name, tag).is_err() {
+            if let Err(obstacle) = listing.original(name, tag) {
+                if tag.state == State::Stopped && matches!(obstacle, Obstacle::Lasting(Misfit::Recreated)) {
+                    copied_ends.extend(leaders::partitions_of(topic).map(|partition| (partition, 0)));
+                }
                 continue;
             }
             if !tag.state.has_ended() && count_here < Some(topic.partitions.len()) {
@@ -61,11 +65,15 @@ impl Mirror {
         let ends = source_offsets(source, &partitions, LATEST, false).await?;
         let longer = Vec::from_iter(partitions.into_iter().filter(|it| ends.get(it) > copied_ends.get(it)));
         for (partition, start) in source_offsets(source, &longer, EARLIEST, false).await? {
-            let from = copied_ends[&partition].max(start);
+            let copied_end = copied_ends[&partition];
+            // A marker among the later records may commit what the stop has aborted here.
+            let aborted_from = Mark::Aborted.of(image, &partition).unwrap_or(copied_end);
+            let from = aborted_from.min(copied_end).max(start);
+            let repeats_below = if from < copied_end { Some(copied_end) } else { None };
             let end = ends[&partition];
             if from < end {
                 let topic = partition.topic.to_string();
-                view.remainders.push(Remainder { topic, partition: partition.partition.0, from, end });
+                view.remainders.push(Remainder { topic, partition: partition.partition.0, from, end, repeats_below });
             }
         }
         Ok(view)

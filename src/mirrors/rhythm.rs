@@ -26,7 +26,7 @@ pub async fn unproven(here: &mut Cluster, topics: &[TopicStatus]) -> Vec<Notice>
             let finding =
                 format!("it has pauses of {} or more between records, and has not been still for longer", span(ms));
             let advice = "if a producer is still running, `ottla mirror describe` will name its records";
-            warnings.push(Notice::topic(topic, format!("{finding}: {advice}")));
+            warnings.push(Notice::topic(&topic, format!("{finding}: {advice}")));
         }
     }
     if !matches!(sampled, Ok(Ok(()))) {
@@ -43,19 +43,17 @@ fn span(ms: i64) -> String {
     }
 }
 
-async fn sample<'a>(
-    here: &mut Cluster,
-    topics: &'a [TopicStatus],
-    rhythms: &mut BTreeMap<&'a str, Rhythm>,
-) -> Result<()> {
-    // Each topic's partitions that have records, with their log start offsets.
-    let mut left = BTreeMap::<&str, Vec<(TopicPartition, i64)>>::new();
+async fn sample(here: &mut Cluster, topics: &[TopicStatus], rhythms: &mut BTreeMap<TopicName, Rhythm>) -> Result<()> {
+    let mut all = Vec::new();
     for topic in topics {
-        for (index, status) in (0..).zip(&topic.partitions) {
-            if let Some(status) = status.as_ref().filter(|it| it.start < it.end) {
-                let partition = TopicPartition::new(topic.name.as_str(), index);
-                left.entry(&topic.name).or_default().push((partition, status.start));
-            }
+        all.extend((0..topic.partitions.len() as i32).map(|index| TopicPartition::new(topic.name.as_str(), index)));
+    }
+    let oldest = first_records(here, all, 0).await?;
+    // Each topic's partitions that have records, with the first offsets. After a compaction, the log starts earlier.
+    let mut left = BTreeMap::<TopicName, Vec<(TopicPartition, i64)>>::new();
+    for (partition, (offset, _)) in leaders::tolerate(here, "timestamps", oldest)? {
+        if offset >= 0 {
+            left.entry(partition.topic.clone()).or_default().push((partition, offset));
         }
     }
     let now_ms = host::clock::now().0;
@@ -74,7 +72,7 @@ async fn sample<'a>(
                     next_ms = Some(next_ms.unwrap_or(now_ms).min(*timestamp));
                 }
             }
-            let rhythm = rhythms.entry(*topic).or_default();
+            let rhythm = rhythms.entry(topic.clone()).or_default();
             match next_ms {
                 None => rhythm.note_silence(age_ms),
                 Some(next_ms) if has_earlier => rhythm.note_pause(next_ms - at_ms),

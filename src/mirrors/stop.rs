@@ -38,7 +38,9 @@ async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>, skipped_t
     }
     let Some(_turn) = partition.write_turn().await else { return };
     let copied_end = copied_end(&partition.log()).max(skipped_to);
-    match partition.seal_copy(*epoch, skipped_to, host::clock::now()) {
+    let sealed = partition.seal_copy(*epoch, skipped_to, host::clock::now());
+    let aborted_from = aborted_from(&partition.log(), copied_end);
+    match sealed {
         Ok((append, aborted)) => mirror.notes.with(key, |note| {
             let sealed_end = append.appended.last_offset.plus(1);
             debug_assert!(copied_end <= sealed_end, "the seal should follow on all that was copied");
@@ -48,12 +50,22 @@ async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>, skipped_t
                 tracing::warn!(partition = %partition.id, "the mirror's stop waits for min.insync.replicas");
             }
             note.progress.aborted_transactions += aborted;
+            note.progress.aborted_from = aborted_from.map(|offset| offset.0);
         }),
         Err(LeaderAppendError::Log(AppendError::Storage(error))) => {
             mirror.all.partitions.storage_failed(&partition.id, &error);
             mirror.notes.hinder(key, &format!("its log cannot be written: {error}"));
         }
         Err(_) => mirror.notes.hinder(key, "its leader is changing, or repairing its log"),
+    }
+}
+
+/// Returns the first offset of the transactions that were aborted after the copied records, also by an earlier leader.
+fn aborted_from(log: &Log, copied_end: Offset) -> Option<Offset> {
+    match log.aborted_txns(copied_end, log.end_offset()) {
+        Ok(all) => all.iter().filter(|it| it.last_offset >= copied_end).map(|it| it.first_offset).min(),
+        // They may begin anywhere.
+        Err(_) => Some(log.start_offset()),
     }
 }
 
@@ -70,16 +82,19 @@ fn copied_end(log: &Log) -> Offset {
 async fn open(mirror: &Mirror) -> Result<()> {
     let mut topics = Vec::new();
     let mut ends = BTreeMap::new();
+    let mut aborted = BTreeMap::new();
     for topic in mirror.status().await.topics {
         let sealed = Vec::from_iter(topic.partitions.iter().flatten().filter(|it| it.is_sealed));
         if topic.state != State::Stopping || sealed.len() < topic.partitions.len() {
             continue;
         }
         ends.insert(topic.name.clone(), sealed.iter().map(|it| it.progress.copied_end.unwrap_or(it.end)).collect());
+        let firsts = (0..).zip(&sealed).filter_map(|(index, it)| Some((index, it.progress.aborted_from?)));
+        aborted.insert(topic.name.clone(), firsts.collect());
         topics.push((topic.name, sealed.iter().map(|it| it.leader_epoch).collect()));
     }
     if !topics.is_empty() {
-        mirror.all.change(Change::Open { mirror: mirror.name.clone(), topics, ends }).await?;
+        mirror.all.change(Change::Open { mirror: mirror.name.clone(), topics, ends, aborted }).await?;
     }
     Ok(())
 }

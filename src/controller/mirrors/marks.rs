@@ -65,9 +65,12 @@ pub(super) fn trust(image: &Image, mirror: &str, sieved: &[Sieved]) -> Vec<Recor
     set(image, Mark::Doubt, trusted)
 }
 
-pub(super) fn end(image: &Image, topic: &TopicName, ends: &[i64]) -> Vec<Record> {
+pub(super) fn end(image: &Image, topic: &TopicName, ends: &[i64], aborted: &[(i32, i64)]) -> Vec<Record> {
     let numbers = (0..).zip(ends).map(|(index, end)| (TopicPartition::new(topic.clone(), index), Some(*end)));
-    set(image, Mark::End, numbers.collect())
+    let mut records = set(image, Mark::End, numbers.collect());
+    let numbers = aborted.iter().map(|(index, first)| (TopicPartition::new(topic.clone(), *index), Some(*first)));
+    records.extend(set(image, Mark::Aborted, numbers.collect()));
+    records
 }
 
 pub(super) fn forget(image: &Image, topic: &str, marks: &[Mark]) -> Vec<Record> {

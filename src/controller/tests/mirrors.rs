@@ -90,7 +90,12 @@ fn no_change_of_configs_ends_a_mirror() {
 #[test]
 fn a_topic_opens_only_in_the_epochs_of_its_seals_and_is_never_mirrored_again() {
     let script = &mut mirrored();
-    let open = |epoch| Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![epoch])], ends: [].into() };
+    let open = |epoch| Change::Open {
+        mirror: mirror(),
+        topics: vec![("t".into(), vec![epoch])],
+        ends: [].into(),
+        aborted: [].into(),
+    };
     let move_to = |to| Change::Move { mirror: mirror(), topics: vec!["t".into()], to };
     for (next, expected) in [
         (Change::Raise { mirror: mirror(), epochs: vec![("t".into(), 0, 5)], producer_id: 7 }, Some(State::Mirroring)),
@@ -123,7 +128,11 @@ fn only_the_leader_of_a_running_copy_tells_what_it_skips_and_nothing_is_taken_ba
         (skip_deletes(0), 50, true),
         (Change::Move { mirror: mirror(), topics: vec![], to: State::Stopping }, 50, true),
         (skip(0, 60), 50, true),
-        (Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![0])], ends: [].into() }, 0, true),
+        (
+            Change::Open { mirror: mirror(), topics: vec![("t".into(), vec![0])], ends: [].into(), aborted: [].into() },
+            0,
+            true,
+        ),
     ] {
         change(script, next.clone());
         let image = script.shard.latest();

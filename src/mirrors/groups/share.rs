@@ -48,13 +48,15 @@ fn offsets_in(mut response: DescribeShareGroupOffsetsResponse, ends: &Ends) -> R
     for topic in group.topics {
         for it in topic.partitions {
             let partition = TopicPartition::new(topic.topic_name.clone(), it.partition_index);
-            if !ends.contains_key(&partition) {
+            let Some(end) = ends.get(&partition) else { continue };
+            error::check(it.error_code, it.error_message.as_deref())?;
+            if it.start_offset.0 < 0 {
                 continue;
             }
-            error::check(it.error_code, it.error_message.as_deref())?;
-            if it.start_offset.0 >= 0 {
-                offsets.insert(partition, (it.start_offset.0, String::new()));
-            }
+            // Apache Kafka's start offset is one acknowledgement behind. Without a lag, all that was there is finished,
+            // and the copy's end was read earlier.
+            let start = if it.lag == 0 { it.start_offset.0.max(*end) } else { it.start_offset.0 };
+            offsets.insert(partition, (start, String::new()));
         }
     }
     Ok(offsets)

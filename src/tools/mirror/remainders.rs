@@ -13,6 +13,8 @@ pub struct SourceRecords {
     partition: i32,
     first_offset: i64,
     last_offset: i64,
+    /// Below this offset, only the records of transactions that the stop has aborted are missing here; null if all are.
+    repeats_below: Option<i64>,
     /// The command that saves them in a file, which `ottla produce --from-json` reads. It may need `--command-config`.
     command: String,
 }
@@ -22,14 +24,21 @@ pub fn only_at_source(mirror: &MirrorStatus) -> Option<Vec<SourceRecords>> {
     let view = mirror.at_source.as_ref().filter(|view| view.problem.is_none())?;
     let source = shell_word(&mirror.settings.source);
     let mut all = Vec::new();
-    for Remainder { topic, partition, from, end } in &view.remainders {
+    for Remainder { topic, partition, from, end, repeats_below } in &view.remainders {
         let what = shell_word(&format!("{topic}:{partition}"));
         let file = shell_word(&format!("{topic}-{partition}.json"));
         let command = format!(
             "ottla consume {what} -b {source} --from {from} --until latest --isolation-level read_committed --json > {file}"
         );
         let topic = topic.clone();
-        all.push(SourceRecords { topic, partition: *partition, first_offset: *from, last_offset: end - 1, command });
+        all.push(SourceRecords {
+            topic,
+            partition: *partition,
+            first_offset: *from,
+            last_offset: end - 1,
+            repeats_below: *repeats_below,
+            command,
+        });
     }
     Some(all)
 }
@@ -42,10 +51,15 @@ pub fn warnings(mirror: &MirrorStatus) -> Vec<String> {
     {
         return vec![format!("the source may have records that are not here, and cannot be asked: {problem}")];
     }
-    let line = |SourceRecords { topic, partition, first_offset, last_offset, command }| {
-        format!(
-            "{topic}-{partition}: the offsets {first_offset} to {last_offset} are only at the source; save them with: {command}"
-        )
+    let line = |SourceRecords { topic, partition, first_offset, last_offset, repeats_below, command }| {
+        let finding = match repeats_below {
+            None => format!("the offsets {first_offset} to {last_offset} are only at the source"),
+            Some(end) => format!(
+                "the offsets {end} to {last_offset} are only at the source, and may commit transactions from offset \
+                 {first_offset} on that the stop has aborted here; other records below {end} are here already"
+            ),
+        };
+        format!("{topic}-{partition}: {finding}; save them with: {command}")
     };
     only_at_source(mirror).unwrap_or_default().into_iter().map(line).collect()
 }

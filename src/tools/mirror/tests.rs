@@ -160,3 +160,13 @@ fn a_reader_is_not_told_of_topics_and_groups_that_it_may_not_see() {
     assert!(["orders", "salaries", "payroll"].iter().all(|name| !shown.contains(name)), "{shown}");
     assert_eq!(status.problems, ["the source is down"]);
 }
+
+#[test]
+fn the_saved_records_begin_with_the_transactions_that_the_stop_has_aborted() {
+    let mut status = mirror(State::Stopped, vec![None]);
+    let remainder =
+        mirroring::Remainder { topic: "orders".into(), partition: 0, from: 1, end: 6, repeats_below: Some(4) };
+    status.at_source = Some(mirroring::SourceView { remainders: vec![remainder], ..Default::default() });
+    let shown = remainders::warnings(&status).concat();
+    assert!(shown.contains("--from 1 ") && shown.contains("below 4 are here already"), "{shown}");
+}

@@ -51,6 +51,9 @@ partition verify
 partition skip --topic orders
 broker list
 broker can-stop 1
+rule set x --topics x --protected
+rule list
+rule delete x
 cluster balance
 cluster id
 cluster quorum

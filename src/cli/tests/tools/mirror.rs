@@ -168,6 +168,14 @@ async fn groups_follow_their_source_unless_they_have_gone_on_here() {
     source.ok("ottla group seek rewound t --to-offset 2");
     until_at("rewound", 2);
     until_at("deleted", 5);
+    // The second commit shows that a whole pass has missed the group.
+    source.ok("ottla group delete deleted");
+    for offset in [3, 4] {
+        source.ok(&format!("ottla group seek rewound t --to-offset {offset}"));
+        until_at("rewound", offset);
+    }
+    source.ok("ottla group seek deleted t --to-offset 1");
+    until_at("deleted", 1);
     assert!(here.ok("ottla mirror promote m").contains("group early: it has read further here"));
     until_at("early", 7);
     assert!(here.ok("ottla config get --group jobs share.auto.offset.reset").contains("earliest"));
