@@ -93,6 +93,20 @@ impl DirCheckpoints {
         Ok(())
     }
 
+    /// Writes the log start offset of one log, unless the file already has one that is as high.
+    pub fn raise_log_start(&self, at: &TopicPartition, start: Offset) -> io::Result<()> {
+        let mut on_disk = self.on_disk.lock();
+        let stored = on_disk.entry(LOG_START).or_default();
+        if stored.get(at) >= Some(&start) {
+            return Ok(());
+        }
+        let mut offsets = stored.clone();
+        offsets.insert(at.clone(), start);
+        super::replace(&self.dir, LOG_START, &offsets)?;
+        *stored = offsets;
+        Ok(())
+    }
+
     /// Drops the limit of a deleted log, and returns the checkpoints that still list the log. Those checkpoints must be
     /// rewritten before a new log of the same name is created.
     pub fn forget(&self, at: &TopicPartition) -> Vec<&'static str> {

@@ -353,6 +353,10 @@ impl<'a> LogLoader<'a> {
                 "the log end offset is below the log start offset; deleting all segments"
             );
             self.carry_producers_to(log_start)?;
+            // Until there is a new segment, only this tells Apache Kafka and earlier releases that the log is not new.
+            if let Some((checkpoints, partition)) = &self.options.checkpoints {
+                checkpoints.raise_log_start(partition, log_start)?;
+            }
             for segment in std::mem::take(segments) {
                 self.delete_segment(&segment)?;
             }
