@@ -1,11 +1,13 @@
 //! Recovery after any kind of shutdown: incomplete batches, corrupt and missing indexes, interrupted swaps.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use host::fs::File;
-use model::{Offset, ProducerId};
+use model::{Offset, ProducerId, TopicPartition};
 
 use super::kit::*;
+use crate::checkpoints::{self, DirCheckpoints};
 use crate::log::{Log, LogConfig, OpenError, OpenOptions};
 
 fn filled(dir: &tempfile::TempDir) -> Log {
@@ -346,4 +348,19 @@ fn a_recovery_brings_back_about_twice_the_budget_of_producers_at_most() {
     assert!((40..=50).contains(&disk.producers.held()), "{}", disk.producers.held());
     let retry = log.append_as_leader(&check(batch(&["x"], NOW, idempotent(&[], 470, 0, 0))), EPOCH, NOW).unwrap();
     assert!(retry.duplicate && retry.new_producer.is_none());
+}
+
+#[test]
+fn a_recovery_that_deletes_every_segment_checkpoints_the_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let log_dir = tempfile::tempdir().unwrap();
+    drop(filled(&dir));
+
+    let partition = TopicPartition::new("t", 0);
+    let checkpoints = Some((Arc::new(DirCheckpoints::new(log_dir.path().into())), partition.clone()));
+    let options = OpenOptions { log_start: Offset(500), checkpoints, ..OpenOptions::new(dir.path(), small()) };
+    let log = Log::open(options, NOW).unwrap();
+    assert_eq!(log.segment_count(), 1);
+    let stored = checkpoints::read(log_dir.path(), checkpoints::LOG_START).unwrap();
+    assert_eq!(stored.get(&partition), Some(&Offset(500)));
 }
