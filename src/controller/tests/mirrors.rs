@@ -136,7 +136,8 @@ fn only_the_leader_of_a_running_copy_tells_what_it_skips_and_nothing_is_taken_ba
     ] {
         change(script, next.clone());
         let image = script.shard.latest();
-        let (tag, stored) = (Tag::of(image, "t").unwrap(), skipped_to(image, &TopicPartition::new("t", 0)));
+        let tag = Tag::of(image, "t").unwrap();
+        let stored = skipped_to(image, &TopicPartition::new("t", 0));
         assert_eq!((stored.0, tag.may_lack_deletes, tag.since.0), (start, deletes, 9), "{next:?}");
     }
 }
@@ -155,10 +156,8 @@ fn a_skip_that_no_follower_has_seen_does_not_make_them_lost_disks() {
         send(script, "", alter(2, "t", &[("min.insync.replicas", 0, Some("2"))]));
         let by = Leadership { topic_id: id(1).to_string(), partition: 0, epoch: 0 };
         let broker = partition(script.shard.latest(), "t", 0).leader;
-        let (epoch, change) = (
-            heartbeat(script, broker.0).epoch,
-            Change::Skip { mirror: mirror(), starts: vec![(by, 50)], ends: vec![] },
-        );
+        let epoch = heartbeat(script, broker.0).epoch;
+        let change = Change::Skip { mirror: mirror(), starts: vec![(by, 50)], ends: vec![] };
         send(script, "", Event::ChangeMirror(ChangeMirror { broker, epoch, change, topic_ids: vec![] }));
         (1..=3).rev().for_each(|broker| fence(script, broker));
         pass_seconds(script, 20, &[]);
