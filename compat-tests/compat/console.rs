@@ -1,5 +1,5 @@
-//! Drives the web console in a browser, as an administrator and as a consumer; opens every page on a cluster with
-//! 10,000 partitions and 2,000 groups; and opens them while a node is frozen. `clients/node/console.mjs` has the tasks.
+//! Drives the web console in a browser, as an administrator and as a consumer, and opens every page while a node is
+//! frozen. The long form also opens them with 10,000 partitions and 2,000 groups. `clients/node/console.mjs` has the tasks.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -82,6 +82,9 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     prepare(&brokers, &folder)?;
     let console = metrics::addresses(&cluster)?.into_iter().next().context("no node has a console")?;
     let timings = browse(harness, &console, "work")?;
+    if !harness.options.all {
+        return Ok(timings);
+    }
     // Split the 10,000 partitions over two topics. A single topic would need 10,001 metadata records, and the
     // controller writes at most 10,000 per request.
     for topic in ["wide-0", "wide-1"] {
