@@ -9,7 +9,20 @@ const MARK: &str = "ottla-store-";
 /// For whoever finds the object. Only its name counts.
 const MARK_TEXT: &str = "Ottla's brokers know their store by this object. Keep it with the segments.\n";
 
+/// What earlier look-ups have shown of the store.
+#[derive(Default)]
+pub(crate) struct Lookups {
+    /// The key of the object that was found last.
+    last_found: Option<String>,
+    denies_missing_objects: bool,
+}
+
 impl RemoteStore {
+    /// Returns true once a missing object was denied, as S3 does for a caller without `s3:ListBucket`.
+    pub fn denies_missing_objects(&self) -> bool {
+        self.0.lookups.lock().denies_missing_objects
+    }
+
     /// Returns true if the store has the object that an upload writes last.
     ///
     /// # Errors
@@ -57,10 +70,25 @@ impl RemoteStore {
     }
 
     async fn has_key(&self, key: &str) -> Result<bool, StoreError> {
-        match self.0.backend.get(key, None).await {
-            Ok(_) => Ok(true),
-            Err(error) if error.kind == ErrorKind::Missing => Ok(false),
-            Err(error) => Err(self.masked(error)),
+        let Err(error) = self.0.backend.get(key, None).await else {
+            self.0.lookups.lock().last_found = Some(key.to_owned());
+            return Ok(true);
+        };
+        if error.kind == ErrorKind::Missing {
+            return Ok(false);
         }
+        // Without `s3:ListBucket`, a missing object is denied too. If another one can still be read, the credentials are
+        // not the cause. A wrong guess is safe: nothing is deleted because an object is absent.
+        let may_be_missing = error.kind == ErrorKind::Denied && error.message.contains("AccessDenied");
+        if may_be_missing && self.can_still_read().await {
+            self.0.lookups.lock().denies_missing_objects = true;
+            return Ok(false);
+        }
+        Err(self.masked(error))
+    }
+
+    async fn can_still_read(&self) -> bool {
+        let Some(key) = self.0.lookups.lock().last_found.clone() else { return false };
+        self.0.backend.get(&key, None).await.is_ok()
     }
 }

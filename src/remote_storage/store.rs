@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use config::{NodeConfig, REMOTE_STORAGE_URL, RemoteStoreConfig, StoreLocation};
 use host::fs;
+use host::sync::Mutex;
 
 use crate::backend::Backend;
 use crate::bucket::BucketStore;
@@ -13,6 +14,7 @@ use crate::cache::Cache;
 use crate::folder::Folder;
 use crate::keys::{self, INDEXES, LOG, MANIFEST};
 use crate::manifest::Manifest;
+use crate::presence::Lookups;
 use crate::upload::{LogParts, Pace};
 use crate::{ErrorKind, RemoteSegment, SegmentData, SettingsError, StoreError};
 
@@ -24,6 +26,7 @@ pub(crate) struct Shared {
     pub(crate) config: RemoteStoreConfig,
     pub(crate) backend: Box<dyn Backend>,
     pub(crate) cache: Arc<Cache>,
+    pub(crate) lookups: Mutex<Lookups>,
     pace: Option<Pace>,
     location: String,
 }
@@ -51,7 +54,8 @@ impl RemoteStore {
             location = format!("{location}/{}", config.prefix);
         }
         let (cache, pace) = (Cache::new(config.cache_bytes), config.upload_bytes_per_second.map(Pace::new));
-        Ok(Some(Self(Arc::new(Shared { config: config.clone(), backend, cache, pace, location }))))
+        let lookups = Mutex::default();
+        Ok(Some(Self(Arc::new(Shared { config: config.clone(), backend, cache, lookups, pace, location }))))
     }
 
     /// Checks the settings of the store, without changing or asking it.

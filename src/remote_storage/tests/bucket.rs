@@ -24,6 +24,8 @@ struct S3 {
     outcome: Option<String>,
     /// How long the completion of an upload takes.
     completion: Duration,
+    /// True if the caller lacks `s3:ListBucket`.
+    forbids_listing: bool,
 }
 
 impl S3 {
@@ -41,6 +43,7 @@ impl S3 {
                 (200, self.upload.as_ref().map(listed).unwrap_or_default().into())
             }
             (_, "GET") => match (self.objects.get(&key), request.headers().get("Range")) {
+                (None, _) if self.forbids_listing => (403, error("AccessDenied").into()),
                 (None, _) => (404, error("NoSuchKey").into()),
                 (Some(object), None) => (200, object.clone()),
                 (Some(object), Some(range)) => {
@@ -151,6 +154,24 @@ async fn failures_have_their_kind_and_show_no_credentials() {
             assert!(!error.message.contains(TOKEN) && !error.message.contains("pre/"), "{error}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_missing_object_is_told_from_a_lost_right_without_list_bucket() {
+    let (dir, (s3, settings)) = (tempfile::tempdir().unwrap(), start());
+    s3.lock().forbids_listing = true;
+    let store = open(&settings);
+    store.copy(&segment(1), data(dir.path(), 9).0).await.unwrap();
+    // Nothing has shown yet that the broker may read.
+    assert_eq!(store.has(&segment(2)).await.unwrap_err().kind, ErrorKind::Denied);
+    assert_eq!(store.has(&segment(1)).await, Ok(true));
+    assert!(!store.denies_missing_objects());
+    assert_eq!(store.has(&segment(2)).await, Ok(false));
+    assert_eq!(store.has_mark("absent").await, Ok(false));
+    assert!(store.denies_missing_objects());
+
+    s3.lock().failure = Some((403, "AccessDenied"));
+    assert_eq!(store.has(&segment(2)).await.unwrap_err().kind, ErrorKind::Denied);
 }
 
 #[tokio::test]

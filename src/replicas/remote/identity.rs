@@ -28,7 +28,12 @@ pub(super) async fn check(tier: &Tier) -> Result<(), TierError> {
 /// Checks the store once it is in use, so that a wrong one shows before the next copy is due.
 pub(super) async fn watch(tier: &Tier) {
     let (mut failures, mut trouble) = (0_u32, None);
+    let mut has_asked_for_right = false;
     loop {
+        if tier.store.denies_missing_objects() && !has_asked_for_right {
+            warn!("the remote store denies some objects, which count as missing; grant s3:ListBucket to be sure");
+            has_asked_for_right = true;
+        }
         if tier.topic.claim().is_none() && tier.topic.histories().is_empty() {
             trouble = None;
             host::task::sleep(tier.pause(1)).await;
@@ -107,7 +112,15 @@ async fn sample(tier: &Tier) -> Result<(usize, usize), TierError> {
         sample.extend(spread(finished.collect(), of_each).map(|segment| stored(segment)));
     }
     let mut found = 0;
+    let mut denied = Vec::new();
     for segment in &sample {
+        match tier.store.has(segment).await {
+            Err(StoreError { kind: ErrorKind::Denied, .. }) => denied.push(segment),
+            answer => found += usize::from(answer?),
+        }
+    }
+    // A store that denies missing objects can tell them apart once it has found another.
+    for segment in denied {
         found += usize::from(tier.store.has(segment).await?);
     }
     Ok((found, sample.len()))
