@@ -29,7 +29,7 @@ impl<'a> Turn<'a> {
         }
         let mut inherited = sent.clone();
         self.inherit(subject, &mut inherited)?;
-        let same = self.with_schema(versions, candidate)?;
+        let same = self.with_schema(versions, candidate, is_look_up)?;
         let mut current = Vec::new();
         for version in &same {
             if self.has_overrides(subject, version)? {
@@ -46,14 +46,28 @@ impl<'a> Turn<'a> {
 
     /// Returns true if a version has the candidate's schema, metadata and rules.
     pub(crate) fn is_same(&self, version: &'a Version, candidate: &Candidate) -> Result<bool> {
-        Ok(has_attachments(version, &candidate.content) && !self.with_schema(&[version], candidate)?.is_empty())
+        if !has_attachments(version, &candidate.content) {
+            return Ok(false);
+        }
+        Ok(!self.with_schema(&[version], candidate, false)?.is_empty())
     }
 
     /// Returns the versions with the candidate's schema: the closest spelling first, and of equals the latest.
-    fn with_schema(&self, versions: &[&'a Version], candidate: &Candidate) -> Result<Vec<&'a Version>> {
+    fn with_schema(
+        &self,
+        versions: &[&'a Version],
+        candidate: &Candidate,
+        is_look_up: bool,
+    ) -> Result<Vec<&'a Version>> {
         let Candidate { content, schema, is_normalized } = candidate;
         // A schema whose forms exceed a limit is still found by its text.
-        let sought = digests(schema.sought_forms(*is_normalized).unwrap_or_default());
+        let mut forms = schema.sought_forms(*is_normalized).unwrap_or_default();
+        // A producer that cannot register must go on finding its version after an upgrade. One that can gets a version
+        // whose message indexes are right.
+        if is_look_up && *is_normalized {
+            forms.extend(schema.former_normal_form().unwrap_or_default());
+        }
+        let sought = digests(forms);
         let mut found = Vec::new();
         for version in versions.iter().rev() {
             if version.content.format != content.format || !has_references(&version.content, content) {

@@ -33,6 +33,16 @@ impl Schema {
         let form = |options| schema.form(normalizes, Entries::Counted, options);
         Ok(vec![form(Options::All)?, form(Options::BuiltIn)?])
     }
+
+    /// Returns the form in which release 0.2.0 stored a normalized Protobuf text: with its map entries.
+    pub fn former_normal_form(&self) -> Result<Option<String>> {
+        match &self.parsed {
+            Parsed::Protobuf(schema) if !self.is_descriptor => {
+                schema.form(true, Entries::Counted, Options::All).map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
 }
 
 fn avro_form(schema: &avro::Schema) -> Result<String> {

@@ -170,6 +170,24 @@ fn a_sender_that_counts_map_entries_registers_a_version_that_has_them() {
 }
 
 #[test]
+fn a_look_up_finds_a_text_that_was_normalized_with_its_map_entries() {
+    let sent = protobuf(
+        "syntax = 'proto3'; message Event { Refund refund = 2; repeated LabelsEntry labels = 1;
+        message LabelsEntry { option map_entry = true; string key = 1; string value = 2; } message Refund {} }",
+    );
+    // What 0.2.0 stored for it.
+    let stored = protobuf(
+        "syntax = 'proto3'; message Event { repeated .Event.LabelsEntry labels = 1; .Event.Refund refund = 2;
+        message LabelsEntry { option map_entry = true; string key = 1; string value = 2; } message Refund {} }",
+    );
+    let mut registry = Registry::default();
+    assert_eq!(registry.post("/subjects/s/versions", &stored)["version"], 1);
+    assert_eq!(registry.post("/subjects/s?normalize=true", &sent)["version"], 1);
+    assert_eq!(registry.post("/subjects/s/versions?normalize=true", &sent)["version"], 2);
+    assert_eq!(registry.post("/subjects/s?normalize=true", &sent)["version"], 2);
+}
+
+#[test]
 fn metadata_and_rules_choose_among_the_versions_of_a_schema() {
     let mut registry = Registry::default();
     let owned = |owner: &str| with(fixed("F"), "metadata", json!({"properties": {"owner": owner}}));
