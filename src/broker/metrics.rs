@@ -20,6 +20,7 @@ mod subscriptions;
 #[cfg(test)]
 mod tests;
 
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
@@ -146,15 +147,20 @@ pub fn naming(config: &NodeConfig) -> anyhow::Result<Naming> {
     Naming::from_name(name).with_context(unknown)
 }
 
-/// Starts to serve the metrics and health checks of a node.
+/// Starts to serve the metrics and health checks of a node. Returns the task, and the address that it listens on.
 ///
 /// # Errors
 /// The address cannot be bound.
-pub async fn serve(address: &config::HostPort, sources: Sources, console: Console) -> std::io::Result<Worker> {
+pub async fn serve(
+    address: &config::HostPort,
+    sources: Sources,
+    console: Console,
+) -> std::io::Result<(Worker, SocketAddr)> {
     let addresses = host::net::resolve(&address.host, address.port).await?;
     let first = addresses.first().copied().ok_or(std::io::ErrorKind::NotFound)?;
     let listener = on_control_plane(async { Listener::bind(first, SocketOptions::default()) }).await?;
-    tracing::info!("metrics are served on http://{}/metrics", listener.local_addr()?);
+    let bound = listener.local_addr()?;
+    tracing::info!("metrics are served on http://{bound}/metrics");
     if let Some((broker, _)) = &sources.broker {
         broker.metrics.set_subscriptions(&broker.replicas.metadata.published().image);
         broker.metrics.are_served.store(true, Relaxed);
@@ -162,7 +168,7 @@ pub async fn serve(address: &config::HostPort, sources: Sources, console: Consol
     let listener = Arc::new(listener);
     let pages = Arc::new(ProbesFirst(Arc::new(NodePages::new(sources, console))));
     let serve = move |_| web::serve(listener.clone(), pages.clone());
-    Ok(on_control_plane(async { Worker::restarted("metrics", serve) }).await)
+    Ok((on_control_plane(async { Worker::restarted("metrics", serve) }).await, bound))
 }
 
 /// Answers probes on the control plane, so that no orchestrator restarts a busy node. The other pages are work for

@@ -64,6 +64,7 @@ pub struct Running {
     pub(crate) broker: Option<RunningBroker>,
     /// Serves metrics, if `ottla.metrics.listener` is set.
     metrics: Option<Worker>,
+    metrics_address: Option<SocketAddr>,
     console: metrics::Console,
     /// Samples the cluster for the charts of the console.
     activity: Option<Worker>,
@@ -203,6 +204,7 @@ impl Running {
             space: space::start(&tasks, &logs),
             broker: None,
             metrics: None,
+            metrics_address: None,
             console: metrics::Console::default(),
             activity: None,
             listener_tls: listener_tls.clone(),
@@ -247,7 +249,9 @@ impl Running {
     async fn serve_metrics(&mut self) -> anyhow::Result<()> {
         let Some(address) = &self.config.metrics_listener else { return Ok(()) };
         let served = metrics::serve(address, self.metrics_sources()?, self.console.clone()).await;
-        self.metrics = Some(served.with_context(|| format!("{}: {address}", config::METRICS_LISTENER))?);
+        let (worker, bound) = served.with_context(|| format!("{}: {address}", config::METRICS_LISTENER))?;
+        self.metrics = Some(worker);
+        self.metrics_address = Some(bound);
         Ok(())
     }
 
@@ -273,6 +277,11 @@ impl Running {
     pub fn serve_console(&self, console: Arc<dyn web::Pages>) {
         // `set` fails if a console is already installed. Ignore the error and keep that console.
         let _ = self.console.set(console);
+    }
+
+    /// Returns the address at which the console is served, if it is.
+    pub fn console_address(&self) -> Option<SocketAddr> {
+        self.console.get().and(self.metrics_address)
     }
 
     /// Returns the listener through which console users log in to this broker.

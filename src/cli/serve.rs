@@ -1,6 +1,7 @@
 //! `ottla` and `ottla serve`: run a node until SIGTERM or Ctrl-C.
 
 use std::io::Write as _;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +56,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
                 Ok(listener) => {
                     let history = node.history();
                     let console = Console::new(listener, node_id, node.cluster_id(), schema_registry)
-.with_activity(node.record_activity())
+                        .with_activity(node.record_activity())
                         .with_clients(node.clients())
                         .with_mirrors(node.has_mirrors())
                         .with_controller(node.has_controller())
@@ -148,17 +149,26 @@ pub fn check(settings: Settings) -> Result<Vec<String>, String> {
 
 fn announce(node: &broker::Running, after_ms: u64) {
     let addresses: Vec<String> = node.addresses().iter().map(ToString::to_string).collect();
-    print_ready(&format!(
+    let mut message = format!(
         "ottla is ready on {} (cluster {}, data in {}, after {after_ms} ms)",
         addresses.join(", "),
         node.cluster_id(),
         node.directories().join(", "),
-    ));
+    );
+    if let Some(mut address) = node.console_address() {
+        // A browser cannot open the wildcard address.
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        message += &format!("\nthe console is at http://{address}/");
+    }
+    print_ready(&message);
 }
 
 /// Prints a startup message. The node keeps running if stdout cannot be written, such as a file on a full disk.
 pub fn print_ready(message: &str) {
-    if let Err(error) = writeln!(std::io::stdout(), "{message}") {
+    // One write for all lines: `ottla run` closes the pipe after the first.
+    if let Err(error) = std::io::stdout().write_all(format!("{message}\n").as_bytes()) {
         tracing::warn!(%error, "the standard output cannot be written: {message}");
     }
 }

@@ -92,22 +92,22 @@ pub fn properties(path: &Path) -> Result<Vec<(String, String)>, ToolError> {
 }
 
 /// Decodes the `server.properties` of a node. As in Apache Kafka, a byte-order mark hides the setting after it, which may
-/// never have been in force.
+/// never have been in force. That is only a warning: such a file has always started a node.
 ///
 /// # Errors
-/// The file is in UTF-16, or the hidden setting restricts access or keeps data.
+/// The file is in UTF-16.
 pub fn server_properties(path: &Path, bytes: &[u8]) -> Result<String, ToolError> {
-    const PROTECTIVE: [&str; 5] = ["authorizer", "ssl.", "sasl.", "retention", "log.dir"];
     let text = decode_properties(path, without_mark(path, bytes)?);
     let first_line = text.split(['\r', '\n']).next().unwrap_or_default().trim();
     if !bytes.starts_with(BYTE_ORDER_MARK) || first_line.is_empty() || first_line.starts_with(['#', '!']) {
         return Ok(text);
     }
-    let reason = "line 1: a byte-order mark hides this setting, as in Apache Kafka: save the file without the mark (BOM) \
-                  to apply the setting, or delete the line";
-    if first_line.split(['=', ':', ' ']).next().is_some_and(|key| PROTECTIVE.iter().any(|it| key.contains(it))) {
-        return Err(ToolError::file(path, reason));
-    }
+    // The value may be a secret.
+    let key = first_line.split(['=', ':', ' ', '\t']).next().unwrap_or_default();
+    let reason = format!(
+        "line 1: a byte-order mark hides {key}, as in Apache Kafka, so that setting is NOT in force: save the file \
+         without the mark (BOM) to apply it, or delete the line"
+    );
     note(format!("warning: {}", ToolError::file(path, reason)));
     Ok(BYTE_ORDER_MARK.iter().copied().map(char::from).chain(text.chars()).collect())
 }

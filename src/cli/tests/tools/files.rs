@@ -7,12 +7,7 @@ async fn a_byte_order_mark_is_no_data_and_utf_16_is_refused() {
     let shell = Shell::start(&[]).await;
     shell.write("marked", "\u{feff}log.retention.ms=x\r\n");
     shell.ok("ottla produce t -f marked");
-    // Neither file is valid, so no node starts.
-    for line in ["check-config marked", "serve -c marked", "container --print --mounted marked"] {
-        shell.fails(&format!("ottla {line}"), "line 1: a byte-order mark");
-    }
-    shell.write("harmless", "\u{feff}num.partitions=x\n");
-    shell.fails("ottla check-config harmless", "warning: harmless: line 1: a byte-order mark");
+    shell.fails("ottla check-config marked", "warning: marked: line 1: a byte-order mark hides log.retention.ms,");
     shell.fails(r"printf '\xef\xbb\xbf\r\n' | ottla user set alice", "the password is empty");
     assert!(shell.ok("echo client.id=é | ottla cluster id --command-config -").contains("line 1 is in UTF-8"));
     assert!(shell.ok("ottla cluster id --command-config /dev/null").contains("has no settings"));

@@ -3,6 +3,7 @@
 use std::io::Write as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -42,18 +43,22 @@ async fn a_signal_ends_a_command_with_its_report() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn producers_and_consumers_give_up_after_their_timeout() {
+async fn producers_and_consumers_outlive_their_timeout_unless_the_broker_is_gone() {
     let shell = Shell::start(&[]).await;
     let mut producer = spawn(&shell, "produce t --timeout 3s");
     producer.stdin.as_mut().unwrap().write_all(b"a\n").unwrap();
     shell.until("ottla consume t --from earliest --until end", |it| it == "a\n");
     let mut consumer = spawn(&shell, "consume t --from earliest --timeout 3s");
     std::io::Read::read_exact(consumer.stdout.as_mut().unwrap(), &mut [0; 2]).unwrap();
+    // The time itself is under test: `--timeout` does not limit a command whose broker responds.
+    host::task::sleep(Duration::from_millis(3_200)).await;
+    producer.stdin.as_mut().unwrap().write_all(b"b\n").unwrap();
+    std::io::Read::read_exact(consumer.stdout.as_mut().unwrap(), &mut [0; 2]).unwrap();
     shell.running.stop().await.unwrap();
     let stopped = host::clock::monotonic();
-    producer.stdin.as_mut().unwrap().write_all(b"b\n").unwrap();
+    producer.stdin.as_mut().unwrap().write_all(b"c\n").unwrap();
     let output = producer.wait_with_output().unwrap();
-    assert!(output.status.code() == Some(1) && output.stdout.starts_with(b"t: 1 records written"), "{output:?}");
+    assert!(output.status.code() == Some(1) && output.stdout.starts_with(b"t: 2 records written"), "{output:?}");
     assert_eq!(consumer.wait().unwrap().code(), Some(1));
     assert!(stopped.elapsed_ms() < 60_000, "without --timeout, they wait for two minutes");
 }
