@@ -1,7 +1,8 @@
 //! Runs the commands of the manual from its pages.
 //!
 //! The fenced blocks of the pages form one bash script. A block marked `sh` is run. One marked
-//! `LANGUAGE title="NAME"` is written to the file NAME. Other blocks are only shown.
+//! `LANGUAGE title="NAME"` is written to the file NAME. Other blocks are only shown. The operator's pages are no
+//! sequence, so `manual.sh` runs their blocks.
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -16,8 +17,10 @@ use crate::kit::cache::run;
 use crate::kit::go::go;
 use crate::kit::paths;
 
-/// The later pages continue with the cluster or the functions of the first.
-const PAGES: [&str; 4] = ["docs/cluster.md", "docs/operations.md", "docs/recovery.md", "docs/controllers.md"];
+/// The pages whose commands are for a machine with the Debian package.
+const OPERATOR_PAGES: [&str; 3] = ["operations", "recovery", "controllers"];
+/// Makes the failures that those pages are about, and runs their blocks by name.
+const SCENARIO: &str = include_str!("manual.sh");
 /// The pages use fixed ports, so they get a network of their own. Their processes end with the script.
 const UNSHARE: [&str; 6] = ["--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const LIMIT_SECONDS: &str = "900";
@@ -34,10 +37,13 @@ const SECURED: &str = "--tls --user alice:secret --topic";
 
 pub fn entries() -> Vec<Entry> {
     let mut entries = vec![
-        Entry::isolated("commands of the manual", |harness, name| pages(&harness.folder(name)?, &PAGES))
-            .needs(&[Need::Kcat, Need::Manual]),
-        Entry::isolated("recipe of the manual first login", |harness, name| {
-            pages(&harness.folder(name)?, &["docs/security.md"])
+        Entry::isolated("commands of the manual", operations).needs(&[Need::Manual]),
+        Entry::isolated("recipe of the manual secure cluster", |harness, name| {
+            run_page(&harness.folder(name)?, "docs/security.md")
+        })
+        .needs(&[Need::Manual]),
+        Entry::isolated("recipe of the manual schema registry", |harness, name| {
+            run_page(&harness.folder(name)?, "docs/schema-registry.md")
         })
         .needs(&[Need::Manual]),
         Entry::isolated("recipe of the manual first application", first_application)
@@ -49,29 +55,46 @@ pub fn entries() -> Vec<Entry> {
     entries.into_iter().map(|entry| entry.tier(Tier::All)).collect()
 }
 
-/// Runs pages in a network of their own.
-fn pages(folder: &Path, pages: &[&str]) -> Result<String> {
+/// Runs a script in a network of its own.
+fn run_isolated(folder: &Path, script: &str) -> Result<String> {
     let mut probe = Command::new("unshare");
     probe.args(UNSHARE).arg("true");
     run(probe, folder).map_err(|error| Skipped(format!("this machine has no namespaces: {error:#}")))?;
+    bash(folder, &[&["unshare"][..], &UNSHARE].concat(), &format!("ip link set lo up\n{script}"))
+}
 
-    let mut script = "ip link set lo up\n".to_owned();
-    let mut count = 0;
-    for page in pages {
-        let blocks = blocks(&read(page)?)?;
-        ensure!(!blocks.is_empty(), "{page} has no commands");
-        count += blocks.len();
-        script.extend(blocks);
+fn run_page(folder: &Path, page: &str) -> Result<String> {
+    let blocks = blocks(&read(page)?)?;
+    ensure!(!blocks.is_empty(), "{page} has no commands");
+    run_isolated(folder, &blocks.concat())?;
+    Ok(format!("{} blocks", blocks.len()))
+}
+
+/// Runs `cluster.md`, and then the scenario on its nodes. Each block of the operator's pages becomes a function
+/// `PAGE.HEADING.NUMBER`, in which the package's paths are those of the node `$node`.
+fn operations(harness: &Harness, name: &str) -> Result<String> {
+    let mut script = blocks(&read("docs/cluster.md")?)?;
+    for page in OPERATOR_PAGES {
+        for section in read(&format!("docs/{page}.md"))?.split("\n##") {
+            let heading = section.lines().next().unwrap_or_default().trim_start_matches(['#', ' ']);
+            for (number, block) in (1..).zip(blocks(section)?) {
+                let function = format!("{page}.{}.{number}", heading.to_lowercase().replace(' ', "-"));
+                ensure!(SCENARIO.contains(&function), "manual.sh does not run {function}");
+                let block = block.replace("/etc/ottla/server.properties", "node-$node.properties");
+                let block = block.replace("/var/lib/ottla", "data/$node");
+                script.push(format!("{function}() {{\n{block}}}\n"));
+            }
+        }
     }
-    bash(folder, &[&["unshare"][..], &UNSHARE].concat(), &script)?;
-    Ok(format!("{count} blocks"))
+    run_isolated(&harness.folder(name)?, &(script.concat() + SCENARIO))?;
+    Ok(format!("{} blocks", script.len()))
 }
 
 fn first_application(harness: &Harness, name: &str) -> Result<String> {
     let (folder, page) = (harness.folder(name)?, "docs/first-application.md");
     // The first block downloads the client, which it cannot do in the page's own network.
     bash(&folder, &[], blocks(&read(page)?)?.first().context("the page has no commands")?)?;
-    pages(&folder, &[page])
+    run_page(&folder, page)
 }
 
 fn recipe(harness: &Harness, name: &str) -> Result<String> {

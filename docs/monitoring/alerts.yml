@@ -7,12 +7,14 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
+          runbook: docs/monitoring/runbooks.md#nodedown
           summary: "{{ $labels.instance }} does not respond"
       - alert: NoActiveController
         expr: sum(kafka_controller_kafkacontroller_activecontrollercount) != 1
         for: 1m
         labels: {severity: page}
         annotations:
+          runbook: docs/monitoring/runbooks.md#noactivecontroller
           summary: "The cluster has {{ $value }} active controllers instead of one"
           description: Nothing can be created or changed, and no leader elected. Are most of the controllers running?
       - alert: OfflinePartitions
@@ -20,6 +22,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
+          runbook: docs/monitoring/runbooks.md#offlinepartitions
           summary: "{{ $value }} partitions have no leader"
           description: Their in-sync replicas are all down. Start one of those brokers.
       - alert: PartitionsBelowMinIsr
@@ -27,18 +30,21 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
+          runbook: docs/monitoring/runbooks.md#partitionsbelowminisr
           summary: "{{ $value }} partitions refuse producers with acks=all"
           description: They have fewer in-sync replicas than min.insync.replicas.
       - alert: LogDirectoryFailed
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         labels: {severity: page}
         annotations:
+          runbook: docs/monitoring/runbooks.md#logdirectoryfailed
           summary: "{{ $value }} log directories of {{ $labels.instance }} failed"
           description: The log of the broker names the disk error. Replace the disk and restart the broker.
       - alert: UncleanLeaderElection
         expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total[10m]) > 0
         labels: {severity: page}
         annotations:
+          runbook: docs/monitoring/runbooks.md#uncleanleaderelection
           summary: A replica that may lack records was elected leader
       - alert: DiskFullSoon
         expr: >
@@ -47,12 +53,14 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations:
+          runbook: docs/monitoring/runbooks.md#diskfullsoon
           summary: "{{ $labels.directory }} on {{ $labels.instance }} is almost full, or will be within four hours"
       - alert: DiskFull
         expr: ottla_log_directory_full == 1
         for: 1m
         labels: {severity: page}
         annotations:
+          runbook: docs/monitoring/runbooks.md#diskfull
           summary: "{{ $labels.directory }} on {{ $labels.instance }} is full, and refuses producers"
       - alert: TopicFillsDisk
         expr: >
@@ -62,6 +70,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
+          runbook: docs/monitoring/runbooks.md#topicfillsdisk
           summary: >-
             {{ $labels.directory }} on {{ $labels.instance }} refuses producers in {{ $value | humanizeDuration }};
             {{ $labels.topic }} fills it
@@ -72,12 +81,14 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#underreplicatedpartitions
           summary: "{{ $value }} partitions led by {{ $labels.instance }} have replicas that are not in sync"
       - alert: InternalTopicLacksReplicas
         expr: max by (topic) (ottla_internal_topic_missing_replicas) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#internaltopiclacksreplicas
           summary: "{{ $labels.topic }} lacks {{ $value }} replicas"
           description: >
             The failure of a broker can stop consumer groups or transactions. `ottla cluster health` prints the command
@@ -87,12 +98,14 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
+          runbook: docs/monitoring/runbooks.md#damagedreplica
           summary: "{{ $labels.instance }} cannot repair {{ $value }} replicas"
           description: Consumers may be stuck. `ottla cluster health` names the partitions and the remedy.
       - alert: CommittedRecordsDropped
         expr: max by (topic, partition, offsets) (ottla_records_dropped_timestamp_seconds) > 0
         labels: {severity: critical}
         annotations:
+          runbook: docs/monitoring/runbooks.md#committedrecordsdropped
           summary: "{{ $labels.topic }}-{{ $labels.partition }} has dropped the offsets {{ $labels.offsets }}"
           description: Write the records again if you can. `ottla cluster health` lists all. This ends after 24 hours.
       - alert: LastingFailure
@@ -100,6 +113,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#lastingfailure
           summary: "{{ $labels.instance }} keeps failing: {{ $labels.kind }}"
           description: Its log and `ottla cluster health` give the cause.
       - alert: CertificateExpiresSoon
@@ -107,6 +121,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#certificateexpiressoon
           summary: "A certificate of {{ $labels.listener }} on {{ $labels.instance }} has less than 28 days left"
           description: New connections fail once it has expired. `ottla cluster health` names it.
       - alert: CertificateExpiresInDays
@@ -114,6 +129,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
+          runbook: docs/monitoring/runbooks.md#certificateexpiresindays
           summary: "A certificate of {{ $labels.listener }} on {{ $labels.instance }} has less than 3 days left"
           description: New connections fail once it has expired. `ottla cluster health` names it.
       - alert: ControllerDoesNotVote
@@ -121,6 +137,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#controllerdoesnotvote
           summary: "{{ $value }} controllers are only observers"
           description: They cannot take over. `ottla cluster quorum add-controller` gives them a vote.
       - alert: TransactionBlocksConsumers
@@ -130,6 +147,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#transactionblocksconsumers
           summary: "An open transaction hides {{ $value }} offsets of {{ $labels.topic }}"
           description: Consumers of committed records wait for it. `ottla txn blocking` names it.
       - alert: HangingTransaction
@@ -137,6 +155,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#hangingtransaction
           summary: "A transaction on {{ $labels.instance }} does not end"
           description: >
             Consumers of committed records wait for it. `ottla txn hanging` names it.
@@ -145,6 +164,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#remotecopiesfallbehind
           summary: "{{ $value }} segments of {{ $labels.topic }} on {{ $labels.instance }} wait for remote storage"
           description: >
             Segments stay on disk until they are copied. `ottla cluster health` says what fails.
@@ -153,12 +173,14 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#slowproducerequests
           summary: "1 % of the produce requests to {{ $labels.instance }} take more than {{ $value }} ms"
       - alert: BusyThreads
         expr: kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent < 0.2
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#busythreads
           summary: "The processors of {{ $labels.instance }} are busy"
       - alert: GrowingLag
         expr: >
@@ -167,11 +189,13 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#growinglag
           summary: "{{ $labels.consumergroup }} falls behind on {{ $labels.topic }}: {{ $value }} records"
       - alert: ConsumerIsStuck
         expr: ottla_consumergroup_warning{kind="stalled"} > 0
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#consumerisstuck
           summary: >-
             {{ $labels.consumergroup }} does not move from offset {{ $labels.offset }} of
             {{ $labels.topic }}-{{ $labels.partition }}, on {{ $labels.host }}
@@ -179,6 +203,7 @@ groups:
         expr: ottla_consumergroup_warning{kind=~"rebalancing|poll_timeout"} > 0
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#groupkeepsrebalancing
           summary: "{{ $labels.consumergroup }} loses members or keeps rebalancing {{ $labels.host }}"
           description: "`ottla group describe --events` gives the reasons."
       - alert: UnreadRecordsExpireSoon
@@ -186,12 +211,14 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          runbook: docs/monitoring/runbooks.md#unreadrecordsexpiresoon
           summary: "{{ $labels.consumergroup }} is about to lose unread records of {{ $labels.topic }} to retention"
           description: Raise the retention, and start or speed up the consumers.
       - alert: UnreadRecordsLost
         expr: max by (consumergroup, topic, partition) (ottla_consumergroup_warning{kind="lost"}) > 0
         labels: {severity: critical}
         annotations:
+          runbook: docs/monitoring/runbooks.md#unreadrecordslost
           summary: "{{ $labels.consumergroup }} has lost unread records of {{ $labels.topic }}-{{ $labels.partition }}"
           description: "`ottla cluster health` gives the offsets."
       - alert: ClientStorm
@@ -201,6 +228,7 @@ groups:
           or ottla_created_by_client{kind="connections"} >= 10000
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#clientstorm
           summary: >-
             {{ $labels.principal }} with the client id {{ $labels.client_id }} has created {{ $value }}
             {{ $labels.kind }} on {{ $labels.instance }} in ten minutes
@@ -208,18 +236,21 @@ groups:
         expr: kafka_server_replicamanager_produceridcount > ottla_producer_ids_budget / 2
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#manyproducerids
           summary: "{{ $labels.instance }} holds {{ $value }} producer ids, and expires them early"
           description: "`ottla cluster health` names the client that makes the most."
       - alert: NewGroupsAreRefused
         expr: ottla_warnings{kind="group_cap"} > 0
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#newgroupsarerefused
           summary: "{{ $labels.instance }} is at its cap on groups"
       - alert: MirrorFallsBehind
         expr: ottla_mirror_lag_seconds > 60
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/monitoring/runbooks.md#mirrorfallsbehind
           summary: "The mirror {{ $labels.mirror }} on {{ $labels.instance }} is {{ $value }} s behind its source"
           description: A failover would lose the records of that time. `ottla mirror describe` shows the topics.
       - alert: MirrorHasFailed
@@ -227,5 +258,6 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          runbook: docs/monitoring/runbooks.md#mirrorhasfailed
           summary: "{{ $value }} partitions of the mirror {{ $labels.mirror }} on {{ $labels.instance }} cannot go on"
           description: Their copies do not fit the source, and are kept. `ottla mirror describe` says why.

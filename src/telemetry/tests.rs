@@ -84,3 +84,17 @@ fn the_bundled_dashboard_and_alerts_use_existing_metrics() {
         assert!(unknown.is_empty(), "these metrics should exist: {unknown:?}");
     }
 }
+
+#[test]
+fn each_alert_links_its_runbook() {
+    let runbooks = include_str!("../../docs/monitoring/runbooks.md");
+    let titles: Vec<&str> = runbooks.lines().filter_map(|line| line.strip_prefix("## ")).collect();
+    let mut names = Vec::new();
+    for alert in ALERTS.split("- alert: ").skip(1) {
+        let name = alert.lines().next().unwrap();
+        let link = format!("runbook: docs/monitoring/runbooks.md#{}\n", name.to_lowercase());
+        assert!(alert.contains(&link), "{name} lacks {link}");
+        names.push(name);
+    }
+    assert_eq!(names, titles);
+}
