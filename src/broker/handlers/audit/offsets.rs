@@ -114,9 +114,8 @@ impl OutsideCommit {
         if new.is_empty() {
             return;
         }
-        let is_rewind = new.iter().any(|(key, offset)| old.get(key).is_some_and(|old| offset < old));
         let code = result.as_ref().err().copied().unwrap_or(ErrorCode::None);
-        if is_rewind {
+        if is_rewind(&old, &new) {
             log_moves(&self.caller, code, &self.group, &old, &new);
         } else if !self.is_routine {
             log_moves(&self.caller.perhaps_routine(), code, &self.group, &old, &new);
@@ -124,6 +123,11 @@ impl OutsideCommit {
             self.caller.sum_up();
         }
     }
+}
+
+/// Returns true if any offset moves back.
+pub fn is_rewind(old: &Offsets, new: &Offsets) -> bool {
+    new.iter().any(|(key, offset)| old.get(key).is_some_and(|old| offset < old))
 }
 
 /// Logs the partitions in `new`, with those of their old offsets that exist.

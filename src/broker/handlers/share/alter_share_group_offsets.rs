@@ -17,7 +17,7 @@ use wire::{Context, Handle, HandlerResponse};
 
 use super::code_and_message;
 use crate::handlers::audit;
-use crate::handlers::audit::offsets::{Offsets, log_moves, share_offsets};
+use crate::handlers::audit::offsets::{Offsets, is_rewind, log_moves, share_offsets};
 use crate::node::Node;
 
 impl Handle<AlterShareGroupOffsetsRequest> for Node {
@@ -37,7 +37,8 @@ impl Handle<AlterShareGroupOffsetsRequest> for Node {
         let is_mirrored = |topic: &RequestTopic| {
             self.metadata.with_image(|image| Tag::of(image, &topic.topic_name).is_some_and(|it| !it.state.has_ended()))
         };
-        if request.unknown_tags.contains_key(&(mirroring::TAG as u32)) && !request.topics.iter().all(is_mirrored) {
+        let is_of_mirror = request.unknown_tags.contains_key(&(mirroring::TAG as u32));
+        if is_of_mirror && !request.topics.iter().all(is_mirrored) {
             return failed(ApiError::code(ErrorCode::PolicyViolation)).into();
         }
         let (mut topics, mut offsets) = (Vec::with_capacity(request.topics.len()), BTreeMap::new());
@@ -70,14 +71,12 @@ impl Handle<AlterShareGroupOffsetsRequest> for Node {
                     new.extend(names.get(&id).map(|name| ((name.clone(), index), offset)));
                 }
             }
-            if !new.is_empty() {
-                log_moves(
-                    &caller,
-                    result.as_ref().map_or_else(|error| error.code, |_| ErrorCode::None),
-                    &group,
-                    &old,
-                    &new,
-                );
+            let code = result.as_ref().map_or_else(|error| error.code, |_| ErrorCode::None);
+            let is_routine = is_of_mirror && !is_rewind(&old, &new);
+            if !is_routine && !new.is_empty() {
+                log_moves(&caller, code, &group, &old, &new);
+            } else if is_routine && code == ErrorCode::None {
+                caller.sum_up();
             }
             match result {
                 Ok(errors) => {

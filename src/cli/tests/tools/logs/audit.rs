@@ -59,3 +59,21 @@ fn a_protected_topic_is_kept_and_each_attempt_is_logged() {
     node.audited("rule delete keep", r#"new="ottla.rule.keep=(unset)""#);
     node.ottla("topic delete ledger").unwrap();
 }
+
+#[test]
+fn a_mirror_has_a_line_only_when_it_sets_a_share_group_back() {
+    let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let source = Node::start(dirs[0].path());
+    let here = Node::start(dirs[1].path());
+    source.ottla("topic create t --partitions 1").unwrap();
+    source.write(dirs[0].path(), "t");
+    source.ottla("group seek jobs t --to-offset 2 --share").unwrap();
+    here.ottla(&format!("mirror create m --from {} --refresh 100ms", source.broker)).unwrap();
+    let started = host::clock::monotonic();
+    while !here.ottla("group describe jobs --json").is_ok_and(|shown| shown.contains(r#""committed_offset":2"#)) {
+        assert!(started.elapsed_ms() < 60_000, "the offset should be copied");
+    }
+    source.ottla("group seek jobs t --to-offset 1").unwrap();
+    let line = here.log_until("AlterShareGroupOffsets").pop().unwrap();
+    assert!(line.contains(r#"old="t,0,2" new="t,0,1""#), "{line}");
+}
