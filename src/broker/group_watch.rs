@@ -16,8 +16,9 @@ use groups::watch::{Finding, Kind, Question, Round, Watch};
 use groups::{FindOwner, ObserveGroups, ObservedGroup};
 use host::task::{JoinSet, Worker};
 use kafka_protocol::messages::DescribeClusterRequest;
+use mirroring::{Definition, Tag};
 use model::acl::{AclOperation, ResourceType};
-use model::{NodeId, Timestamp};
+use model::{NodeId, Timestamp, TopicName};
 use replicas::ReplicaManager;
 use requests::Authorization;
 use wire::own_fields::{self, GroupWarning, GroupWarnings, UnreadAnswer, UnreadPosition, UnreadQuery, UnreadReport};
@@ -139,6 +140,12 @@ impl GroupWatch {
             if let Ok(Ok(observed)) = host::task::timeout(TIMEOUT, coordinator_result(pending)).await {
                 groups.extend(observed);
             }
+        }
+        let published = self.replicas.metadata.published();
+        if Definition::names(&published.image).next().is_some() {
+            let is_mirrored =
+                |topic: &TopicName| Tag::of(&published.image, topic).is_some_and(|it| !it.state.has_ended());
+            groups.iter_mut().for_each(|group| group.drop_copied_offsets(is_mirrored));
         }
         groups
     }

@@ -40,8 +40,9 @@ pub struct ChangeMirror {
 impl Controller {
     pub(crate) fn change_mirror(&mut self, image: &Image, request: ChangeMirror) -> Decision {
         let mut failures = Changed::new();
-        // A topic must not exist without its tag, nor a definition without its certificates.
-        let atomic = matches!(request.change, Change::Copy { .. } | Change::Define { .. });
+        // A topic must not exist without its tag, a definition without its certificates, or a second-hand copy without
+        // its first doubts.
+        let atomic = matches!(request.change, Change::Copy { .. } | Change::Define { .. } | Change::SecondHand { .. });
         match self.mirror_records(image, request, &mut failures) {
             Ok(records) => Decision { records, reply: Reply::ChangeMirror(Ok(failures)), atomic },
             Err(refusal) => Decision::reply(Reply::ChangeMirror(Err(refusal))),
@@ -75,6 +76,10 @@ impl Controller {
             Change::Trust { mirror, sieved } => Ok(marks::trust(image, &mirror, &sieved)),
             Change::Orphan { mirror, topic_ids } => {
                 Ok(topic_ids.iter().filter_map(|id| orphan(image, &mirror, id)).collect())
+            }
+            Change::SecondHand { mirror, topic_id } => {
+                let compares = !Definition::of(image, &mirror)?.settings.skips_deleted;
+                Ok(second_hand(image, &mirror, &topic_id, compares))
             }
             Change::SkipDeletes { mirror, by } => {
                 let current = copied(image, &mirror, &by).into_iter();
@@ -144,6 +149,20 @@ fn orphan(image: &Image, mirror: &str, topic_id: &str) -> Option<Record> {
     let topic = image.topic_by_id(topic_id.parse().ok()?)?;
     let tag = Tag::of(image, &topic.name).filter(|tag| tag.mirror == mirror && !tag.state.has_ended())?;
     Some(tag_record(&topic.name, Some(Tag { is_orphan: true, ..tag })))
+}
+
+/// Fetchers doubt the gaps that they pass from now on. One comparison deals with the earlier ones.
+fn second_hand(image: &Image, mirror: &str, topic_id: &str, compares: bool) -> Vec<Record> {
+    let Some(topic) = topic_id.parse().ok().and_then(|id| image.topic_by_id(id)) else { return Vec::new() };
+    let Some(tag) = Tag::of(image, &topic.name) else { return Vec::new() };
+    if tag.mirror != mirror || tag.state.has_ended() || tag.is_second_hand {
+        return Vec::new();
+    }
+    let mut records = vec![tag_record(&topic.name, Some(Tag { is_second_hand: true, ..tag }))];
+    if compares {
+        records.extend(marks::doubt_all(image, topic));
+    }
+    records
 }
 
 fn tag_record(topic: &str, tag: Option<Tag<'_>>) -> Record {

@@ -66,6 +66,21 @@ impl Client {
 }
 
 impl ObservedGroup {
+    /// Leaves out the offsets that a mirror keeps copying. They trail the source's, and so may lie below a log start
+    /// that the group has long passed there.
+    pub fn drop_copied_offsets(&mut self, is_mirrored: impl Fn(&TopicName) -> bool) {
+        for (topic, partitions) in &mut self.offsets {
+            if !is_mirrored(topic) {
+                continue;
+            }
+            for (index, offset) in &partitions.clone() {
+                if offset.is_copy {
+                    partitions.remove_mut(index);
+                }
+            }
+        }
+    }
+
     fn add_member(&mut self, names: [&str; 3], rebalance_timeout_ms: i32) {
         self.members.push(Client::of_member(names));
         if rebalance_timeout_ms > 0 && self.rebalance_timeout_ms.is_none_or(|known| rebalance_timeout_ms < known) {

@@ -14,6 +14,9 @@ use crate::{GroupId, Map};
 pub(crate) use commit::CommitValidator;
 pub(crate) use expire::{delete_orphaned_offsets, delete_topic_offsets};
 
+/// The tag of an empty field in the record of an offset that a mirror has copied. Apache Kafka ignores it.
+const COPY_TAG: u32 = 0x4fc0;
+
 /// A committed offset (`OffsetAndMetadata`).
 #[derive(Clone, Debug, PartialEq)]
 pub struct CommittedOffset {
@@ -29,6 +32,8 @@ pub struct CommittedOffset {
     pub expires_at: Option<Timestamp>,
     /// The topic id; zero if it was unknown at commit time.
     pub topic_id: TopicId,
+    /// True if a mirror has committed it. A mirror sets back no other offset.
+    pub is_copy: bool,
     /// The position of this commit among all replayed commits. Of two commits for a partition, the later one wins.
     sequence: u64,
 }
@@ -139,6 +144,7 @@ impl Offsets {
             committed_at: value.commit_timestamp,
             expires_at: (value.expire_timestamp.0 != -1).then_some(value.expire_timestamp),
             topic_id: value.topic_id,
+            is_copy: value.unknown_tags.contains_key(&COPY_TAG),
             sequence: self.sequence,
         }
     }

@@ -227,6 +227,8 @@ pub struct OffsetCommit {
     pub knows_epochs: bool,
     /// The retention time of the offsets, in milliseconds. Only OffsetCommit v2 to v4 can set it.
     pub retention_ms: Option<i64>,
+    /// True if a mirror has copied the offsets from another cluster.
+    pub is_copy: bool,
     /// The offsets.
     pub topics: Vec<CommitTopic>,
 }

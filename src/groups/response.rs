@@ -180,11 +180,20 @@ pub struct FetchedOffset {
     pub leader_epoch: LeaderEpoch,
     /// The client's metadata string; empty if there is none.
     pub metadata: String,
+    /// True if a mirror has committed the offset.
+    pub is_copy: bool,
 }
 
 impl FetchedOffset {
     /// Creates a result without an offset.
     pub fn none(index: PartitionIndex, error: ErrorCode) -> Self {
-        Self { index, error, offset: Offset(-1), leader_epoch: LeaderEpoch::NONE, metadata: String::new() }
+        Self {
+            index,
+            error,
+            offset: Offset(-1),
+            leader_epoch: LeaderEpoch::NONE,
+            metadata: String::new(),
+            is_copy: false,
+        }
     }
 }

@@ -32,6 +32,9 @@ pub enum Change {
     Trust { mirror: String, sieved: Vec<Sieved> },
     /// Sets [`Tag::is_orphan`](crate::Tag::is_orphan) for the topics with these ids here.
     Orphan { mirror: String, topic_ids: Vec<String> },
+    /// Sets [`Tag::is_second_hand`](crate::Tag::is_second_hand) for the topic with this id here, and doubts what it has
+    /// copied so far.
+    SecondHand { mirror: String, topic_id: String },
     /// Stores that a partition is about to pass a gap that may have held tombstones or markers.
     SkipDeletes { mirror: String, by: Leadership },
     /// Pauses, resumes or begins to stop `topics`; if that is empty, all of them and the mirror.

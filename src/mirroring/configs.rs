@@ -20,6 +20,16 @@ const VITAL: [&str; 7] = [
     "message.timestamp.type",
 ];
 
+/// Together these decide which records a topic keeps.
+const RETENTION: [&str; 6] = [
+    "cleanup.policy",
+    "retention.ms",
+    "retention.bytes",
+    "delete.retention.ms",
+    "min.compaction.lag.ms",
+    "max.compaction.lag.ms",
+];
+
 /// The effective configs of a topic at the source, each with true if the topic itself sets it.
 pub type SourceConfigs = BTreeMap<String, (String, bool)>;
 
@@ -54,6 +64,24 @@ pub fn config_changes(
         changes.extend(safe.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))));
     }
     changes
+}
+
+/// Splits changes of configs into those that may be made without each other. The retention stays whole: a mix of its old
+/// and new values could delete records that the source keeps under either.
+pub fn independent_changes(changes: &BTreeMap<String, Option<String>>) -> Vec<BTreeMap<String, Option<String>>> {
+    let mut retention = BTreeMap::new();
+    let mut parts = Vec::new();
+    for (key, value) in changes.clone() {
+        if RETENTION.contains(&key.as_str()) {
+            retention.insert(key, value);
+        } else {
+            parts.push(BTreeMap::from([(key, value)]));
+        }
+    }
+    if !retention.is_empty() {
+        parts.push(retention);
+    }
+    parts
 }
 
 #[cfg(test)]

@@ -14,22 +14,26 @@ mod notices;
 mod offsets;
 mod orders;
 mod rhythm;
+mod rules;
+mod second_hand;
 mod tag;
 
 pub use changes::{Change, Changed, Leadership, Sieved, TopicCopy};
-pub use configs::{SourceConfigs, config_changes};
+pub use configs::{SourceConfigs, config_changes, independent_changes};
 pub use definition::{Definition, Filter, Selection, Settings, check_name};
 pub use deletes::{Backlog, DELETE_RETENTION, has_gaps};
 pub use field::{Fields, Message, Refusal, TAG};
 pub use fit::{Contents, Misfit, contradicts};
 pub use marks::{Mark, MarkConfig, skipped_to};
 pub use notices::{Notice, Subject};
-pub use offsets::{GroupOffset, OffsetStep};
+pub use offsets::{GroupOffset, OffsetStep, joined_within};
 pub use orders::{
     Answer, MirrorStatus, Order, PartitionStatus, Plan, PlannedTopic, Progress, Remainder, SourceView, TopicStatus,
     Uncopied, Verdict,
 };
 pub use rhythm::{Rhythm, sampled_ages_ms};
+pub use rules::forbidding_rule;
+pub use second_hand::{describe_copy, is_compacted_copy, is_doubted_at_source};
 pub use tag::{State, Tag};
 
 /// The `client.id` of a mirror at its own cluster, and by default at its source.

@@ -1,5 +1,7 @@
 //! Which offset of a group is copied.
 
+use std::ops::Range;
+
 /// What is known of a group's offset in one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct GroupOffset {
@@ -45,10 +47,32 @@ impl GroupOffset {
     }
 }
 
+/// Returns the parts of `ranges` that lie within `bounds`, in order, and joined where they touch.
+pub fn joined_within(mut ranges: Vec<Range<i64>>, bounds: &Range<i64>) -> Vec<Range<i64>> {
+    ranges.sort_by_key(|range| range.start);
+    let mut joined = Vec::<Range<i64>>::new();
+    for range in ranges {
+        let range = range.start.max(bounds.start)..range.end.min(bounds.end);
+        if range.is_empty() {
+            continue;
+        }
+        match joined.last_mut() {
+            Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
+            _ => joined.push(range),
+        }
+    }
+    joined
+}
+
 #[cfg(test)]
 mod tests {
     use super::OffsetStep::*;
     use super::*;
+
+    #[test]
+    fn ranges_are_cut_to_the_bounds_and_joined() {
+        assert_eq!(joined_within(vec![8..20, 0..4, 30..31, 4..6, 9..10, 0..1], &(2..12)), [2..6, 8..12]);
+    }
 
     #[test]
     fn an_offset_stays_within_the_copy_and_only_a_copied_one_is_set_back() {

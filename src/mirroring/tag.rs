@@ -37,7 +37,8 @@ impl State {
     }
 }
 
-/// The value of [`Tag::KEY`], stored as `MIRROR,STATE,SOURCE_TOPIC_ID,SINCE,HORIZON,MAY_LACK_DELETES[,orphan]`.
+/// The value of [`Tag::KEY`], stored as
+/// `MIRROR,STATE,SOURCE_TOPIC_ID,SINCE,HORIZON,MAY_LACK_DELETES[,orphan][,second-hand]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tag<'a> {
     /// The name of the mirror.
@@ -54,6 +55,8 @@ pub struct Tag<'a> {
     pub may_lack_deletes: bool,
     /// True if a source without topic ids was seen to lack the topic. Any later one of that name is another.
     pub is_orphan: bool,
+    /// True if the source was seen to be a compacted copy itself. Any gap may then stand for a missed delete.
+    pub is_second_hand: bool,
 }
 
 impl<'a> Tag<'a> {
@@ -68,9 +71,10 @@ impl<'a> Tag<'a> {
         let source_id = parts.next().and_then(|id| id.parse().ok()).unwrap_or_default();
         let mut time = || Timestamp(parts.next().and_then(|ms| ms.parse().ok()).unwrap_or(0));
         let (since, horizon, may_lack_deletes) = (time(), time(), parts.next() == Some("true"));
-        let is_orphan = parts.next() == Some("orphan");
+        let is_orphan = parts.clone().any(|flag| flag == "orphan");
+        let is_second_hand = parts.any(|flag| flag == "second-hand");
         let state = state.unwrap_or(State::Paused);
-        Some(Self { mirror, state, source_id, since, horizon, may_lack_deletes, is_orphan })
+        Some(Self { mirror, state, source_id, since, horizon, may_lack_deletes, is_orphan, is_second_hand })
     }
 
     /// Returns the topics of all mirrors.
@@ -91,8 +95,15 @@ impl<'a> Tag<'a> {
 
 impl fmt::Display for Tag<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { mirror, state, source_id, since, horizon, may_lack_deletes, is_orphan } = self;
+        let Self { mirror, state, source_id, since, horizon, may_lack_deletes, is_orphan, is_second_hand } = self;
         let orphan = if *is_orphan { ",orphan" } else { "" };
-        write!(f, "{mirror},{},{source_id},{},{},{may_lack_deletes}{orphan}", state.name(), since.0, horizon.0)
+        let second_hand = if *is_second_hand { ",second-hand" } else { "" };
+        write!(
+            f,
+            "{mirror},{},{source_id},{},{},{may_lack_deletes}{orphan}{second_hand}",
+            state.name(),
+            since.0,
+            horizon.0
+        )
     }
 }

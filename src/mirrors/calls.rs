@@ -82,14 +82,19 @@ async fn call_in_turn<R: ClientRequest>(
 /// Returns the coordinator of each group, in the same order.
 pub async fn coordinators(cluster: &mut Cluster, groups: &[&str]) -> Result<Vec<Result<i32>>> {
     let Some(first) = groups.first() else { return Ok(Vec::new()) };
-    let per_request = if cluster.supports(FindCoordinatorRequest::KEY, WITH_MANY_KEYS) { KEYS_PER_REQUEST } else { 1 };
     // This waits until the offsets topic is there. An error comes again below.
     let _ = cluster.coordinator(CoordinatorType::Group, first).await;
+    find_coordinators(cluster, CoordinatorType::Group as i8, groups).await
+}
+
+/// Returns the coordinator of each key of this type, in the same order.
+pub async fn find_coordinators(cluster: &mut Cluster, key_type: i8, keys: &[&str]) -> Result<Vec<Result<i32>>> {
+    let per_request = if cluster.supports(FindCoordinatorRequest::KEY, WITH_MANY_KEYS) { KEYS_PER_REQUEST } else { 1 };
     let any = cluster.bootstrap_id().await?.ok_or_else(|| ClientError::Connection("no broker is running".into()))?;
     let mut requests = Vec::new();
-    for chunk in groups.chunks(per_request) {
-        let keys = chunk.iter().map(|group| string(group)).collect();
-        requests.push((any, FindCoordinatorRequest::default().with_coordinator_keys(keys)));
+    for chunk in keys.chunks(per_request) {
+        let keys = chunk.iter().map(|key| string(key)).collect();
+        requests.push((any, FindCoordinatorRequest::default().with_key_type(key_type).with_coordinator_keys(keys)));
     }
     let mut found = BTreeMap::new();
     for response in call_all(cluster, &requests).await? {
@@ -97,7 +102,7 @@ pub async fn coordinators(cluster: &mut Cluster, groups: &[&str]) -> Result<Vec<
             found.insert(it.key.to_string(), client::error::check(it.error_code, None).map(|()| it.node_id.0));
         }
     }
-    Ok(groups.iter().map(|group| found.remove(*group).unwrap_or_else(|| Err(unanswered()))).collect())
+    Ok(keys.iter().map(|key| found.remove(*key).unwrap_or_else(|| Err(unanswered()))).collect())
 }
 
 /// The error for an entry that a response lacks.

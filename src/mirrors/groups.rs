@@ -1,5 +1,6 @@
 //! Copies the offsets and the configs of groups. Each pass compares them with those that this cluster has.
 
+mod acknowledgements;
 mod committed;
 mod configs;
 mod share;
@@ -12,27 +13,37 @@ use kafka_protocol::messages::ListGroupsRequest;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use mirroring::{GroupOffset, Notice, OffsetStep};
 use model::{ErrorCode, TopicPartition};
+use replicas::MetadataCache;
 
 use crate::calls::coordinators;
 use crate::{Mirror, Result, refused};
+use committed::Wish;
 
 /// The ends of the copies for which offsets are committed.
 pub type Ends = BTreeMap<TopicPartition, i64>;
-/// Offsets with their metadata.
-type Offsets = BTreeMap<TopicPartition, (i64, String)>;
+type Offsets = BTreeMap<TopicPartition, Position>;
 type ByGroup = BTreeMap<String, Result<Offsets>>;
-/// By group, the offsets here that are the mirror's: the one that it has last seen, and one that it has sent since.
-pub type Known = BTreeMap<String, BTreeMap<TopicPartition, [Option<i64>; 2]>>;
+
+/// Where a group is in one partition.
+#[derive(Clone)]
+pub struct Position {
+    offset: i64,
+    metadata: String,
+    /// In this cluster, true if no consumer has touched it since a mirror has set it.
+    is_copy: bool,
+    /// Only for a share group with a lag, which may have finished records beyond the offset.
+    backlog: Option<acknowledgements::Backlog>,
+}
 
 const HAS_MEMBERS: &str = "it has members here, so its offsets cannot be copied";
+const MAY_REPEAT: &str = "it may get acknowledged records again, unless it finishes its backlog at the source first: its \
+                          acknowledgements cannot be read, which needs the right ClusterAction there";
 
 /// What a pass is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Another pass follows.
     Follow,
-    /// The same, and unchanged offsets are committed again, so that they do not expire.
-    Renew,
     /// No pass follows. It takes no offset that a transaction is about to change.
     Promote,
     /// Nothing is changed.
@@ -44,7 +55,9 @@ pub struct Pass<'a> {
     pub source: &'a mut Cluster,
     pub here: &'a mut Cluster,
     pub ends: &'a Ends,
-    pub known: &'a mut Known,
+    /// The partitions in which unchanged offsets are committed again. That keeps them from expiring, and marks as the
+    /// mirror's those that an earlier release has copied.
+    pub renewals: &'a BTreeSet<TopicPartition>,
     pub purpose: Purpose,
 }
 
@@ -137,8 +150,6 @@ impl Mirror {
         let here = BTreeMap::from_iter(here.iter().map(|(_, group)| (group.group_id.as_str(), group)));
         let mut outcome = Outcome::default();
         let mut at_source = pass.at_source(&there).await?;
-        // A group that is deleted at the source may come back with lower offsets, which must replace the copied ones.
-        pass.known.retain(|group, _| at_source.contains_key(group) || here.contains_key(group.as_str()));
         let mut groups = Vec::new();
         for (_, listed) in &there {
             let id = listed.group_id.as_str();
@@ -155,7 +166,7 @@ impl Mirror {
         let (shared, others): (Vec<_>, Vec<_>) = groups.into_iter().partition(|group| is_share(group.there));
         pass.copy_committed(&others, &mut outcome).await?;
         for group in &shared {
-            if let Err(error) = pass.copy_share_group(group, &mut outcome).await {
+            if let Err(error) = pass.copy_share_group(&self.all.metadata, group, &mut outcome).await {
                 outcome.note_failure(group.there, &error);
                 // Each further group might wait as long.
                 if error.is_transient() {
@@ -169,7 +180,7 @@ impl Mirror {
 
 impl Outcome {
     fn note_slowest(&mut self, group: &str, offsets: &Offsets) {
-        for (partition, (offset, _)) in offsets {
+        for (partition, Position { offset, .. }) in offsets {
             if self.slowest.get(partition).is_none_or(|(lowest, _)| offset < lowest) {
                 self.slowest.insert(partition.clone(), (*offset, group.to_owned()));
             }
@@ -201,8 +212,8 @@ impl Pass<'_> {
             let kind = if is_share(group) { &mut shared } else { &mut others };
             kind.push((*coordinator, group.group_id.as_str()));
         }
-        let is_stable = self.is_final();
-        let mut found = committed::fetch(self.source, &others, self.ends, is_stable).await?;
+        let wish = if self.is_final() { Wish::Stable } else { Wish::Latest };
+        let mut found = committed::fetch(self.source, &others, self.ends, wish).await?;
         found.extend(share::fetch(self.source, &shared, self.ends).await?);
         Ok(found)
     }
@@ -234,44 +245,62 @@ impl Pass<'_> {
         Ok(())
     }
 
-    async fn copy_share_group(&mut self, group: &Group<'_>, outcome: &mut Outcome) -> Result<()> {
+    async fn copy_share_group(
+        &mut self,
+        metadata: &MetadataCache,
+        group: &Group<'_>,
+        outcome: &mut Outcome,
+    ) -> Result<()> {
         let id = group.there.group_id.as_str();
         let own = share::fetch_here(self.here, id, self.ends).await?;
         let offsets = self.differences(group, &own, outcome);
-        if offsets.is_empty() {
+        if !offsets.is_empty() {
+            share::commit(self.here, id, &offsets).await?;
+        }
+        if !self.is_final() {
             return Ok(());
         }
-        share::commit(self.here, id, &offsets).await
+        let finished = match acknowledgements::read(self.source, id, &group.offsets, self.ends).await {
+            Ok(finished) => finished,
+            Err(error) if acknowledgements::may_pass(&error) => return Err(error),
+            Err(error) => {
+                outcome.warnings.push(Notice::group(id, format!("{MAY_REPEAT}: {error}")));
+                return Ok(());
+            }
+        };
+        if self.purpose == Purpose::Promote {
+            acknowledgements::write(self.here, metadata, id, &finished).await?;
+        }
+        Ok(())
     }
 
     /// Returns the offsets to commit for a group that has `own` here. Warns if it will not go on where it stops at the
     /// source.
-    fn differences(&mut self, group: &Group<'_>, own: &Offsets, outcome: &mut Outcome) -> Offsets {
+    fn differences(&self, group: &Group<'_>, own: &Offsets, outcome: &mut Outcome) -> Offsets {
         let id = group.there.group_id.as_str();
         let is_final = self.is_final();
         // A share group has its protocol type even if the mirror has created it, and its offsets do not expire.
         let was_joined = group.here.is_some_and(|here| !here.protocol_type.is_empty() && !is_share(here));
-        let renews = self.purpose == Purpose::Renew && !is_share(group.there);
-        let known = self.known.entry(id.to_owned()).or_default();
+        let is_in_use = group.here.is_some_and(has_members);
         let mut commits = Offsets::new();
         let mut is_ahead = false;
         let mut is_behind = false;
-        for (partition, (at_source, metadata)) in &group.offsets {
+        for (partition, there) in &group.offsets {
             let Some(end) = self.ends.get(partition).copied() else { continue };
-            let here = own.get(partition).map(|(offset, _)| *offset);
-            let mirrors = known.entry(partition.clone()).or_default();
-            let is_copy = !was_joined && here.is_some() && mirrors.contains(&here);
-            is_behind |= *at_source < end;
-            match (GroupOffset { at_source: *at_source, end, here, is_copy }).step() {
+            let own = own.get(partition);
+            let is_copy = !is_in_use && own.is_some_and(|own| own.is_copy);
+            is_behind |= there.offset < end;
+            match (GroupOffset { at_source: there.offset, end, here: own.map(|own| own.offset), is_copy }).step() {
                 OffsetStep::Commit(offset) => {
-                    *mirrors = [if is_copy { here } else { None }, Some(offset)];
-                    commits.insert(partition.clone(), (offset, metadata.clone()));
+                    commits.insert(partition.clone(), Position { offset, ..there.clone() });
                 }
                 OffsetStep::Equal(offset) => {
-                    *mirrors = [Some(offset), None];
-                    let has_other_metadata = own.get(partition).is_some_and(|(_, own)| own != metadata);
-                    if !was_joined && (renews || has_other_metadata) {
-                        commits.insert(partition.clone(), (offset, metadata.clone()));
+                    let renews = self.renewals.contains(partition) && !is_share(group.there);
+                    let has_other_metadata = own.is_some_and(|own| own.metadata != there.metadata);
+                    // An earlier attempt may have written acknowledgements, and the source may have been reset since.
+                    let clears = self.purpose == Purpose::Promote && is_copy && there.backlog.is_some();
+                    if clears || (!was_joined && (renews || has_other_metadata)) {
+                        commits.insert(partition.clone(), Position { offset, ..there.clone() });
                     }
                 }
                 OffsetStep::Keep => {}
@@ -289,7 +318,7 @@ impl Pass<'_> {
         if self.purpose != Purpose::Rehearse {
             return commits;
         }
-        if !commits.is_empty() && group.here.is_some_and(has_members) {
+        if !commits.is_empty() && is_in_use {
             outcome.problems.push(Notice::group(id, HAS_MEMBERS));
         }
         Offsets::new()

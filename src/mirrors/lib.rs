@@ -21,6 +21,7 @@ mod rhythm;
 mod secrets;
 mod sieve;
 mod source;
+mod source_configs;
 mod status;
 mod steward;
 mod stop;

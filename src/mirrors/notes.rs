@@ -11,8 +11,6 @@ use replicas::Partition;
 use replication::follower::TopicIdPartition;
 use telemetry::Counter;
 
-use crate::groups::Known;
-
 #[derive(Default)]
 pub struct Notes(Mutex<BTreeMap<String, Arc<OfMirror>>>);
 
@@ -29,7 +27,7 @@ pub struct OfMirror {
     pub sieve_problems: Mutex<Vec<Notice>>,
     pub offsets_copied_at: Mutex<Option<Instant>>,
     /// Held while offsets are read and committed, so that older ones do not overtake the last.
-    pub copying_offsets: tokio::sync::Mutex<Known>,
+    pub copying_offsets: tokio::sync::Mutex<()>,
     /// Held while partitions are sealed.
     pub sealing: tokio::sync::Mutex<()>,
     pub bytes: Counter,

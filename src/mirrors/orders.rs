@@ -151,8 +151,9 @@ impl Mirrors {
             return Err(ClientError::Invalid("the source is this cluster itself".to_owned()));
         }
         definition.source_cluster_id.clone_from(&listing.cluster_id);
-        let topics = mirror.survey(source, &listing, true).await?.topics;
-        let mut plan = Plan { source_cluster_id: listing.cluster_id, topics, ..Plan::default() };
+        let mut survey = mirror.survey(source, &listing, true).await?;
+        mirror.ask_rules(&mut survey);
+        let mut plan = Plan { source_cluster_id: listing.cluster_id, topics: survey.topics, ..Plan::default() };
         match mirror.groups(source).await {
             Ok(groups) => plan.groups = groups.iter().map(|(_, group)| group.group_id.to_string()).collect(),
             Err(error) => plan.problems.push(format!("groups: {error}")),

@@ -51,7 +51,7 @@ impl Mirror {
         if topics.is_empty() && (!names.is_empty() || self.definition.state.has_ended()) {
             return Ok(if is_dry_run { Answer::Verdict(Verdict::default()) } else { Answer::Done(vec![]) });
         }
-        let mut known = self.notes.copying_offsets.lock().await;
+        let _copying = self.notes.copying_offsets.lock().await;
         let mut slot = None;
         let source = self.source(&mut slot).await?;
         let listing = self.list(source, None).await?;
@@ -82,7 +82,7 @@ impl Mirror {
         host::task::sleep_until(still_since.plus(STILLNESS)).await;
 
         let purpose = if is_dry_run { Purpose::Rehearse } else { Purpose::Promote };
-        let pass = Pass { source, here, ends: &ends, known: &mut known, purpose };
+        let pass = Pass { source, here, ends: &ends, renewals: &BTreeSet::new(), purpose };
         let outcome = self.copy_groups(pass).await?;
         warnings.extend(shortened(compare_starts(&copies, &starts, &outcome)?));
         warnings.extend(texts(outcome.warnings));
@@ -126,10 +126,12 @@ impl Mirror {
         is_dry_run: bool,
     ) -> Result<Vec<String>> {
         let mut survey = self.survey(source, listing, true).await?;
-        survey.topics.retain(|it| names.is_empty() || names.contains(&it.name));
-        survey.changes.retain(|it| names.is_empty() || names.contains(&it.name));
+        if !names.is_empty() {
+            survey.keep_only(names);
+        }
         if is_dry_run {
             survey.changes.clear();
+            survey.second_hand.clear();
         }
         let (problems, has_changed) = self.apply(source, survey).await?;
         let mut reasons = texts(problems);

@@ -15,7 +15,7 @@ use host::clock::{monotonic, now};
 use host::task::sleep;
 use host::troubles::Trouble;
 use metadata::Image;
-use mirroring::{Change, Contents, Mark, Notice, State, Tag};
+use mirroring::{Change, Contents, Mark, Notice, State, Tag, is_doubted_at_source};
 use model::batch::BatchError;
 use model::{Offset, PartitionIndex};
 use storage::log::{CleanError, CleanStep, Log, ReadError};
@@ -24,6 +24,7 @@ use crate::copier::{Led, route};
 use crate::fetcher::Route;
 use crate::fetcher::requests::Topics;
 use crate::source::Obstacle;
+use crate::source_configs::configs_at;
 use crate::{Mirror, RETRY_PAUSE};
 
 const READ_BYTES: usize = 4 << 20;
@@ -50,6 +51,8 @@ enum SieveError {
     Rewrite(#[from] CleanError),
     #[error("it lags, or is being repaired or moved")]
     Busy,
+    #[error("that is a copy too, and must be compared with its own source first")]
+    SourceInDoubt,
 }
 
 pub async fn run(mirror: Mirror) {
@@ -215,6 +218,14 @@ impl Original {
         let listing = mirror.list(source, Some(vec![replica.partition.id.topic.clone()])).await?;
         let (leader, route) = route(&listing, replica).map_err(SieveError::Obstacle)?;
         let mut connection = source.connect_to(leader).await?;
+        if replica.tag.is_second_hand {
+            // The leader has stored its doubt before it has served the gap. Another broker may not know of it yet.
+            let id = &replica.partition.id;
+            let configs = configs_at(&mut connection, &id.topic).await?;
+            if is_doubted_at_source(&configs, id.partition.0) {
+                return Err(SieveError::SourceInDoubt);
+            }
+        }
         let mut topics = Topics::default();
         topics.add(&route);
         topics.choose_version(&mut connection);

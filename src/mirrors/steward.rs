@@ -1,6 +1,6 @@
 //! Copies all that is not records, in rounds, on one broker.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
 use host::clock::{Instant, monotonic};
@@ -25,7 +25,8 @@ struct Steward {
     here: Option<Cluster>,
     /// The topics that were created since the ACLs were last copied.
     new_topics: BTreeSet<String>,
-    renewed_at: Option<Instant>,
+    /// For each partition, because the first passes leave out those that have not heard from the source yet.
+    renewed_at: BTreeMap<TopicPartition, Instant>,
     problems: Vec<Notice>,
     offset_warnings: Vec<Notice>,
     /// These two are from the last thorough round.
@@ -89,17 +90,15 @@ impl Steward {
                 Err(error) => self.problems.push(Notice::general(format!("ACLs: {error}"))),
             }
         }
-        let mut known = mirror.notes.copying_offsets.lock().await;
+        let copying = mirror.notes.copying_offsets.lock().await;
         let began = monotonic();
         let ends = ends(mirror, &listing).await;
-        let renews = self.renewed_at.is_none_or(|at| at.elapsed_ms() > RENEW_MS);
-        let purpose = if renews { Purpose::Renew } else { Purpose::Follow };
-        let pass = Pass { source, here, ends: &ends, known: &mut known, purpose };
+        self.renewed_at.retain(|_, at| at.elapsed_ms() <= RENEW_MS);
+        let renewals = BTreeSet::from_iter(ends.keys().filter(|it| !self.renewed_at.contains_key(it)).cloned());
+        let pass = Pass { source, here, ends: &ends, renewals: &renewals, purpose: Purpose::Follow };
         let outcome = mirror.copy_groups(pass).await?;
-        drop(known);
-        if renews {
-            self.renewed_at = Some(began);
-        }
+        drop(copying);
+        self.renewed_at.extend(renewals.into_iter().map(|partition| (partition, began)));
         let published = mirror.all.metadata.published();
         let running = Tag::all_of(&published.image, &mirror.name).into_iter().filter(|(_, tag)| !tag.state.has_ended());
         if outcome.problems.is_empty() && running.map(|(topic, _)| topic.partitions.size()).sum::<usize>() == ends.len()

@@ -1,34 +1,40 @@
 //! Makes the topics here follow those of the source. Only an order to refill one removes its records.
 
-use std::collections::BTreeMap;
-
 use client::ClientError;
 use client::cluster::Cluster;
-use client::protocol::string;
-use config::{ConfigSource, Resource, Settings};
-use kafka_protocol::messages::DescribeConfigsRequest;
-use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use config::{Resource, Settings};
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use metadata::{ConfigResource, Image, ResourceType};
+use metadata::{ConfigResource, Image};
 use mirroring::{
     Change, DELETE_RETENTION, Definition, Misfit, Notice, PlannedTopic, SourceConfigs, State, Tag, TopicCopy,
-    config_changes,
+    config_changes, forbidding_rule, independent_changes, is_compacted_copy,
 };
 use model::acl::AclOperation;
-use model::{ErrorCode, InternalTopic, TopicId, TopicName};
+use model::{InternalTopic, TopicId, TopicName};
 
 use crate::source::{Listing, doubt};
+use crate::source_configs::configs_of;
 use crate::{Mirror, Result, refused};
 
 /// The number of topics in one request.
 const CHUNK: usize = 200;
-const UNDESCRIBED: &str = "the source does not describe it";
 
 /// The differences between the source's topics and those here.
 #[derive(Default)]
 pub struct Survey {
     pub topics: Vec<PlannedTopic>,
     pub changes: Vec<TopicCopy>,
+    /// The names and the ids here of the copies that are yet to be marked as second-hand.
+    pub second_hand: Vec<(String, TopicId)>,
+}
+
+impl Survey {
+    /// Leaves out all but these topics.
+    pub fn keep_only(&mut self, names: &[String]) {
+        self.topics.retain(|it| names.contains(&it.name));
+        self.changes.retain(|it| names.contains(&it.name));
+        self.second_hand.retain(|(name, _)| names.contains(name));
+    }
 }
 
 impl Mirror {
@@ -49,17 +55,23 @@ impl Mirror {
         let defaults = self.defaults();
         let mut survey = Survey::default();
         for chunk in selected.chunks(CHUNK) {
-            let names = chunk.iter().map(|(name, _)| (*name).clone()).collect();
-            let mut described = configs_of(source, names).await?;
+            let names = Vec::from_iter(chunk.iter().map(|(name, _)| (*name).clone()));
+            let mut described = configs_of(source, &names).await?;
             for (name, topic) in chunk {
-                let configs = described.remove(name.as_str()).unwrap_or_else(|| Err(UNDESCRIBED.to_owned()));
-                let (configs, partitions) = (self.check(image, name, topic).and(configs), topic.partitions.len());
+                let configs = self.check(image, name, topic).and(described.take(name));
+                let partitions = topic.partitions.len();
                 survey.topics.push(PlannedTopic {
                     name: name.to_string(),
                     partitions,
                     problem: configs.as_ref().err().cloned(),
                 });
                 let Ok(configs) = configs else { continue };
+                if let Some(here) = image.topic(name)
+                    && is_compacted_copy(&configs)
+                    && Tag::of(image, name).is_some_and(|tag| !tag.is_second_hand)
+                {
+                    survey.second_hand.push((name.to_string(), here.id));
+                }
                 let copy = self.copy_of(image, &defaults, topic, &configs);
                 if !copy.configs.is_empty() || image.topic(name).is_none_or(|here| here.partitions.size() < partitions)
                 {
@@ -74,6 +86,20 @@ impl Mirror {
             return Err(ClientError::Connection(doubt));
         }
         Ok(survey)
+    }
+
+    /// Gives a problem to each new topic of a survey that a rule forbids.
+    pub(crate) fn ask_rules(&self, survey: &mut Survey) {
+        let published = self.all.metadata.published();
+        let node = self.all.metadata.config();
+        for copy in &survey.changes {
+            if published.image.topic(&copy.name).is_none()
+                && let Some(problem) = forbidding_rule(&published.image, &node, copy)
+                && let Some(planned) = survey.topics.iter_mut().find(|it| it.name == copy.name)
+            {
+                planned.problem = Some(problem);
+            }
+        }
     }
 
     /// Returns the configs that a topic here inherits.
@@ -127,7 +153,8 @@ impl Mirror {
         let defaults = self.defaults();
         let mut copies = Vec::new();
         for chunk in Definition::topics(image, &self.name, names).map_err(refused)?.chunks(CHUNK) {
-            let mut described = configs_of(source, chunk.iter().map(|(here, _)| here.name.clone()).collect()).await?;
+            let names = Vec::from_iter(chunk.iter().map(|(here, _)| here.name.clone()));
+            let mut described = configs_of(source, &names).await?;
             for (here, tag) in chunk {
                 let refusal = |cause: String| ClientError::Invalid(format!("{} is kept as it is: {cause}", here.name));
                 if tag.state.has_ended() {
@@ -135,8 +162,8 @@ impl Mirror {
                 }
                 let topic = listing.topics.get(&here.name).ok_or_else(|| refusal(Misfit::TopicGone.to_string()))?;
                 self.check(image, &here.name, topic).map_err(refusal)?;
-                let configs = described.remove(here.name.as_str()).unwrap_or_else(|| Err(UNDESCRIBED.to_owned()));
-                let copy = self.copy_of(image, &defaults, topic, &configs.map_err(refusal)?);
+                let configs = described.take(&here.name).map_err(refusal)?;
+                let copy = self.copy_of(image, &defaults, topic, &configs);
                 copies.push((TopicCopy { replaces: Some(here.id.to_string()), ..copy }, here.id));
             }
         }
@@ -176,6 +203,14 @@ impl Mirror {
         let mut problems =
             Vec::from_iter(survey.topics.into_iter().filter_map(|it| Some(Notice::topic(&it.name, it.problem?))));
         let mut has_changed = false;
+        for (name, id) in &survey.second_hand {
+            let change = Change::SecondHand { mirror: self.name.clone(), topic_id: id.to_string() };
+            if let Err(error) = self.all.change(change).await {
+                problems.push(Notice::topic(name, format!("it cannot be marked as the copy of a copy: {error}")));
+                break;
+            }
+            has_changed = true;
+        }
         for chunk in survey.changes.chunks(CHUNK) {
             // The configs were read by name. Those of a new topic, such as a short retention, must not reach this copy.
             let names = chunk.iter().map(|topic| topic.name.as_str().into()).collect();
@@ -187,21 +222,22 @@ impl Mirror {
             let failures = self.all.change(Change::Copy { mirror: self.name.clone(), topics: topics.clone() }).await?;
             has_changed |= failures.len() < chunk.len();
             topics.retain(|topic| failures.iter().any(|(name, _)| *name == topic.name));
-            self.copy_configs_singly(topics).await?;
+            self.copy_configs_apart(topics).await?;
             problems.extend(failures.iter().map(|(topic, problem)| Notice::topic(topic, problem)));
         }
         Ok((problems, has_changed))
     }
 
     /// One config that is refused here, as by a rule, must not hold up the others. The next survey finds it again.
-    async fn copy_configs_singly(&self, refused: Vec<TopicCopy>) -> Result<()> {
+    async fn copy_configs_apart(&self, refused: Vec<TopicCopy>) -> Result<()> {
         let mut topics = Vec::new();
         for topic in refused {
-            if topic.configs.len() < 2 || self.all.metadata.topic_id(&topic.name).is_none() {
+            let parts = independent_changes(&topic.configs);
+            if parts.len() < 2 || self.all.metadata.topic_id(&topic.name).is_none() {
                 continue;
             }
-            for (key, value) in &topic.configs {
-                topics.push(TopicCopy { configs: BTreeMap::from([(key.clone(), value.clone())]), ..topic.clone() });
+            for configs in parts {
+                topics.push(TopicCopy { configs, ..topic.clone() });
             }
         }
         if !topics.is_empty() {
@@ -209,28 +245,4 @@ impl Mirror {
         }
         Ok(())
     }
-}
-
-async fn configs_of(
-    source: &mut Cluster,
-    names: Vec<TopicName>,
-) -> Result<BTreeMap<String, Result<SourceConfigs, String>>> {
-    let all_keys =
-        DescribeConfigsResource::default().with_resource_type(ResourceType::TOPIC.0).with_configuration_keys(None);
-    let resources = names.iter().map(|name| all_keys.clone().with_resource_name(string(name))).collect();
-    let response = source.call(&DescribeConfigsRequest::default().with_resources(resources)).await?;
-    let described = response.results.into_iter().map(|result| {
-        let entries = result.configs.into_iter().filter_map(|it| {
-            Some((it.name.to_string(), (it.value?.to_string(), it.config_source == ConfigSource::Topic.code())))
-        });
-        let configs = match ErrorCode::from_code(result.error_code) {
-            Some(ErrorCode::None) => Ok(entries.collect()),
-            Some(ErrorCode::TopicAuthorizationFailed) => {
-                Err("the login lacks the right DescribeConfigs on it".to_owned())
-            }
-            _ => Err(format!("its configs cannot be read: {}", client::error::name(result.error_code))),
-        };
-        (result.resource_name.to_string(), configs)
-    });
-    Ok(described.collect())
 }

@@ -47,7 +47,8 @@ async fn commit(node: &Arc<Node>) -> Result<(), ErrorCode> {
     let topics = vec![CommitTopic { name: TOPIC.into(), id: node.metadata.topic_id(TOPIC).unwrap(), partitions }];
     let (group, member) = (GROUP.to_owned(), String::new());
     let (instance, generation, knows_epochs, retention_ms) = (None, -1, true, None);
-    let commit = OffsetCommit { group, member, instance, generation, knows_epochs, retention_ms, topics };
+    let commit =
+        OffsetCommit { group, member, instance, generation, knows_epochs, retention_ms, is_copy: false, topics };
     assert_eq!(ask(node, commit).await?, Ok(vec![]));
     Ok(())
 }

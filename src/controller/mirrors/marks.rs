@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use metadata::{Image, Record};
+use metadata::{Image, Record, Topic};
 use mirroring::{Leadership, Mark, Sieved, Tag};
 use model::{PartitionIndex, TopicName, TopicPartition};
 
@@ -42,6 +42,13 @@ pub(super) fn doubt(image: &Image, mirror: &str, by: &Leadership, below: i64) ->
         }
         _ => Vec::new(),
     }
+}
+
+/// Has each replica of a topic compared with the source, as far as it has got by then.
+pub(super) fn doubt_all(image: &Image, topic: &Topic) -> Vec<Record> {
+    let known = Mark::Doubt.all_of(image, &topic.name);
+    let others = topic.partitions.keys().filter(|index| !known.contains_key(&index.0));
+    set(image, Mark::Doubt, others.map(|index| (TopicPartition::new(topic.name.clone(), index.0), Some(0))).collect())
 }
 
 /// Any replica may become the leader, so a doubt ends only when all have been sieved.

@@ -140,5 +140,6 @@ fn new_tag<'a>(mirror: &'a str, state: State, topic: &TopicCopy) -> Tag<'a> {
         horizon: Timestamp(0),
         may_lack_deletes: false,
         is_orphan: false,
+        is_second_hand: false,
     }
 }

@@ -220,6 +220,22 @@ fn a_bundle_of_authorities_is_stored_in_parts_and_leaves_none_behind() {
 }
 
 #[test]
+fn a_second_hand_copy_is_doubted_once() {
+    let script = &mut mirrored();
+    let doubts = |script: &Script| Vec::from_iter(Mark::Doubt.all_of(script.shard.latest(), "t"));
+    let second_hand = Change::SecondHand { mirror: mirror(), topic_id: id(1).to_string() };
+    change(script, second_hand.clone());
+    assert_eq!(doubts(script), [(0, 0)]);
+    let sieved = vec![Sieved { topic_id: id(1).to_string(), partition: 0, broker: 1, below: 0 }];
+    change(script, Change::Trust { mirror: mirror(), sieved });
+    change(script, second_hand);
+    assert_eq!(doubts(script), []);
+    change(script, Change::Orphan { mirror: mirror(), topic_ids: vec![id(1).to_string()] });
+    let tag = Tag::of(script.shard.latest(), "t").unwrap();
+    assert!(tag.is_second_hand && tag.is_orphan);
+}
+
+#[test]
 fn an_orphan_fits_no_topic_until_it_is_refilled_once() {
     let script = &mut mirrored();
     change(script, Change::Orphan { mirror: mirror(), topic_ids: vec![id(1).to_string()] });

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use model::{ErrorCode, Timestamp};
 use wire::schema::Tags;
 
+use super::COPY_TAG;
 use crate::classic::{ClassicGroup, GroupState};
 use crate::consumer;
 use crate::modern::Committer;
@@ -51,7 +52,12 @@ impl Groups {
         self.on_member_commit(now, &request.group, &request.member, out);
         let expires_at = request.retention_ms.map(|retention| Timestamp(out.wall.0.saturating_add(retention)));
         let timestamps = (out.wall, expires_at);
-        self.write_offsets(&request.group, request.topics, timestamps, out, Record::OffsetCommit)
+        self.write_offsets(&request.group, request.topics, timestamps, out, |key, mut value| {
+            if request.is_copy {
+                value.unknown_tags.insert(COPY_TAG, Default::default());
+            }
+            Record::OffsetCommit(key, Some(value))
+        })
     }
 
     pub(crate) fn txn_offset_commit(
@@ -79,7 +85,7 @@ impl Groups {
         let producer = request.producer;
         let timestamps = (out.wall, None);
         self.write_offsets(&request.group, request.topics, timestamps, out, |key, value| {
-            Record::TxnOffsetCommit(producer, key, value.unwrap_or_default())
+            Record::TxnOffsetCommit(producer, key, value)
         })
     }
 
@@ -135,7 +141,7 @@ impl Groups {
         topics: Vec<CommitTopic>,
         (committed_at, expires_at): (Timestamp, Option<Timestamp>),
         out: &mut Decision,
-        record: impl Fn(OffsetCommitKey, Option<OffsetCommitValue>) -> Record,
+        record: impl Fn(OffsetCommitKey, OffsetCommitValue) -> Record,
     ) -> Result<Vec<RejectedOffset>, ErrorCode> {
         // Check the size first: every record copies the group id, so building the records could use a lot of memory.
         if !self.offsets_fit_in_batch(group, &topics) {
@@ -171,7 +177,7 @@ impl Groups {
                     topic_id: topic.id,
                     unknown_tags: Tags::new(),
                 };
-                out.records.push(record(key, Some(value)));
+                out.records.push(record(key, value));
             }
         }
         Ok(rejected)

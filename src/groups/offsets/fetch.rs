@@ -26,6 +26,7 @@ impl Groups {
                 offset: committed.offset,
                 leader_epoch: committed.leader_epoch,
                 metadata: committed.metadata.to_string(),
+                is_copy: committed.is_copy,
             }
         };
         let group_offsets = state.offsets.of_group(&request.group);

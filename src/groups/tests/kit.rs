@@ -163,6 +163,7 @@ pub(crate) fn committing(topic: &str, offset: i64) -> OffsetCommit {
         generation: -1,
         knows_epochs: true,
         retention_ms: None,
+        is_copy: false,
         topics: vec![CommitTopic {
             name: topic.into(),
             id: Uuid::ZERO,

@@ -196,17 +196,17 @@ fn an_offset_fetch_returns_the_requested_offsets() {
     fetch(&mut script, OffsetFetch { group: "other".into(), ..topics(vec![topic("t", Uuid::ZERO)]) });
     expect![[r#"
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 5, leader_epoch: -1, metadata: "" }, FetchedOffset { index: 1, error: NONE, offset: -1, leader_epoch: -1, metadata: "" }] }, FetchedTopic { name: "u", id: CAgICAgICAgICAgICAgICA, partitions: [FetchedOffset { index: 0, error: NONE, offset: 6, leader_epoch: -1, metadata: "" }, FetchedOffset { index: 1, error: NONE, offset: -1, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 5, leader_epoch: -1, metadata: "", is_copy: false }, FetchedOffset { index: 1, error: NONE, offset: -1, leader_epoch: -1, metadata: "", is_copy: false }] }, FetchedTopic { name: "u", id: CAgICAgICAgICAgICAgICA, partitions: [FetchedOffset { index: 0, error: NONE, offset: 6, leader_epoch: -1, metadata: "", is_copy: false }, FetchedOffset { index: 1, error: NONE, offset: -1, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", id: BwcHBwcHBwcHBwcHBwcHBw, partitions: [FetchedOffset { index: 0, error: NONE, offset: 5, leader_epoch: -1, metadata: "" }, FetchedOffset { index: 1, error: NONE, offset: -1, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", id: BwcHBwcHBwcHBwcHBwcHBw, partitions: [FetchedOffset { index: 0, error: NONE, offset: 5, leader_epoch: -1, metadata: "", is_copy: false }, FetchedOffset { index: 1, error: NONE, offset: -1, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", id: CAgICAgICAgICAgICAgICA, partitions: [FetchedOffset { index: 0, error: NONE, offset: -1, leader_epoch: -1, metadata: "" }, FetchedOffset { index: 1, error: NONE, offset: -1, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", id: CAgICAgICAgICAgICAgICA, partitions: [FetchedOffset { index: 0, error: NONE, offset: -1, leader_epoch: -1, metadata: "", is_copy: false }, FetchedOffset { index: 1, error: NONE, offset: -1, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 5, leader_epoch: -1, metadata: "" }] }, FetchedTopic { name: "u", partitions: [FetchedOffset { index: 0, error: NONE, offset: 6, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 5, leader_epoch: -1, metadata: "", is_copy: false }] }, FetchedTopic { name: "u", partitions: [FetchedOffset { index: 0, error: NONE, offset: 6, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
         > fetch
         < Response { to: Token(9), body: OffsetFetch(Ok([])) }
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: -1, leader_epoch: -1, metadata: "" }, FetchedOffset { index: 1, error: NONE, offset: -1, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: -1, leader_epoch: -1, metadata: "", is_copy: false }, FetchedOffset { index: 1, error: NONE, offset: -1, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
     "#]].assert_eq(&transcript(&mut script));
 }
 

@@ -60,14 +60,14 @@ fn an_offset_is_visible_once_its_transaction_is_committed() {
         + ProducerIdAndEpoch { id: 1, epoch: 0 }: OffsetCommitKey { group: "g", topic: "u" } = OffsetCommitValue { offset: 6 }
         < Response { to: Token(1), body: TxnOffsetCommit(Ok([])) }
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: UNSTABLE_OFFSET_COMMIT, offset: -1, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: UNSTABLE_OFFSET_COMMIT, offset: -1, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 1, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 1, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
         > end
         + ProducerIdAndEpoch { id: 1, epoch: 0 }: commit
         < Response { to: Token(1), body: EndTransaction(NONE) }
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 5, leader_epoch: -1, metadata: "" }] }, FetchedTopic { name: "u", partitions: [FetchedOffset { index: 0, error: NONE, offset: 6, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 5, leader_epoch: -1, metadata: "", is_copy: false }] }, FetchedTopic { name: "u", partitions: [FetchedOffset { index: 0, error: NONE, offset: 6, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
     "#]].assert_eq(&transcript(&mut script));
 }
 
@@ -85,7 +85,7 @@ fn offsets_of_an_aborted_transaction_are_dropped() {
     fetch(&mut script, stable_fetch());
     expect![[r#"
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: UNSTABLE_OFFSET_COMMIT, offset: -1, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: UNSTABLE_OFFSET_COMMIT, offset: -1, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
         > end
         + ProducerIdAndEpoch { id: 2, epoch: 0 }: commit
         < Response { to: Token(2), body: EndTransaction(NONE) }
@@ -93,7 +93,7 @@ fn offsets_of_an_aborted_transaction_are_dropped() {
         + ProducerIdAndEpoch { id: 2, epoch: 0 }: commit
         < Response { to: Token(2), body: EndTransaction(NONE) }
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 6, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 6, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
     "#]].assert_eq(&transcript(&mut script));
 }
 
@@ -107,7 +107,7 @@ fn the_later_offset_commit_wins_regardless_of_when_the_transaction_ends() {
     fetch(&mut script, fetching());
     expect![[r#"
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 7, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "t", partitions: [FetchedOffset { index: 0, error: NONE, offset: 7, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
     "#]].assert_eq(&transcript(&mut script));
 }
 
@@ -129,7 +129,7 @@ fn a_deleted_offset_does_not_reappear_when_its_transaction_is_committed() {
         + ProducerIdAndEpoch { id: 1, epoch: 0 }: commit
         < Response { to: Token(1), body: EndTransaction(NONE) }
         > fetch
-        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "u", partitions: [FetchedOffset { index: 0, error: NONE, offset: 6, leader_epoch: -1, metadata: "" }] }])) }
+        < Response { to: Token(9), body: OffsetFetch(Ok([FetchedTopic { name: "u", partitions: [FetchedOffset { index: 0, error: NONE, offset: 6, leader_epoch: -1, metadata: "", is_copy: false }] }])) }
     "#]].assert_eq(&transcript(&mut script));
 }
 

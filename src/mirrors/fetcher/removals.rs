@@ -113,8 +113,7 @@ impl Task {
         data: &PartitionData,
     ) -> Result<(), Obstacle> {
         let (mirror, partition, log) = (&self.job.mirror, &route.partition, route.partition.log());
-        let keeps_records = position.from == position.log_end && log.start_offset() < position.log_end;
-        if !keeps_records || !has_gaps(position.from, data.records.as_deref().unwrap_or_default()) {
+        if !has_gaps(position.from, data.records.as_deref().unwrap_or_default()) {
             return Ok(());
         }
         let published = mirror.all.metadata.published();
@@ -124,7 +123,9 @@ impl Task {
         // The log may get a higher value before the metadata with its horizon is published.
         let own_ms = published.image.topic_config(&partition.id.topic, DELETE_RETENTION).and_then(|ms| ms.parse().ok());
         let retention_ms = own_ms.unwrap_or(log.config().delete_retention_ms);
-        if !backlog.is_overtaken(retention_ms, host::clock::now()) {
+        let keeps_records = position.from == position.log_end && log.start_offset() < position.log_end;
+        let is_overtaken = keeps_records && backlog.is_overtaken(retention_ms, host::clock::now());
+        if !is_overtaken && !tag.is_second_hand {
             return Ok(());
         }
         if !mirror.definition.settings.skips_deleted {

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 use model::{TopicName, TopicPartition};
 
-use super::{ByGroup, Ends, Offsets};
+use super::{ByGroup, Ends, Offsets, Position};
 use crate::Result;
 use crate::calls::{call_all, coordinators, unanswered};
 
@@ -24,17 +24,30 @@ const WITH_STABLE: i16 = 7;
 const WITH_MANY_GROUPS: i16 = 8;
 const GROUPS_PER_REQUEST: usize = 500;
 
+/// What a request asks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Wish {
+    /// The offsets as they are.
+    Latest,
+    /// None that a transaction is about to change.
+    Stable,
+    /// The offsets, and which of them a mirror has committed. Only Ottla tells that.
+    WithOwners,
+}
+
 /// Returns the offsets of groups, each given with its coordinator, in the partitions of `ends`.
-pub async fn fetch(cluster: &mut Cluster, groups: &[(i32, &str)], ends: &Ends, is_stable: bool) -> Result<ByGroup> {
+pub async fn fetch(cluster: &mut Cluster, groups: &[(i32, &str)], ends: &Ends, wish: Wish) -> Result<ByGroup> {
     let per_request = if cluster.supports(OffsetFetchRequest::KEY, WITH_MANY_GROUPS) { GROUPS_PER_REQUEST } else { 1 };
-    let is_stable = is_stable && cluster.supports(OffsetFetchRequest::KEY, WITH_STABLE);
+    let is_stable = wish == Wish::Stable && cluster.supports(OffsetFetchRequest::KEY, WITH_STABLE);
     let mut by_broker = BTreeMap::<i32, Vec<&str>>::new();
     for (broker, group) in groups {
         by_broker.entry(*broker).or_default().push(group);
     }
     let mut requests = Vec::new();
     for (broker, ids) in by_broker {
-        requests.extend(ids.chunks(per_request).map(|ids| (broker, fetch_request(ids).with_require_stable(is_stable))));
+        requests.extend(
+            ids.chunks(per_request).map(|ids| (broker, fetch_request(ids, wish).with_require_stable(is_stable))),
+        );
     }
     let responses = call_all(cluster, &requests).await?;
     let mut found = ByGroup::new();
@@ -58,13 +71,14 @@ pub async fn fetch_here(here: &mut Cluster, groups: &[&str], ends: &Ends) -> Res
             Err(error) => drop(found.insert((*group).to_owned(), Err(error))),
         }
     }
-    found.extend(fetch(here, &placed, ends, false).await?);
+    found.extend(fetch(here, &placed, ends, Wish::WithOwners).await?);
     for (group, result) in &mut found {
         if !may_pass(result) {
             continue;
         }
         let code = |response: &OffsetFetchResponse| response.groups.first().map_or(0, |it| it.error_code);
-        let response = here.call_coordinator(CoordinatorType::Group, group, &fetch_request(&[group]), code).await;
+        let request = fetch_request(&[group], Wish::WithOwners);
+        let response = here.call_coordinator(CoordinatorType::Group, group, &request, code).await;
         *result = response.and_then(|mut it| offsets_in(it.groups.pop().ok_or_else(unanswered)?, ends));
         // Each further group might wait as long.
         if may_pass(result) {
@@ -78,8 +92,12 @@ fn may_pass<T>(result: &Result<T>) -> bool {
     result.as_ref().is_err_and(|error| error.is_transient())
 }
 
-fn fetch_request(groups: &[&str]) -> OffsetFetchRequest {
-    let asked = |id: &&str| OffsetFetchRequestGroup::default().with_group_id(GroupId(string(id))).with_topics(None);
+fn fetch_request(groups: &[&str], wish: Wish) -> OffsetFetchRequest {
+    let mut all_topics = OffsetFetchRequestGroup::default().with_topics(None);
+    if wish == Wish::WithOwners {
+        all_topics.unknown_tagged_fields.insert(mirroring::TAG, Default::default());
+    }
+    let asked = |id: &&str| all_topics.clone().with_group_id(GroupId(string(id)));
     OffsetFetchRequest::default().with_groups(groups.iter().map(asked).collect())
 }
 
@@ -95,7 +113,13 @@ fn offsets_in(group: OffsetFetchResponseGroup, ends: &Ends) -> Result<Offsets> {
             }
             error::check(it.error_code, None)?;
             if it.committed_offset >= 0 {
-                offsets.insert(partition, (it.committed_offset, it.metadata.unwrap_or_default().to_string()));
+                let position = Position {
+                    offset: it.committed_offset,
+                    metadata: it.metadata.unwrap_or_default().to_string(),
+                    is_copy: it.unknown_tagged_fields.contains_key(&mirroring::TAG),
+                    backlog: None,
+                };
+                offsets.insert(partition, position);
             }
         }
     }
@@ -125,7 +149,7 @@ fn first_error(response: &OffsetCommitResponse) -> i16 {
 /// Commits without leader epochs: Java's consumer waits for ever on one that the partition has not reached.
 fn commit_request(group: &str, offsets: &Offsets) -> OffsetCommitRequest {
     let mut topics = BTreeMap::<&TopicName, Vec<_>>::new();
-    for (partition, (offset, metadata)) in offsets {
+    for (partition, Position { offset, metadata, .. }) in offsets {
         let entry = OffsetCommitRequestPartition::default()
             .with_partition_index(partition.partition.0)
             .with_committed_offset(*offset)

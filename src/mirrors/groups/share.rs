@@ -1,9 +1,9 @@
-//! Reads and sets the start offsets of share groups. What is acknowledged beyond them cannot be read from a source.
+//! Reads and sets the start offsets of share groups.
 
 use client::cluster::{Cluster, CoordinatorType};
 use client::error;
 use client::leaders::by_topic;
-use model::{ErrorCode, Offset, PartitionIndex, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
 use wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
     AlterShareGroupOffsetsResponse,
@@ -12,7 +12,8 @@ use wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponse,
 };
 
-use super::{ByGroup, Ends, Offsets};
+use super::acknowledgements::Backlog;
+use super::{ByGroup, Ends, Offsets, Position};
 use crate::Result;
 use crate::calls::{call_all, unanswered};
 
@@ -53,10 +54,18 @@ fn offsets_in(mut response: DescribeShareGroupOffsetsResponse, ends: &Ends) -> R
             if it.start_offset.0 < 0 {
                 continue;
             }
-            // Apache Kafka's start offset is one acknowledgement behind. Without a lag, all that was there is finished,
-            // and the copy's end was read earlier.
-            let start = if it.lag == 0 { it.start_offset.0.max(*end) } else { it.start_offset.0 };
-            offsets.insert(partition, (start, String::new()));
+            // Setting the offset stores the leader epoch 0. A leader stores its own when a member fetches, and that of a
+            // copy is higher.
+            let is_copy = it.leader_epoch == LeaderEpoch(0);
+            let mut position = Position { offset: it.start_offset.0, metadata: String::new(), is_copy, backlog: None };
+            if it.lag == 0 {
+                // Apache Kafka's start offset is one acknowledgement behind. Without a lag, all that was there is
+                // finished, and the copy's end was read earlier.
+                position.offset = position.offset.max(*end);
+            } else {
+                position.backlog = Some(Backlog { topic_id: topic.topic_id, leader_epoch: it.leader_epoch });
+            }
+            offsets.insert(partition, position);
         }
     }
     Ok(offsets)
@@ -69,7 +78,7 @@ pub async fn commit(here: &mut Cluster, group: &str, offsets: &Offsets) -> Resul
     for (topic_name, indexes) in by_topic(offsets.keys()) {
         let partition = |index: i32| AlterShareGroupOffsetsRequestPartition {
             partition_index: PartitionIndex(index),
-            start_offset: Offset(offsets[&TopicPartition::new(topic_name.clone(), index)].0),
+            start_offset: Offset(offsets[&TopicPartition::new(topic_name.clone(), index)].offset),
             ..Default::default()
         };
         let partitions = indexes.into_iter().map(partition).collect();

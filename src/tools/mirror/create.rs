@@ -196,6 +196,14 @@ pub(super) fn client_settings(file: &Path) -> Result<config::Settings, ToolError
     Ok(client)
 }
 
+fn first_names(names: &[String]) -> String {
+    const SHOWN: usize = 20;
+    if names.len() <= SHOWN {
+        return names.join(", ");
+    }
+    format!("{} and {} more, which --json lists", names[..SHOWN].join(", "), names.len() - SHOWN)
+}
+
 pub(super) fn report(args: &CreateArgs, plan: Plan, dropped_options: Vec<String>) -> Report {
     let Plan { source_cluster_id, topics, groups, problems } = plan;
     let topics = Vec::from_iter(topics.into_iter().map(|topic| SourceTopic {
@@ -210,7 +218,7 @@ pub(super) fn report(args: &CreateArgs, plan: Plan, dropped_options: Vec<String>
     let mut text = lines([format!("source: {} (cluster {source_cluster_id})", args.from)]);
     let none = "none that match, and that the source's login may describe";
     text += &if topics.is_empty() { format!("topics: {none}\n") } else { table.to_string() };
-    text += &lines([format!("groups: {}", if groups.is_empty() { none.to_owned() } else { groups.join(", ") })]);
+    text += &lines([format!("groups: {}", if groups.is_empty() { none.to_owned() } else { first_names(&groups) })]);
     text += &lines(problems.iter().map(|problem| format!("problem: {problem}")));
     if !dropped_options.is_empty() {
         let options = Vec::from_iter(dropped_options.iter().map(|word| shell_word(word))).join(" ");

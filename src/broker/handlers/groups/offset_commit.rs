@@ -46,7 +46,8 @@ impl Handle<OffsetCommit> for Node {
         let is_mirrored = |topic: &CommitTopic| {
             self.metadata.with_image(|image| Tag::of(image, &topic.name).is_some_and(|tag| !tag.state.has_ended()))
         };
-        if request.unknown_tagged_fields.contains_key(&mirroring::TAG) && !topics.iter().all(is_mirrored) {
+        let is_of_mirror = request.unknown_tagged_fields.contains_key(&mirroring::TAG);
+        if is_of_mirror && !topics.iter().all(is_mirrored) {
             errors.extend(to_response(requested, by_id, Err(ErrorCode::PolicyViolation)));
             return merge_topics(errors).into();
         }
@@ -57,6 +58,7 @@ impl Handle<OffsetCommit> for Node {
             generation: request.generation_id_or_member_epoch,
             knows_epochs: context.knows_member_epochs(),
             retention_ms: (request.retention_time_ms != -1).then_some(request.retention_time_ms),
+            is_copy: is_of_mirror,
             topics,
         };
         let respond = move |outcome| {
@@ -72,7 +74,6 @@ impl Handle<OffsetCommit> for Node {
             let pending = self.groups.send(&request.group_id, commit);
             return coordinator_response(pending, move |result| respond(result.flatten()));
         }
-        let is_of_mirror = request.unknown_tagged_fields.contains_key(&mirroring::TAG);
         let is_streak = continues_streak(context.session(), &commit.group);
         // Without a cap, only the first commit of a streak has to be counted.
         if (!is_streak || self.config().guards.max_groups >= 0)

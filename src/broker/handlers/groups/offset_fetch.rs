@@ -86,6 +86,8 @@ struct GroupFetch {
     /// Error responses for topics that have an unknown id or that the client may not describe.
     unknown: Vec<OffsetFetchResponseTopics>,
     pending: PendingGroupReply<groups::OffsetFetch>,
+    /// True if a mirror asks. Its own offsets then get a tagged field.
+    tags_copies: bool,
 }
 
 /// The response for one group.
@@ -102,9 +104,16 @@ impl Node {
         by_id: bool,
         require_stable: bool,
     ) -> GroupFetch {
+        let tags_copies = group.unknown_tagged_fields.contains_key(&mirroring::TAG);
         if !rights.group(AclOperation::Describe, &group.group_id) {
             let pending = Err(ErrorCode::GroupAuthorizationFailed);
-            return GroupFetch { group: group.group_id, requested: group.topics, unknown: Vec::new(), pending };
+            return GroupFetch {
+                group: group.group_id,
+                requested: group.topics,
+                unknown: Vec::new(),
+                pending,
+                tags_copies,
+            };
         }
         let published = self.published();
         let mut unknown = Vec::new();
@@ -129,13 +138,13 @@ impl Node {
                     Some(name) if !rights.topic(AclOperation::Describe, &name) => {
                         let error = ErrorCode::TopicAuthorizationFailed;
                         let partitions = indexes.map(|index| FetchedOffset::none(index, error)).collect();
-                        unknown.push(to_topic_response(FetchedTopic { name, id, partitions }, by_id));
+                        unknown.push(to_topic_response(FetchedTopic { name, id, partitions }, by_id, false));
                     }
                     Some(name) => known.push(FetchTopic { name, id, partitions: indexes.collect() }),
                     None => {
                         let missing_offset = |index| FetchedOffset::none(index, ErrorCode::UnknownTopicId);
                         let partitions = indexes.map(missing_offset).collect();
-                        unknown.push(to_topic_response(FetchedTopic { name: "".into(), id, partitions }, by_id));
+                        unknown.push(to_topic_response(FetchedTopic { name: "".into(), id, partitions }, by_id, false));
                     }
                 }
             }
@@ -149,13 +158,13 @@ impl Node {
             require_stable,
         };
         let pending = self.groups.send(&group.group_id, request);
-        GroupFetch { group: group.group_id, requested: group.topics, unknown, pending }
+        GroupFetch { group: group.group_id, requested: group.topics, unknown, pending, tags_copies }
     }
 }
 
 impl GroupFetch {
     async fn finish(self, node: &Node, rights: &Authorization, by_id: bool) -> GroupOffsets {
-        let Self { group, requested, unknown, pending } = self;
+        let Self { group, requested, unknown, pending, tags_copies } = self;
         let fetched = match coordinator_result(pending).await {
             Ok(fetched) => fetched,
             // The fetch waited for an offset commit that was not replicated in time. Report this as NOT_COORDINATOR.
@@ -178,7 +187,7 @@ impl GroupFetch {
                         // The coordinator returned no topic id, so look it up by name. Skip a deleted topic.
                         topic.id = published.image.topic(&topic.name)?.id;
                     }
-                    Some(to_topic_response(topic, by_id))
+                    Some(to_topic_response(topic, by_id, tags_copies))
                 });
                 response.with_topics(topics.chain(unknown).collect())
             }
@@ -187,9 +196,13 @@ impl GroupFetch {
     }
 }
 
-fn to_topic_response(topic: FetchedTopic, by_id: bool) -> OffsetFetchResponseTopics {
+fn to_topic_response(topic: FetchedTopic, by_id: bool, tags_copies: bool) -> OffsetFetchResponseTopics {
     let partitions = topic.partitions.into_iter().map(|partition| {
-        OffsetFetchResponsePartitions::default()
+        let mut entry = OffsetFetchResponsePartitions::default();
+        if tags_copies && partition.is_copy {
+            entry.unknown_tagged_fields.insert(mirroring::TAG, Default::default());
+        }
+        entry
             .with_partition_index(partition.index.0)
             .with_committed_offset(partition.offset.0)
             .with_committed_leader_epoch(partition.leader_epoch.0)

@@ -1,5 +1,7 @@
 //! `ottla mirror`, between two brokers.
 
+mod groups;
+
 use super::shell::Shell;
 
 const RECORDS: &str = "ottla consume t --from earliest --until latest -f '%o %T %v\\n'";
@@ -131,6 +133,50 @@ async fn a_copy_that_has_missed_a_tombstone_drops_the_key_unless_it_may_skip() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_copy_of_a_copy_drops_the_key_whose_tombstone_the_first_has_missed() {
+    let setup = "ottla topic create t -p 1 --config cleanup.policy=compact --config delete.retention.ms=1 \
+                 --config segment.ms=1 --config min.cleanable.dirty.ratio=0 \
+                 && printf 'gone:secret\\nold:1\\n' | ottla produce t -k :";
+    let (source, first) = mirrored(setup, &[("log.cleaner.backoff.ms", "10")]).await;
+    let keys = "ottla consume t --from earliest --until latest -f '%k '";
+    first.until(keys, |copy| copy == "gone old ");
+
+    // The second copy keeps a long `delete.retention.ms`, so its own lag gives it no reason for a doubt.
+    first.ok("ottla mirror pause m && ottla topic alter t --config delete.retention.ms=1d");
+    let second = Shell::start(&[]).await;
+    second.ok(&format!("ottla mirror create m --from {} --refresh 100ms", first.address()));
+    second.until("ottla mirror promote m --dry-run", |_| second.run(keys).1 == "gone old ");
+    second.ok("ottla rule set long --topics t --allow delete.retention.ms=1h..");
+    first.ok("ottla topic alter t --config delete.retention.ms=1");
+
+    source.ok("echo gone:- | ottla produce t -k : --null-marker -");
+    let large = "printf 'kept:%0100000d\\n' 1 | ottla produce t -k :";
+    source.until(&format!("{large} && {keys}"), |left| !left.contains("gone"));
+    // The throttle lets one large batch through, and then holds up the comparison.
+    let replace = format!("ottla mirror create m --from {} --replace --refresh 100ms", source.address());
+    first.ok(&format!("{replace} --throttle 1KiB && ottla mirror resume m"));
+    second.until("ottla mirror describe m || true", |shown| shown.contains("compared with its own source first"));
+    assert!(second.ok(keys).starts_with("gone old "));
+    first.ok(&replace);
+    second.until(keys, |copy| copy.starts_with("old kept "));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rules_are_asked_in_a_dry_run_and_refuse_a_new_retention_as_a_whole() {
+    let (source, here) = mirrored("ottla topic create t -p 2 --config retention.ms=1h", &[]).await;
+    here.ok(
+        "ottla mirror describe m --wait && ottla rule set r --topics '*' --max-partitions 2 --allow retention.ms=..1d",
+    );
+    source.ok("ottla topic create wide -p 3 --config retention.ms=1h");
+    let dry_run = format!("ottla mirror create m --from {} --replace --dry-run", source.address());
+    here.fails(&dry_run, "the rule r forbids it: the number of partitions");
+
+    source.ok("ottla topic alter t --config retention.ms=2d --config retention.bytes=12345 --config segment.ms=54321");
+    here.until("ottla topic describe t", |shown| shown.contains("54321"));
+    assert!(!here.ok("ottla topic describe t").contains("12345"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_promotion_compares_starts_and_what_is_written_after_it_can_be_saved() {
     let setup = "ottla topic create t -p 1 && seq 5 | ottla produce t && ottla group seek g t --to-offset 1";
     let (source, here) = mirrored(setup, &[]).await;
@@ -149,37 +195,6 @@ async fn a_promotion_compares_starts_and_what_is_written_after_it_can_be_saved()
     here.ok(&format!("{save} && ottla produce t --from-json < t-0.json"));
     assert_eq!(here.ok("ottla consume t --from earliest --until latest"), "3\n4\n5\nown\nlate\n");
     assert!(here.ok("ottla mirror delete m 2>&1").contains(save));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn groups_follow_their_source_unless_they_have_gone_on_here() {
-    let setup = "ottla topic create t -p 1 && seq 9 | ottla produce t && for g in early rewound deleted; do \
-                 ottla group seek $g t --to-offset 5; done && ottla config set --group jobs share.auto.offset.reset=earliest \
-                 && ottla consume t --share jobs --max-messages 9 && seq 10 11 | ottla produce t";
-    let (source, here) = mirrored(setup, &[]).await;
-    let until_at = |group: &str, offset: i64| {
-        here.until(&format!("ottla group describe {group} --json"), |shown| {
-            shown.replace([' ', '\n'], "").contains(&format!("offset\":{offset},"))
-        });
-    };
-    until_at("early", 5);
-    until_at("deleted", 5);
-    here.ok("ottla group seek early t --to-offset 7 && ottla group delete deleted");
-    source.ok("ottla group seek rewound t --to-offset 2");
-    until_at("rewound", 2);
-    until_at("deleted", 5);
-    // The second commit shows that a whole pass has missed the group.
-    source.ok("ottla group delete deleted");
-    for offset in [3, 4] {
-        source.ok(&format!("ottla group seek rewound t --to-offset {offset}"));
-        until_at("rewound", offset);
-    }
-    source.ok("ottla group seek deleted t --to-offset 1");
-    until_at("deleted", 1);
-    assert!(here.ok("ottla mirror promote m").contains("group early: it has read further here"));
-    until_at("early", 7);
-    assert!(here.ok("ottla config get --group jobs share.auto.offset.reset").contains("earliest"));
-    assert_eq!(here.ok("ottla consume t --share jobs --max-messages 2"), "10\n11\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

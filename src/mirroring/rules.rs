@@ -1,0 +1,28 @@
+//! Whether the rules for topics let a copy be created.
+
+use config::topic_rule::{TopicState, stored_rules};
+use config::{NodeConfig, Settings};
+use metadata::Image;
+
+use crate::{Definition, TopicCopy};
+
+/// Says which rule forbids a new topic on this broker. The controller decides, with the defaults of every broker.
+pub fn forbidding_rule(image: &Image, node: &NodeConfig, topic: &TopicCopy) -> Option<String> {
+    let mut rules = stored_rules(image.config(&Definition::resource()).into_iter().flatten());
+    rules.retain(|_, rule| rule.covers(&topic.name));
+    if rules.is_empty() {
+        return None;
+    }
+    let configs: Settings =
+        topic.configs.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
+    let state = match TopicState::new(node, &configs) {
+        Ok(state) => state.with_size(topic.partitions as usize, topic.replication_factor as usize),
+        Err(error) => return Some(format!("the rules for topics cannot be checked: {}", error.plain())),
+    };
+    for (name, rule) in rules {
+        if let Some(objection) = rule.objection(None, &state) {
+            return Some(format!("the rule {name} forbids it: {objection}"));
+        }
+    }
+    None
+}

@@ -1,0 +1,152 @@
+//! Copies which records a share group has finished beyond its start offsets.
+//!
+//! Only the share coordinators know that, and their APIs need ClusterAction. So only a promotion asks them.
+
+use std::ops::Range;
+
+use client::cluster::Cluster;
+use client::{ClientError, error};
+use mirroring::joined_within;
+use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+use replicas::MetadataCache;
+use wire::messages::{
+    read_share_group_state as read, read_share_group_state_summary as summary, write_share_group_state as write,
+};
+
+use super::{Ends, Offsets};
+use crate::Result;
+use crate::calls::{call_all, find_coordinators, unanswered};
+
+/// The type of a share coordinator's key in FindCoordinator.
+const SHARE: i8 = 2;
+/// The states of records that are not delivered again.
+const ACKNOWLEDGED: i8 = 2;
+const ARCHIVED: i8 = 4;
+
+/// What it takes to read the state of a share partition at the source.
+#[derive(Clone, Copy)]
+pub struct Backlog {
+    pub topic_id: TopicId,
+    /// The leader epoch that the state has. A read in a higher one would be stored, and could fence the leader.
+    pub leader_epoch: LeaderEpoch,
+}
+
+/// The records of a partition that are finished, from the start offset on.
+pub struct Finished {
+    partition: TopicPartition,
+    start: i64,
+    ranges: Vec<Range<i64>>,
+}
+
+/// Returns true if another attempt to [`read`] may succeed. A fence lasts until the partition gets another leader.
+pub fn may_pass(error: &ClientError) -> bool {
+    error.is_transient() && !error.is(ErrorCode::FencedLeaderEpoch)
+}
+
+/// Returns the partitions in which a group has finished records beyond `offsets`.
+pub async fn read(source: &mut Cluster, group: &str, offsets: &Offsets, ends: &Ends) -> Result<Vec<Finished>> {
+    let mut asked = Vec::new();
+    for (partition, position) in offsets {
+        if let Some(backlog) = position.backlog
+            && let Some(end) = ends.get(partition)
+        {
+            asked.push((partition, backlog, position.offset..*end));
+        }
+    }
+    let keys = Vec::from_iter(asked.iter().map(|(partition, backlog, _)| (backlog.topic_id, partition.partition)));
+    let mut requests = Vec::new();
+    for ((partition, backlog, _), broker) in asked.iter().zip(coordinators(source, group, &keys).await?) {
+        requests.push((broker, read_request(group, partition.partition, *backlog)));
+    }
+    let mut finished = Vec::new();
+    for ((partition, _, bounds), response) in asked.into_iter().zip(call_all(source, &requests).await?) {
+        let state = response?.results.pop().and_then(|mut topic| topic.partitions.pop()).ok_or_else(unanswered)?;
+        error::check(state.error_code, state.error_message.as_deref())?;
+        let mut ranges = Vec::new();
+        for batch in state.state_batches {
+            if [ACKNOWLEDGED, ARCHIVED].contains(&batch.delivery_state) {
+                ranges.push(batch.first_offset.0..batch.last_offset.0.saturating_add(1));
+            }
+        }
+        // The start offset may have moved on since it was read.
+        ranges.push(bounds.start..state.start_offset.0);
+        let ranges = joined_within(ranges, &bounds);
+        if !ranges.is_empty() {
+            finished.push(Finished { partition: partition.clone(), start: bounds.start, ranges });
+        }
+    }
+    Ok(finished)
+}
+
+/// Marks records as acknowledged in this cluster. The group must have its start offsets.
+pub async fn write(here: &mut Cluster, metadata: &MetadataCache, group: &str, finished: &[Finished]) -> Result<()> {
+    let gone = || ClientError::kafka(ErrorCode::UnknownTopicOrPartition, "one of its topics has been deleted here");
+    for one in finished {
+        let index = one.partition.partition;
+        let topic_id = metadata.topic_id(&one.partition.topic).ok_or_else(gone)?;
+        let (_, leader_epoch) = metadata.leader_of(topic_id, index).ok_or_else(gone)?;
+        let broker = coordinators(here, group, &[(topic_id, index)]).await?.pop().ok_or_else(unanswered)?;
+
+        let mut response = here.call_broker(broker, &summary_request(group, topic_id, index)).await?;
+        let state = response.results.pop().and_then(|mut topic| topic.partitions.pop()).ok_or_else(unanswered)?;
+        error::check(state.error_code, state.error_message.as_deref())?;
+
+        let partition = write::PartitionData { state_epoch: state.state_epoch, leader_epoch, ..one.to_update() };
+        let topic = write::WriteStateData { topic_id, partitions: vec![partition], ..Default::default() };
+        let request = write::WriteShareGroupStateRequest {
+            group_id: group.to_owned(),
+            topics: vec![topic],
+            ..Default::default()
+        };
+        let mut response = here.call_broker(broker, &request).await?;
+        let result = response.results.pop().and_then(|mut topic| topic.partitions.pop()).ok_or_else(unanswered)?;
+        error::check(result.error_code, result.error_message.as_deref())?;
+    }
+    Ok(())
+}
+
+impl Finished {
+    fn to_update(&self) -> write::PartitionData {
+        let batch = |range: &Range<i64>| write::StateBatch {
+            first_offset: Offset(range.start),
+            last_offset: Offset(range.end - 1),
+            delivery_state: ACKNOWLEDGED,
+            delivery_count: 1,
+            ..Default::default()
+        };
+        let count: i64 = self.ranges.iter().map(|range| range.end - range.start).sum();
+        write::PartitionData {
+            partition: self.partition.partition,
+            start_offset: Offset(self.start),
+            delivery_complete_count: i32::try_from(count).unwrap_or(i32::MAX),
+            state_batches: self.ranges.iter().map(batch).collect(),
+            ..Default::default()
+        }
+    }
+}
+
+async fn coordinators(
+    cluster: &mut Cluster,
+    group: &str,
+    partitions: &[(TopicId, PartitionIndex)],
+) -> Result<Vec<i32>> {
+    let keys = Vec::from_iter(partitions.iter().map(|(topic_id, index)| format!("{group}:{topic_id}:{index}")));
+    let keys = Vec::from_iter(keys.iter().map(String::as_str));
+    find_coordinators(cluster, SHARE, &keys).await?.into_iter().collect()
+}
+
+fn read_request(group: &str, partition: PartitionIndex, backlog: Backlog) -> read::ReadShareGroupStateRequest {
+    let partitions = vec![read::PartitionData { partition, leader_epoch: backlog.leader_epoch, ..Default::default() }];
+    let topics = vec![read::ReadStateData { topic_id: backlog.topic_id, partitions, ..Default::default() }];
+    read::ReadShareGroupStateRequest { group_id: group.to_owned(), topics, ..Default::default() }
+}
+
+fn summary_request(
+    group: &str,
+    topic_id: TopicId,
+    partition: PartitionIndex,
+) -> summary::ReadShareGroupStateSummaryRequest {
+    let partitions = vec![summary::PartitionData { partition, ..Default::default() }];
+    let topics = vec![summary::ReadStateSummaryData { topic_id, partitions, ..Default::default() }];
+    summary::ReadShareGroupStateSummaryRequest { group_id: group.to_owned(), topics, ..Default::default() }
+}
