@@ -27,8 +27,6 @@ use checks::options::Suite;
 pub enum Judge {
     #[command(flatten)]
     Suite(Suite),
-    /// Runs the minimal server of the bench
-    Floor { port: u16, dir: PathBuf },
     /// Writes the first inputs of the fuzz targets
     Seeds { dir: PathBuf },
 }
@@ -45,7 +43,6 @@ impl Judge {
             Self::Suite(Suite::Crash(options)) => crash::crash(&options),
             Self::Suite(Suite::Cluster(options)) => demo::demo(&options),
             Self::Suite(Suite::Hostile(options)) => hostile::hostile(&options),
-            Self::Floor { port, dir } => bench::floor::serve(port, dir),
             Self::Seeds { dir } => fuzz_seeds::write(&dir),
         }
     }

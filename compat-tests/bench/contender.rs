@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::kit::broker::{Kind, Node, api_versions};
 use crate::kit::jars::Release;
 use crate::kit::process::Process;
 use crate::kit::{Layout, Stopwatch, metrics, paths};
+use crate::raw::{Connection, admin, leader};
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
@@ -20,8 +21,6 @@ const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
 pub enum Contender {
     Ottla,
     Kafka,
-    /// A minimal server that does only the work that no broker can avoid.
-    Floor,
     /// Ottla with `--metrics`, scraped every five seconds.
     Metrics,
     /// Another build of Ottla, for example from before a change. `$OTTLA_BASELINE` holds the path of its executable.
@@ -33,16 +32,12 @@ pub enum Contender {
 }
 
 impl Contender {
-    const ALL: [Self; 7] =
-        [Self::Ottla, Self::Kafka, Self::Floor, Self::Metrics, Self::Baseline, Self::Scrubbing, Self::Checking];
-    /// The contenders that have a column only if they have run.
-    pub const VARIANTS: [Self; 4] = [Self::Metrics, Self::Baseline, Self::Scrubbing, Self::Checking];
+    const ALL: [Self; 6] = [Self::Ottla, Self::Kafka, Self::Metrics, Self::Baseline, Self::Scrubbing, Self::Checking];
 
     pub fn text(self) -> &'static str {
         match self {
             Self::Ottla => "ottla",
             Self::Kafka => "kafka",
-            Self::Floor => "floor",
             Self::Metrics => "metrics",
             Self::Baseline => "baseline",
             Self::Scrubbing => "scrubbing",
@@ -101,14 +96,13 @@ impl Site {
         Self::on(name, Node::new(&dir.join(name.text()), layout)?)
     }
 
-    /// Installs the contender on this node, and formats the node's storage. [`Contender::Floor`] needs no formatting.
+    /// Installs the contender on this node, and formats the node's storage.
     ///
     /// # Errors
     /// The directory cannot be formatted.
     pub fn on(name: Contender, node: Node) -> Result<Self> {
         match name {
             Contender::Kafka => node.format(Kind::Kafka)?,
-            Contender::Floor => (),
             _ => node.format(Kind::Ottla)?,
         }
         Ok(Self { name, node })
@@ -116,6 +110,11 @@ impl Site {
 
     pub fn address(&self) -> String {
         self.node.address()
+    }
+
+    /// Returns the address of the first listener that the layout adds to the plaintext one.
+    pub fn second_address(&self) -> Option<String> {
+        Some(format!("localhost:{}", self.node.layout().listeners.first()?.port))
     }
 
     /// Returns the directory with the broker's configuration, data and log output.
@@ -190,11 +189,6 @@ impl Site {
                 ottla(Path::new(&program), &self.node, &[])
             }
             Contender::Kafka => kafka(&self.node)?,
-            Contender::Floor => {
-                let mut floor = Command::new(std::env::current_exe()?);
-                floor.arg("floor").arg(self.node.port().to_string()).arg(&dir);
-                floor
-            }
         };
         command.env_remove("RUST_LOG");
         Process::start(command, &dir.join("log.txt"))
@@ -204,6 +198,30 @@ impl Site {
 impl Running {
     pub fn address(&self) -> String {
         self.site.address()
+    }
+
+    /// # Errors
+    /// The process has exited.
+    pub fn resident_mib(&self) -> Result<f64> {
+        Ok(self.process.resident_kib()?.0 as f64 / 1024.0)
+    }
+
+    /// Deletes a topic, and waits until its files are gone, so that this work falls into no measurement. The broker
+    /// needs `log.segment.delete.delay.ms=0`.
+    ///
+    /// # Errors
+    /// The request is rejected, or the files stay.
+    pub fn delete_topic(&self, topic: &str) -> Result<()> {
+        admin::delete(&mut Connection::open(&self.address())?, topic)?;
+        let log_dir = self.site.log_dir().context("the broker has no log directory")?;
+        let prefix = format!("{topic}-");
+        leader::eventually(&format!("the files of {topic} are gone"), || {
+            for entry in std::fs::read_dir(&log_dir)? {
+                let name = entry?.file_name();
+                ensure!(!name.to_string_lossy().starts_with(&prefix), "{} is left", name.display());
+            }
+            Ok(())
+        })
     }
 
     /// Shuts the broker down (SIGTERM). Returns its site and how long the shutdown took.

@@ -8,8 +8,8 @@ use anyhow::{Context, Result, ensure};
 
 use super::contender::Contender;
 use super::latency::{self, Pace};
-use super::rows::{NOT_MORE, Plan};
-use super::sheet::{Sheet, Unit};
+use super::plan::Plan;
+use super::sheet::{NOT_MORE, Sheet, Unit};
 use super::three::{self, Three};
 use super::throughput;
 use crate::crash::node_failures::state::{self, Partitions};
@@ -21,17 +21,35 @@ use crate::raw::{Connection, frames};
 const EACH: i32 = 1000;
 const TIMEOUT: Duration = Duration::from_secs(900);
 const IDLE: Duration = Duration::from_secs(5);
+/// The files are in memory, so that the figures show the processors and not the disk.
+const MEMORY: &str = "/dev/shm";
 
-/// Measures a new cluster of each contender in each round.
-///
 /// # Errors
 /// A node does not start, or a partition is not served in time.
-pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
-    three::rounds(dir, plan.rounds, contenders, |cluster| measure(cluster, plan, sheet))
+pub fn ten_thousand(_: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
+    rounds(10_000, plan, contenders, sheet)
 }
 
-fn measure(cluster: &mut Three, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
-    let (contender, count) = (cluster.name, plan.scale);
+/// Takes one round, and none in a quick run.
+///
+/// # Errors
+/// The same as for [`ten_thousand`].
+pub fn hundred_thousand(_: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
+    if plan.is_quick {
+        return Ok(());
+    }
+    rounds(100_000, &Plan { rounds: 1, ..*plan }, contenders, sheet)
+}
+
+/// Measures a new cluster of each build of Ottla in each round.
+fn rounds(count: i32, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
+    let builds: Vec<Contender> = contenders.iter().copied().filter(|it| *it != Contender::Kafka).collect();
+    let dir = tempfile::Builder::new().prefix("ottla-bench-").tempdir_in(MEMORY)?;
+    three::rounds(dir.path(), plan.rounds, &builds, |cluster| measure(cluster, count, plan, sheet))
+}
+
+fn measure(cluster: &mut Three, count: i32, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
+    let contender = cluster.name;
     let mut add = |what: &str, unit, sample| {
         sheet.add(&format!("{count} partitions on 3 nodes: {what}"), unit, NOT_MORE, contender, sample);
     };
@@ -47,15 +65,14 @@ fn measure(cluster: &mut Three, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
     let (before, watch) = (cluster.cpu()?, Stopwatch::start());
     pause::until(watch, IDLE);
     add("idle CPU per node", Unit::PercentOfCore, (cluster.cpu()? - before).div_duration_f64(3 * IDLE) * 100.0);
-    let resident = cluster.running().map(|(_, it)| Ok(it.process.resident_kib()?.0)).sum::<Result<u64>>()?;
-    add("memory per node", Unit::Mib, resident as f64 / 1024.0 / 3.0);
+    add("memory per node", Unit::Mib, cluster.resident_mib()?);
 
     let ((topic, partition), first) = placed.first_key_value().context("there is no partition")?;
     let (_, leader) = cluster.running().find(|(id, _)| *id == first.leader).context("the leader is down")?;
     let pace = Pace { topic, partition: *partition, rate: 100, linger_ms: 10 };
-    let histogram = latency::measure(&leader.address(), pace, plan.seconds)?;
+    let histogram = latency::measure(&leader.address(), pace, plan.short_seconds())?;
     for (name, quantile) in [("p50", 0.5), ("p99", 0.99)] {
-        let sample = histogram.value_at_quantile(quantile) as f64 / 1000.0;
+        let sample = latency::millis(&histogram, quantile);
         add(&format!("{name} of writes to one"), Unit::Milliseconds, sample);
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::contender::Contender;
-use super::rows::Plan;
+use super::plan::Plan;
 use super::sheet::{Aim, Sheet, Unit};
 use super::three::{self, TIMEOUT, Three};
 use super::throughput;

@@ -11,8 +11,8 @@ use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, frames};
 
-/// Warm-up time, which lets caches fill and the JIT compiler run before the measurement starts.
-pub const WARM_UP_MS: u64 = 1000;
+/// The time at the start of a measurement that does not count, because its connection is new.
+pub const LEAD_IN_MS: u64 = 1000;
 
 /// A produce workload: `rate` records per second, 1 KiB each, sent to one partition with acks=all.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +24,14 @@ pub struct Pace<'a> {
     pub linger_ms: u64,
 }
 
+/// The pace at which one node is measured. It needs a topic.
+pub const BRISK: Pace<'static> = Pace { topic: "", partition: 0, rate: 20_000, linger_ms: 1 };
+
+/// Returns a quantile of latencies in microseconds as milliseconds.
+pub fn millis(histogram: &Histogram<u64>, quantile: f64) -> f64 {
+    histogram.value_at_quantile(quantile) as f64 / 1000.0
+}
+
 /// Returns the latencies in microseconds.
 ///
 /// # Errors
@@ -31,8 +39,8 @@ pub struct Pace<'a> {
 pub fn measure(address: &str, pace: Pace<'_>, seconds: u64) -> Result<Histogram<u64>> {
     let Pace { topic, partition, rate, linger_ms } = pace;
     let records_per_request = (rate * linger_ms).div_ceil(1000);
-    let warm_up_ticks = WARM_UP_MS / linger_ms;
-    let ticks = warm_up_ticks + seconds * 1000 / linger_ms;
+    let lead_in_ticks = LEAD_IN_MS / linger_ms;
+    let ticks = lead_in_ticks + seconds * 1000 / linger_ms;
     let batch = filled(usize::try_from(records_per_request)?)?;
     let mut frame = frames::produce(topic, -1, &[(partition, &batch)])?;
     let mut sender = Connection::open(address)?;
@@ -49,7 +57,7 @@ pub fn measure(address: &str, pace: Pace<'_>, seconds: u64) -> Result<Histogram<
                 let (correlation_id, partitions) = frames::decode_produce(bytes::Bytes::copy_from_slice(&buffer))?;
                 ensure!(u64::try_from(correlation_id)? == tick, "the Produce responses arrived out of order");
                 ensure!(partitions.iter().all(|(_, code, _)| *code == 0), "Produce returned an error: {partitions:?}");
-                if tick >= warm_up_ticks {
+                if tick >= lead_in_ticks {
                     histogram.record_n(u64::try_from(latency.as_micros())?, records_per_request)?;
                 }
             }

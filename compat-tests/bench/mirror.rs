@@ -9,8 +9,9 @@ use hdrhistogram::Histogram;
 
 use super::contender::{Contender, Running, Site, server_jvm};
 use super::latency::{self, Pace};
-use super::rows::{A_FIFTH, GIB, Plan, THRICE};
-use super::sheet::{Aim, Sheet, Unit};
+use super::plan::Plan;
+use super::settling::{self, Meter};
+use super::sheet::{A_FIFTH, Aim, GIB, Sheet, THRICE, Unit};
 use super::throughput;
 use crate::kit::broker::Node;
 use crate::kit::jars::Release;
@@ -49,66 +50,73 @@ struct Destination {
     mirror_maker: Option<Process>,
 }
 
-/// Measures all contenders in turn, each on a new node in each round. They share the source.
+/// Measures all contenders in turn. They share the source.
 ///
 /// # Errors
 /// A contender fails.
 pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
-    let layout = Layout { cluster_id: "c291cmNlLW9mLW1pcnJvcg".to_owned(), ..Layout::default() };
-    let layout = layout.with("auto.create.topics.enable", "false").with("log.segment.delete.delay.ms", "0");
+    let layout = Layout { cluster_id: "c291cmNlLW9mLW1pcnJvcg".to_owned(), ..layout(plan) };
     let source = Site::on(Contender::Kafka, Node::new(&dir.join("source"), layout)?)?.start()?;
     let address = source.address();
-    idle(plan).try_for_each(|(topic, count)| admin::create(&mut Connection::open(&address)?, &topic, count))?;
-    for contender in (0..plan.rounds).flat_map(|_| contenders) {
-        let connection = &mut Connection::open(&address)?;
-        admin::create(connection, "bulk", PARTITIONS)?;
-        admin::create(connection, "probes", 1)?;
-        let destination = Destination::start(*contender, &dir.join("copy"), &address)?;
-        one(&address, &destination, plan, sheet).with_context(|| contender.text())?;
+    for contender in contenders {
+        eprintln!("  {}", contender.text());
+        admin::create(&mut Connection::open(&address)?, "bulk", PARTITIONS)?;
+        admin::create(&mut Connection::open(&address)?, "probes", 1)?;
+        let destination = Destination::start(*contender, &dir.join("copy"), &address, plan)?;
+        measure(&source, &destination, plan, sheet).with_context(|| contender.text())?;
         drop(destination);
         std::fs::remove_dir_all(dir.join("copy"))?;
-        ["bulk", "probes"].iter().try_for_each(|topic| admin::delete(connection, topic))?;
+        admin::delete(&mut Connection::open(&address)?, "bulk")?;
+        admin::delete(&mut Connection::open(&address)?, "probes")?;
     }
-    drop(source);
-    Ok(std::fs::remove_dir_all(dir)?)
-}
-
-/// Returns the idle topics, each with the number of its partitions.
-fn idle(plan: &Plan) -> impl Iterator<Item = (String, i32)> {
-    (0..plan.wide).step_by(100).map(|first| (format!("idle-{first}"), (plan.wide - first).min(100)))
-}
-
-fn one(source: &str, it: &Destination, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
-    let name = it.broker.site.name;
-    // The warm-up.
-    throughput::produce(source, "bulk", PARTITIONS, (plan.mib << 20) / 2)?;
-    for (topic, partitions) in idle(plan).chain([("bulk".to_owned(), PARTITIONS), ("probes".to_owned(), 1)]) {
-        it.catch_up(source, &topic, partitions)?;
-    }
-
-    it.order("pause", Process::pause)?;
-    let bytes = throughput::produce(source, "bulk", PARTITIONS, plan.mib << 20)?.1 as f64;
-    rustix::fs::sync();
-    let (before, watch) = (it.cpu()?, Stopwatch::start());
-    it.order("resume", Process::resume)?;
-    it.catch_up(source, "bulk", PARTITIONS)?;
-    let (seconds, cpu) = (watch.elapsed().as_secs_f64(), it.cpu()? - before);
-    sheet.add("mirror a backlog", Unit::MegabytesPerSecond, THRICE, name, bytes / seconds / 1e6);
-    sheet.add("mirror a backlog, CPU", Unit::CpuSecondsPerGib, A_FIFTH, name, cpu * GIB / bytes);
-
-    rustix::fs::sync();
-    let lags = lags(source, &it.broker.address(), plan.seconds)?;
-    for (label, quantile) in [("p50", 0.5), ("p99", 0.99)] {
-        let title = format!("lag of a mirror at {} records/s, {label}", PACE.rate);
-        sheet.add(&title, Unit::Milliseconds, Aim::Under(100.0), name, lags.value_at_quantile(quantile) as f64 / 1e3);
-    }
-
-    rustix::fs::sync();
-    let (before, watch) = (it.cpu()?, Stopwatch::start());
-    pause::until(watch, Duration::from_secs(plan.seconds.max(10)));
-    let percent = 100.0 * (it.cpu()? - before) / watch.elapsed().as_secs_f64();
-    sheet.add(&format!("{} idle mirrored partitions", plan.wide), Unit::PercentOfCore, Aim::Under(1.0), name, percent);
     Ok(())
+}
+
+/// Returns the configuration of both brokers. A partition keeps four backlogs, so a long warm-up fills no disk.
+fn layout(plan: &Plan) -> Layout {
+    Layout::default()
+        .with("auto.create.topics.enable", "false")
+        .with("log.retention.bytes", &backlog_bytes(plan).to_string())
+        .with("log.retention.check.interval.ms", "5000")
+        .with("log.segment.bytes", "268435456")
+        .with("log.segment.delete.delay.ms", "0")
+}
+
+fn backlog_bytes(plan: &Plan) -> u64 {
+    plan.bytes / 2
+}
+
+/// The source has to settle too, or the first contender would copy from a slower one than the next.
+fn measure(source: &Running, it: &Destination, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
+    let name = it.broker.site.name;
+    let address = source.address();
+    let all_processes = || it.processes().chain([&source.process]);
+    it.catch_up(&address, "bulk", PARTITIONS)?;
+    it.catch_up(&address, "probes", 1)?;
+    settling::measure(plan, plan.short_window(), name, sheet, |sheet| {
+        it.order("pause", Process::pause)?;
+        let bytes = throughput::produce(&address, "bulk", PARTITIONS, backlog_bytes(plan))?.1 as f64;
+        rustix::fs::sync();
+        let all = Meter::start(all_processes())?;
+        let copying = Meter::start(it.processes())?;
+        let watch = Stopwatch::start();
+        it.order("resume", Process::resume)?;
+        it.catch_up(&address, "bulk", PARTITIONS)?;
+        let rate = bytes / watch.elapsed().as_secs_f64() / 1e6;
+        sheet.add("mirror a backlog", Unit::MegabytesPerSecond, THRICE, name, rate);
+        sheet.add("mirror a backlog, CPU", Unit::CpuSecondsPerGib, A_FIFTH, name, copying.read(bytes / GIB)?.cost());
+        all.read(bytes / GIB)
+    })?;
+    settling::measure(plan, plan.short_window(), name, sheet, |sheet| {
+        rustix::fs::sync();
+        let all = Meter::start(all_processes())?;
+        let lags = lags(&address, &it.broker.address(), plan.short_seconds())?;
+        for (label, quantile) in [("p50", 0.5), ("p99", 0.99)] {
+            let title = format!("lag of a mirror at {} records/s, {label}", PACE.rate);
+            sheet.add(&title, Unit::Milliseconds, Aim::Under(100.0), name, latency::millis(&lags, quantile));
+        }
+        all.read(1.0)
+    })
 }
 
 /// Returns the microseconds from sending a record to the source until a consumer of the copy has it, beside a load.
@@ -123,7 +131,7 @@ fn lags(source: &str, copy: &str, seconds: u64) -> Result<Histogram<u64>> {
             while leader::fetch(&mut consumer, "probes", offset, false)?.records.unwrap_or_default().is_empty() {
                 ensure!(watch.left_of(TIMEOUT).is_some(), "the record at {offset} is not copied");
             }
-            if began.elapsed() > Duration::from_millis(latency::WARM_UP_MS) {
+            if began.elapsed() > Duration::from_millis(latency::LEAD_IN_MS) {
                 lags.record(u64::try_from(watch.elapsed().as_micros())?)?;
             }
             pause::short();
@@ -134,8 +142,8 @@ fn lags(source: &str, copy: &str, seconds: u64) -> Result<Histogram<u64>> {
 }
 
 impl Destination {
-    fn start(contender: Contender, dir: &Path, source: &str) -> Result<Self> {
-        let broker = Site::new(contender, dir, &[])?.start()?;
+    fn start(contender: Contender, dir: &Path, source: &str, plan: &Plan) -> Result<Self> {
+        let broker = Site::on(contender, Node::new(dir, layout(plan))?)?.start()?;
         let (address, file) = (broker.address(), dir.join("mirror.properties"));
         if contender != Contender::Kafka {
             programs::ottla(&["mirror", "create", "old", "--from", source, "-b", &address], b"")?.ok()?;
@@ -159,9 +167,8 @@ impl Destination {
         Ok(())
     }
 
-    /// In seconds.
-    fn cpu(&self) -> Result<f64> {
-        self.mirror_maker.iter().chain([&self.broker.process]).map(|it| Ok(it.cpu()?.as_secs_f64())).sum()
+    fn processes(&self) -> impl Iterator<Item = &Process> {
+        self.mirror_maker.iter().chain([&self.broker.process])
     }
 
     fn catch_up(&self, source: &str, topic: &str, partitions: i32) -> Result<()> {

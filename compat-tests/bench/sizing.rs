@@ -5,9 +5,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
+use super::commits::{check_committed, commit};
 use super::contender::{Contender, Running, Site};
-use super::offsets;
-use super::rows::Plan;
+use super::plan::Plan;
 use super::sheet::{Aim, Sheet, Unit};
 use crate::kit::stopwatch;
 use crate::raw::{Connection, Producer, admin, batch, frames, leader};
@@ -15,6 +15,8 @@ use crate::raw::{Connection, Producer, admin, batch, frames, leader};
 const TOPIC: &str = "sizing";
 /// Number of partitions that each producer writes to.
 const PARTITIONS: i32 = 10;
+/// Number of offsets that each group commits.
+const GROUP_OFFSETS: i32 = 100;
 
 /// Adds this many items to a node. Returns the connections that must stay open.
 type Add = fn(&Running, usize) -> Result<Vec<Connection>>;
@@ -32,7 +34,6 @@ const ITEMS: [(&str, usize, Add, f64); 4] = [
 /// # Errors
 /// A contender fails.
 pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
-    crate::kit::process::raise_open_files()?;
     for _ in 0..plan.rounds {
         for contender in contenders.iter().copied().filter(|it| *it != Contender::Kafka) {
             for (item, count, add, aim) in ITEMS {
@@ -78,7 +79,12 @@ fn producer_ids(node: &Running, count: usize) -> Result<Vec<Connection>> {
 }
 
 fn committed_offsets(node: &Running, count: usize) -> Result<Vec<Connection>> {
-    offsets::fill(node, count)?;
+    let mut connection = Connection::open(&node.address())?;
+    admin::create(&mut connection, "committed", GROUP_OFFSETS)?;
+    for number in 0..i64::try_from(count)? / i64::from(GROUP_OFFSETS) {
+        let frame = commit(&format!("group-of-offsets-{number}"), "committed", 0..GROUP_OFFSETS, number)?;
+        check_committed(connection.exchange(frame)?)?;
+    }
     Ok(Vec::new())
 }
 

@@ -1,5 +1,6 @@
 //! A log directory whose disk stops for seconds, while clients of another directory go on.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -10,9 +11,10 @@ use checks::Skipped;
 use kafka_protocol::messages::HeartbeatRequest;
 use seed::Dice;
 
-use super::contender::{Contender, Site};
-use super::rows::{NOT_MORE, Plan};
-use super::sheet::{Sheet, Unit};
+use super::contender::{Contender, Running, Site};
+use super::plan::Plan;
+use super::settling::{self, Meter};
+use super::sheet::{NOT_MORE, Sheet, Unit};
 use super::{commits, members, throughput};
 use crate::crash::power::disk::{Disk, FileSystem};
 use crate::kit::broker::Node;
@@ -98,23 +100,47 @@ pub fn on_one_node(
     producers: usize,
     is_mixed: bool,
 ) -> Result<BTreeMap<&'static str, Duration>> {
+    TwoDisks::start(dir, contender)?.stall(producers, is_mixed)
+}
+
+/// A node with a log directory that can be frozen, and one that stays healthy.
+struct TwoDisks {
+    /// Dropped first, so that the disk can be unmounted.
+    running: Running,
+    disk: Disk,
+    stalls: Cell<i32>,
+}
+
+impl TwoDisks {
     const PARTITIONS: i32 = 16;
-    let node = Node::new(dir, Layout { dirs: 2, ..Layout::default() })?;
-    let disk = mount(&node, 1)?;
-    let running = Site::on(contender, node)?.start()?;
-    let mut connection = Connection::open(&running.address())?;
-    admin::create(&mut connection, TOPIC, PARTITIONS)?;
-    admin::wait_for_all_coordinators(&mut connection)?;
-    let split = |topic, count| (0..count).partition::<Vec<i32>, _>(|it| holds(&disk, topic, *it));
-    let ((slow, quick), (slow_groups, quick_groups)) = (split(TOPIC, PARTITIONS), split(OFFSETS, 50));
-    let (partition, group) = quick.first().zip(quick_groups.first()).context("the healthy directory is empty")?;
-    let committers = slow_groups.into_iter().filter(|_| is_mixed).map(Client::Committer);
-    let written = slow.into_iter().cycle().take(producers);
-    let deleters = written.clone().filter(|_| is_mixed).map(Client::Deleter);
-    let stalled = written.map(Client::Producer).chain(committers).chain(deleters);
-    let healthy = [Client::Producer(*partition), Client::Consumer(*partition), Client::Member(*group)];
-    let placed = |client| (running.address(), client);
-    longest_waits(&disk, &stalled.map(placed).collect::<Vec<_>>(), &healthy.map(placed))
+
+    fn start(dir: &Path, contender: Contender) -> Result<Self> {
+        let node = Node::new(dir, Layout { dirs: 2, ..Layout::default() })?;
+        let disk = mount(&node, 1)?;
+        let running = Site::on(contender, node)?.start()?;
+        let mut connection = Connection::open(&running.address())?;
+        admin::create(&mut connection, TOPIC, Self::PARTITIONS)?;
+        admin::wait_for_all_coordinators(&mut connection)?;
+        Ok(Self { running, disk, stalls: Cell::new(0) })
+    }
+
+    fn stall(&self, producers: usize, is_mixed: bool) -> Result<BTreeMap<&'static str, Duration>> {
+        let split = |topic, count| (0..count).partition::<Vec<i32>, _>(|it| holds(&self.disk, topic, *it));
+        let (slow, quick) = split(TOPIC, Self::PARTITIONS);
+        let (slow_groups, quick_groups) = split(OFFSETS, 50);
+        let (partition, group) = quick.first().zip(quick_groups.first()).context("the healthy directory is empty")?;
+        // Each stall has a new group on that partition: the old one would wait for its member to join again.
+        let group = group + 50 * self.stalls.replace(self.stalls.get() + 1);
+        let written = slow.into_iter().cycle().take(producers);
+        let mut stalled: Vec<Client> = written.clone().map(Client::Producer).collect();
+        if is_mixed {
+            stalled.extend(slow_groups.into_iter().map(Client::Committer));
+            stalled.extend(written.map(Client::Deleter));
+        }
+        let healthy = [Client::Producer(*partition), Client::Consumer(*partition), Client::Member(group)];
+        let placed = |client| (self.running.address(), client);
+        longest_waits(&self.disk, &stalled.into_iter().map(placed).collect::<Vec<_>>(), &healthy.map(placed))
+    }
 }
 
 /// Adds the rows of the benchmark. Four producers leave some of Apache Kafka's eight request threads free; sixteen do
@@ -123,19 +149,32 @@ pub fn on_one_node(
 /// # Errors
 /// A contender fails.
 pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
-    for round in 0..plan.rounds {
-        for (producers, contender) in [4, 16].into_iter().flat_map(|n| contenders.iter().map(move |it| (n, *it))) {
-            let dir = dir.join(format!("{round}-{producers}-{}", contender.text()));
-            let longest = on_one_node(&dir, contender, producers, false)?.into_values().max().unwrap_or_default();
-            let title = format!("longest wait on a healthy disk while {producers} producers stall for 3 s on another");
-            sheet.add(&title, Unit::Milliseconds, NOT_MORE, contender, longest.as_secs_f64() * 1000.0);
-            std::fs::remove_dir_all(&dir)?;
-        }
+    for contender in contenders {
+        eprintln!("  {}", contender.text());
+        let node = TwoDisks::start(&dir.join(contender.text()), *contender)?;
+        measure(&node, plan, sheet).with_context(|| contender.text())?;
     }
     Ok(())
 }
 
-/// Returns a group whose coordinator is this partition of 50. The hash of one character is its code.
+fn measure(node: &TwoDisks, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
+    let contender = node.running.site.name;
+    let warm_up = settling::warm_up(plan, plan.short_window(), || {
+        let meter = Meter::start([&node.running.process])?;
+        node.stall(16, false)?;
+        meter.read(1.0)
+    })?;
+    sheet.after(contender, &warm_up, |sheet| {
+        for producers in (0..plan.rounds).flat_map(|_| [4, 16]) {
+            let longest = node.stall(producers, false)?.into_values().max().unwrap_or_default();
+            let title = format!("longest wait on a healthy disk while {producers} producers stall for 3 s on another");
+            sheet.add(&title, Unit::Milliseconds, NOT_MORE, contender, longest.as_secs_f64() * 1000.0);
+        }
+        Ok(())
+    })
+}
+
+/// Returns a group whose coordinator is this partition, modulo 50. The hash of one character is its code.
 fn group_of(partition: i32) -> String {
     char::from_u32(200 + partition.unsigned_abs()).unwrap_or_default().to_string()
 }

@@ -17,7 +17,7 @@ use crate::raw::{Connection, admin};
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Maps each node id to the partitions that the node leads.
-pub type Led = BTreeMap<i32, Vec<i32>>;
+type Led = BTreeMap<i32, Vec<i32>>;
 
 /// A cluster of three nodes. Dropping it kills the running ones.
 pub struct Three {
@@ -40,7 +40,7 @@ pub fn rounds(
     for round in 0..rounds {
         for contender in contenders {
             let dir = dir.join(format!("{round}-{}", contender.text()));
-            let mut cluster = Three::start(*contender, &dir).with_context(|| contender.text())?;
+            let mut cluster = Three::start(*contender, &dir, Layout::default()).with_context(|| contender.text())?;
             measure(&mut cluster).with_context(|| contender.text())?;
             // Kill the nodes by dropping the cluster. A controlled shutdown needs a majority of the controllers, so it
             // would not work for the last nodes.
@@ -52,8 +52,10 @@ pub fn rounds(
 }
 
 impl Three {
-    fn start(name: Contender, dir: &Path) -> Result<Self> {
-        let layout = Layout::default().with("auto.create.topics.enable", "false");
+    /// # Errors
+    /// A node does not start.
+    pub fn start(name: Contender, dir: &Path, layout: Layout) -> Result<Self> {
+        let layout = layout.with("auto.create.topics.enable", "false");
         let nodes = Cluster::prepare(dir, &layout)?;
         let sites = nodes.iter().map(|node| Ok((node.layout().node_id, Site::on(name, node.clone())?)));
         let mut three = Self { name, sites: sites.collect::<Result<_>>()?, nodes: BTreeMap::new() };
@@ -93,11 +95,6 @@ impl Three {
         self.nodes.remove(&id).with_context(|| format!("node {id} is down"))?.stop().map(drop)
     }
 
-    /// Kills all nodes at once (SIGKILL).
-    pub fn kill_all(&mut self) {
-        std::mem::take(&mut self.nodes).into_values().for_each(|it| drop(it.kill()));
-    }
-
     /// Returns the number of nodes, running or not.
     pub fn count(&self) -> usize {
         self.sites.len()
@@ -129,6 +126,14 @@ impl Three {
         self.nodes.values().map(|it| it.process.cpu()).sum()
     }
 
+    /// Returns the mean resident memory of the running nodes.
+    ///
+    /// # Errors
+    /// A node has exited.
+    pub fn resident_mib(&self) -> Result<f64> {
+        Ok(self.nodes.values().map(Running::resident_mib).sum::<Result<f64>>()? / self.nodes.len() as f64)
+    }
+
     /// Creates a topic, and retries until the request succeeds. Unlike `create`, does not wait for the replicas.
     ///
     /// # Errors
@@ -144,11 +149,11 @@ impl Three {
         }
     }
 
-    /// Creates a topic, and waits until all replicas are in sync and all nodes lead the same number of partitions.
+    /// Creates a topic, and waits until all replicas are in sync and each node leads a third of the partitions.
     ///
     /// # Errors
     /// Time limit exceeded.
-    pub fn create(&self, topic: &str, partitions: i32) -> Result<Led> {
+    pub fn create(&self, topic: &str, partitions: i32) -> Result<()> {
         self.make(topic, partitions)?;
         let mut connection = self.any()?;
         let stopwatch = Stopwatch::start();
@@ -161,9 +166,10 @@ impl Three {
                     led.entry(placed.leader).or_default().push(*partition);
                 }
             }
-            let even = led.values().all(|it| it.len() * self.count() == partitions as usize);
-            if led.len() == self.count() && even && self.serve(topic, &led, partitions)? {
-                return Ok(led);
+            let is_in_sync = led.values().map(Vec::len).sum::<usize>() == partitions as usize;
+            let is_even = led.values().all(|it| it.len() <= (partitions as usize).div_ceil(self.count()));
+            if is_in_sync && is_even && self.serve(topic, &led, partitions)? {
+                return Ok(());
             }
             ensure!(stopwatch.left_of(TIMEOUT).is_some(), "{topic} is not ready; partitions by leader: {led:?}");
             pause::short();

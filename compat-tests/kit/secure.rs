@@ -1,4 +1,4 @@
-//! A node with a plaintext listener and a TLS listener. The TLS listener may require a SASL login or a client
+//! A node with a plaintext listener and a TLS listener. The TLS listener requires a SASL login or a client
 //! certificate.
 
 use std::path::{Path, PathBuf};
@@ -16,8 +16,6 @@ const MODULES: &str = "org.apache.kafka.common.security";
 /// How clients are authenticated on the secure listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Login {
-    /// No authentication; the connection is only encrypted.
-    None,
     /// SASL (PLAIN or SCRAM-SHA-512), as user `alice` with password `secret`.
     Password,
     /// Mutual TLS: the client presents a certificate.

@@ -11,7 +11,7 @@ use crate::SystemPart;
 pub enum Suite {
     /// Runs system checks: real clients, comparisons with Apache Kafka, crashes, upgrades
     Compat(Compat),
-    /// Compares the performance of Ottla, Apache Kafka and a minimal server
+    /// Compares the performance of Ottla with that of Apache Kafka, or of another build
     Bench(Bench),
     /// Kills brokers under load; no acknowledged record may be lost
     Crash(Crash),
@@ -109,36 +109,32 @@ impl Compat {
 
 #[derive(Clone, Debug, Args)]
 pub struct Bench {
-    /// A short run, fast enough to repeat after every change
+    /// A short run that shows whether the workloads work. No broker has the time to settle
     #[arg(long)]
     pub quick: bool,
-    /// Only the benchmarks whose names start with A or B, such as start,load-12,wide
+    /// Only the workloads whose names start with A or B, such as steady,tools
     #[arg(long, value_name = "A,B", value_delimiter = ',')]
     pub only: Vec<String>,
-    /// The servers to compare: `floor` is the minimal server, `metrics` is Ottla with its metrics scraped every 5
-    /// seconds, `scrubbing` has a busy scrubber, `checking` checks all that consumers read, and
-    /// `baseline` is another build of Ottla, named in $OTTLA_BASELINE
-    #[arg(long, value_name = "A,B", value_delimiter = ',', default_value = "ottla,kafka,floor")]
+    /// The brokers to compare: `baseline` is another build of Ottla, named in $OTTLA_BASELINE, `metrics` is Ottla with
+    /// its metrics scraped every 5 seconds, `scrubbing` has a busy scrubber, and `checking` checks all reads
+    #[arg(long, value_name = "A,B", value_delimiter = ',', default_value = "ottla,kafka")]
     pub against: Vec<String>,
     /// Takes the median of N rounds [default: 3; 1 with --quick]
     #[arg(long, value_name = "N")]
     pub rounds: Option<u64>,
-    /// The size of the load
+    /// The size of a round at full speed [default: 1024; 128 with --quick]
     #[arg(long, value_name = "N")]
     pub mib: Option<u64>,
-    /// The duration of the load
+    /// The length of a window of a steady load; those on one node have half of it [default: 10; 2 with --quick]
     #[arg(long, value_name = "N")]
     pub seconds: Option<u64>,
-    /// The number of partitions in the benchmarks `wide` and `mirror`, a multiple of 100
-    #[arg(long, value_name = "N")]
-    pub wide: Option<i32>,
-    /// The number of partitions in the benchmarks `scale` and `crowd`, a multiple of 10,000 [default: 10000]
-    #[arg(long, value_name = "N")]
-    pub scale: Option<i32>,
-    /// Updates the tables that it has measured in docs/reference/bench.md, and the figures of docs/performance.md
+    /// The records a second of all 50 producers in `steady-keyed`
+    #[arg(long, value_name = "N", default_value_t = 500)]
+    pub keyed_rate: u64,
+    /// Writes docs/reference/bench.md and the figures of docs/performance.md. Drops the figures of any other build
     #[arg(long)]
     pub page: bool,
-    /// Fails if a target is missed; without --only, also runs `compat --tight`
+    /// Fails if a target is missed or a broker does not settle; without --only, also runs `compat --tight`
     #[arg(long)]
     pub assert: bool,
     /// Writes the results to this file [default: target/bench.json]

@@ -14,7 +14,7 @@ const BETTER: RGBColor = RGBColor(0x1b, 0x7f, 0x79);
 const WORSE: RGBColor = RGBColor(0xc2, 0x57, 0x1a);
 
 /// Draws a bar for each ratio, and a line at 1.
-pub fn plot(path: &Path, caption: &str, ratios: &[(&str, f64)]) -> Result<()> {
+pub fn plot(path: &Path, caption: &str, ratios: &[(String, f64)]) -> Result<()> {
     let count = ratios.len();
     let area = SVGBackend::new(path, (1000, 80 + 26 * u32::try_from(count)?)).into_drawing_area();
     area.fill(&WHITE)?;
@@ -27,7 +27,7 @@ pub fn plot(path: &Path, caption: &str, ratios: &[(&str, f64)]) -> Result<()> {
         .build_cartesian_2d(0.0..end, (0..count.saturating_sub(1)).into_segmented())?;
     let title = |row: &SegmentValue<usize>| {
         match row {
-            SegmentValue::CenterOf(row) => ratios.iter().rev().nth(*row).map_or("", |(title, _)| title),
+            SegmentValue::CenterOf(row) => ratios.iter().rev().nth(*row).map_or("", |(title, _)| title.as_str()),
             _ => "",
         }
         .to_owned()

@@ -1,0 +1,190 @@
+//! The list of workloads. Each yields some lines of the sheet, and a section of the reference page.
+
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+
+use super::contender::{Contender, Running};
+use super::plan::Plan;
+use super::sheet::Sheet;
+use super::three::Three;
+use super::{
+    beside, connections, crowd, hung, java_tools, load, mirror, sizing, stall, start, steady, sustained, throttled,
+    wide,
+};
+
+pub struct Workload {
+    /// What `--only` selects it by.
+    pub name: &'static str,
+    /// The estimated time for Ottla and Apache Kafka together, on two cores, with the default options.
+    pub minutes: u64,
+    pub brokers: Brokers,
+    /// Its description on the reference page.
+    pub about: &'static str,
+}
+
+/// Where a workload runs. Neighbours in [`ALL`] share a cluster or a node, so that less of its code is cold for each.
+#[derive(Clone, Copy)]
+pub enum Brokers {
+    Cluster(fn(&Three, &Path, &Plan, &mut Sheet) -> Result<()>),
+    Node(fn(&Running, &Plan, &mut Sheet) -> Result<()>),
+    /// It starts those of all contenders itself, in the folder.
+    Own(fn(&Path, &Plan, &[Contender], &mut Sheet) -> Result<()>),
+}
+
+pub static ALL: [Workload; 19] = [
+    Workload {
+        name: "steady-plain",
+        minutes: 8,
+        brokers: Brokers::Cluster(steady::plain),
+        about: "Three nodes have a topic of 48 partitions with three replicas. `kafka-producer-perf-test` sends it\n\
+                5,000 JSON records of about 400 bytes a second, with acks=all and lz4. `kafka-consumer-perf-test`\n\
+                reads them at the tail, as a group. The nodes have racks and `RackAwareReplicaSelector`. CPU is that\n\
+                of all three.",
+    },
+    Workload {
+        name: "steady-latency",
+        minutes: 5,
+        brokers: Brokers::Cluster(steady::latency),
+        about: "The load of `steady-plain` with `linger.ms=0`, from a Java producer and a consumer in one process.\n\
+                Latency is the time from when a record was due to be sent until the consumer has it.",
+    },
+    Workload {
+        name: "steady-keyed",
+        minutes: 6,
+        brokers: Brokers::Cluster(steady::keyed),
+        about: "The records of `steady-plain` with random keys, from 50 Java producers to 1,000 partitions, and a\n\
+                group at the tail. Nearly every record is a batch and a request of its own, so the rate is lower.",
+    },
+    Workload {
+        name: "steady-tls",
+        minutes: 8,
+        brokers: Brokers::Own(steady::over_tls),
+        about: "The load of `steady-plain` on a new cluster, with TLS for the clients and for replication.",
+    },
+    Workload {
+        name: "tools",
+        minutes: 7,
+        brokers: Brokers::Node(java_tools::at_full_speed),
+        about: "Kafka's load generators run at full speed with their default settings, records of 1 KiB, and one\n\
+                partition on one node. Each round starts the tool anew, and the tool limits the rate.",
+    },
+    Workload {
+        name: "load",
+        minutes: 4,
+        brokers: Brokers::Node(load::throughput),
+        about: "A client that does no other work writes batches of 64 KiB to 12 partitions on one node, with\n\
+                acks=all and five requests in flight. Then it reads them from the page cache.",
+    },
+    Workload {
+        name: "latency",
+        minutes: 2,
+        brokers: Brokers::Node(load::latency),
+        about: "Each millisecond, 20 records of 1 KiB are written to one partition on one node, with acks=all.\n\
+                Latency is the time from when they were due to be sent until the response.",
+    },
+    Workload {
+        name: "beside",
+        minutes: 4,
+        brokers: Brokers::Node(beside::busy_disk),
+        about: "The writes of `latency`, while another client reads from the disk, or floods it with writes.",
+    },
+    Workload {
+        name: "throttled",
+        minutes: 3,
+        brokers: Brokers::Node(throttled::quiet_client),
+        about: "A client writes 200 records a second, alone and then while another client exceeds its quota.",
+    },
+    Workload {
+        name: "sustained",
+        minutes: 2,
+        brokers: Brokers::Node(sustained::with_full_memory),
+        about: "The writes of `load`, until they are on the disk, with only 1 GiB left for the page cache. In a\n\
+                virtual machine, the first use of a page can cost more than all else in an append. Only this\n\
+                workload is free of that.",
+    },
+    Workload {
+        name: "mirror",
+        minutes: 7,
+        brokers: Brokers::Own(mirror::rounds),
+        about: "A node copies from a broker of Kafka. The column *Kafka* is a broker with MirrorMaker 2 of 4.3.1\n\
+                (two tasks, batches of 512 KiB), and has the CPU of both. The backlog builds up while the copying is\n\
+                paused. Lag is the time from sending a record to the source until a consumer of the copy has it.",
+    },
+    Workload {
+        name: "stall",
+        minutes: 4,
+        brokers: Brokers::Own(stall::rounds),
+        about: "One of a node's two disks is frozen. A producer, a consumer and a group member use the other. Four\n\
+                stalled producers leave some of Kafka's eight request threads free; sixteen do not.",
+    },
+    Workload {
+        name: "start",
+        minutes: 2,
+        brokers: Brokers::Own(start::rounds),
+        about: "One node starts on an empty directory, and then twice with 200 partitions, until each of them is\n\
+                served.",
+    },
+    Workload {
+        name: "wide",
+        minutes: 4,
+        brokers: Brokers::Own(wide::rounds),
+        about: "In a new cluster of three nodes, the one with the active controller gets SIGKILL, and is started\n\
+                again.",
+    },
+    Workload {
+        name: "hung",
+        minutes: 5,
+        brokers: Brokers::Own(hung::rounds),
+        about: "In a new cluster of three nodes, one gets SIGSTOP. The client retries at the other two every 100 ms.",
+    },
+    Workload {
+        name: "connections",
+        minutes: 1,
+        brokers: Brokers::Own(connections::rounds),
+        about: "Each connection to a new node writes one record and stays open.",
+    },
+    Workload {
+        name: "sizing",
+        minutes: 1,
+        brokers: Brokers::Own(sizing::rounds),
+        about: "What one more item adds to the memory of a node. Kafka is left out: the size of its process shows\n\
+                what its garbage collector does.",
+    },
+    Workload {
+        name: "crowd-10k",
+        minutes: 2,
+        brokers: Brokers::Own(crowd::ten_thousand),
+        about: "Three nodes of Ottla each have a replica of every partition. Their files are in `/dev/shm`, so the\n\
+                table shows what the processors limit.",
+    },
+    Workload {
+        name: "crowd-100k",
+        minutes: 5,
+        brokers: Brokers::Own(crowd::hundred_thousand),
+        about: "The same with ten times the partitions, in one round.",
+    },
+];
+
+/// Returns the workloads whose names start with one of `prefixes`; all if there is none.
+///
+/// # Errors
+/// A prefix matches no workload.
+pub fn select(prefixes: &[String]) -> Result<Vec<&'static Workload>> {
+    let names: Vec<&str> = ALL.iter().map(|workload| workload.name).collect();
+    for prefix in prefixes {
+        let is_known = names.iter().any(|name| name.starts_with(prefix));
+        ensure!(is_known, "--only {prefix} matches no workload; the workloads are {}", names.join(", "));
+    }
+    let is_wanted = |name: &str| prefixes.is_empty() || prefixes.iter().any(|prefix| name.starts_with(prefix));
+    Ok(ALL.iter().filter(|workload| is_wanted(workload.name)).collect())
+}
+
+impl Workload {
+    pub fn shares_brokers_with(&self, other: &Self) -> bool {
+        matches!(
+            (self.brokers, other.brokers),
+            (Brokers::Cluster(_), Brokers::Cluster(_)) | (Brokers::Node(_), Brokers::Node(_))
+        )
+    }
+}
