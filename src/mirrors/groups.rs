@@ -1,9 +1,9 @@
 //! Copies the offsets and the configs of groups. Each pass compares them with those that this cluster has.
 
-mod acknowledgements;
 mod committed;
 mod configs;
 mod share;
+mod share_state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,10 +29,10 @@ type ByGroup = BTreeMap<String, Result<Offsets>>;
 pub struct Position {
     offset: i64,
     metadata: String,
-    /// In this cluster, true if no consumer has touched it since a mirror has set it.
+    /// In this cluster, true if it is known to be the mirror's, and no consumer's.
     is_copy: bool,
     /// Only for a share group with a lag, which may have finished records beyond the offset.
-    backlog: Option<acknowledgements::Backlog>,
+    backlog: Option<share_state::Backlog>,
 }
 
 const HAS_MEMBERS: &str = "it has members here, so its offsets cannot be copied";
@@ -252,7 +252,14 @@ impl Pass<'_> {
         outcome: &mut Outcome,
     ) -> Result<()> {
         let id = group.there.group_id.as_str();
-        let own = share::fetch_here(self.here, id, self.ends).await?;
+        let mut own = share::fetch_here(self.here, id, self.ends).await?;
+        for (partition, here) in &mut own {
+            let Some(there) = group.offsets.get(partition) else { continue };
+            let may_be_replaced = here.offset > there.offset || (self.is_final() && there.backlog.is_some());
+            if may_be_replaced {
+                here.is_copy = !share_state::was_fetched(self.here, metadata, id, partition).await?;
+            }
+        }
         let offsets = self.differences(group, &own, outcome);
         if !offsets.is_empty() {
             share::commit(self.here, id, &offsets).await?;
@@ -260,16 +267,16 @@ impl Pass<'_> {
         if !self.is_final() {
             return Ok(());
         }
-        let finished = match acknowledgements::read(self.source, id, &group.offsets, self.ends).await {
+        let finished = match share_state::read(self.source, id, &group.offsets, self.ends).await {
             Ok(finished) => finished,
-            Err(error) if acknowledgements::may_pass(&error) => return Err(error),
+            Err(error) if share_state::may_pass(&error) => return Err(error),
             Err(error) => {
                 outcome.warnings.push(Notice::group(id, format!("{MAY_REPEAT}: {error}")));
                 return Ok(());
             }
         };
         if self.purpose == Purpose::Promote {
-            acknowledgements::write(self.here, metadata, id, &finished).await?;
+            share_state::write(self.here, metadata, id, &finished).await?;
         }
         Ok(())
     }

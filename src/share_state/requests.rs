@@ -68,8 +68,7 @@ impl<'a> Decision<'a> {
         let current = self.as_leader("Read", &request.key, leader_epoch)?;
         require(request.exists, ErrorCode::UnknownTopicOrPartition)?;
         let SharePartition { state_epoch, start_offset, delivery_complete_count, .. } = *current;
-        // The same leader as before an initialization is stored too: a mirror sets back only what no leader has read.
-        if leader_epoch != current.leader_epoch {
+        if leader_epoch != current.highest_leader_epoch {
             let update = ShareUpdateValue { leader_epoch, start_offset, delivery_complete_count, ..Default::default() };
             self.update(&request.key, current, update);
         }

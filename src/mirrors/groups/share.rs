@@ -3,7 +3,7 @@
 use client::cluster::{Cluster, CoordinatorType};
 use client::error;
 use client::leaders::by_topic;
-use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicPartition};
+use model::{ErrorCode, Offset, PartitionIndex, TopicPartition};
 use wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
     AlterShareGroupOffsetsResponse,
@@ -12,7 +12,7 @@ use wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponse,
 };
 
-use super::acknowledgements::Backlog;
+use super::share_state::Backlog;
 use super::{ByGroup, Ends, Offsets, Position};
 use crate::Result;
 use crate::calls::{call_all, unanswered};
@@ -54,10 +54,8 @@ fn offsets_in(mut response: DescribeShareGroupOffsetsResponse, ends: &Ends) -> R
             if it.start_offset.0 < 0 {
                 continue;
             }
-            // Setting the offset stores the leader epoch 0. A leader stores its own when a member fetches, and that of a
-            // copy is higher.
-            let is_copy = it.leader_epoch == LeaderEpoch(0);
-            let mut position = Position { offset: it.start_offset.0, metadata: String::new(), is_copy, backlog: None };
+            let mut position =
+                Position { offset: it.start_offset.0, metadata: String::new(), is_copy: false, backlog: None };
             if it.lag == 0 {
                 // Apache Kafka's start offset is one acknowledgement behind. Without a lag, all that was there is
                 // finished, and the copy's end was read earlier.

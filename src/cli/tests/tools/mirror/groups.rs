@@ -77,13 +77,17 @@ async fn after_a_restart_the_mirror_sets_back_its_own_offsets_and_no_others() {
     for group in ["copied", "early", "copied-jobs", "early-jobs"] {
         until_at(&here, group, 5);
     }
-    here.ok("ottla consume t --share early-jobs --max-messages 1");
-    here.ok("ottla mirror pause m && ottla group seek early t --to-offset 6");
+    let take_one = "ottla consume t --share early-jobs --max-messages 1";
+    here.ok(take_one);
+    source.ok("ottla group seek early-jobs t --to-offset 7");
+    until_at(&here, "early-jobs", 7);
+    here.ok(take_one);
+    here.ok("ottla mirror pause m && ottla group seek early t --to-offset 8");
     source.ok("for g in copied early copied-jobs early-jobs; do ottla group seek $g t --to-offset 2; done");
     let here = here.restart().await;
     let said = here.ok("ottla mirror resume m && ottla mirror promote m");
-    for (group, offset) in [("copied", 2), ("early", 6), ("copied-jobs", 2), ("early-jobs", 6)] {
-        assert_eq!(said.contains(&format!("group {group}: it has read further here")), offset == 6, "{said}");
+    for (group, offset) in [("copied", 2), ("early", 8), ("copied-jobs", 2), ("early-jobs", 8)] {
+        assert_eq!(said.contains(&format!("group {group}: it has read further here")), offset == 8, "{said}");
         until_at(&here, group, offset);
     }
 }

@@ -1,6 +1,5 @@
-//! Copies which records a share group has finished beyond its start offsets.
-//!
-//! Only the share coordinators know that, and their APIs need ClusterAction. So only a promotion asks them.
+//! What only the share coordinators know: which records a group has finished beyond its start offsets, and whether its
+//! members have fetched. Their APIs need ClusterAction, so only a promotion asks those of the source.
 
 use std::ops::Range;
 
@@ -23,7 +22,7 @@ const SHARE: i8 = 2;
 const ACKNOWLEDGED: i8 = 2;
 const ARCHIVED: i8 = 4;
 
-/// What it takes to read the state of a share partition at the source.
+/// What it takes to read the state of a share partition.
 #[derive(Clone, Copy)]
 pub struct Backlog {
     pub topic_id: TopicId,
@@ -78,14 +77,35 @@ pub async fn read(source: &mut Cluster, group: &str, offsets: &Offsets, ends: &E
     Ok(finished)
 }
 
+/// Returns true if a member of the group has fetched from the partition in this cluster.
+///
+/// The partition's leader then has fenced all lower leader epochs, and a copy's is above 0. Otherwise the state is in the
+/// epoch 0, and reading it in that one changes nothing.
+pub async fn was_fetched(
+    here: &mut Cluster,
+    metadata: &MetadataCache,
+    group: &str,
+    partition: &TopicPartition,
+) -> Result<bool> {
+    let topic_id = metadata.topic_id(&partition.topic).ok_or_else(gone)?;
+    let broker = coordinator(here, group, topic_id, partition.partition).await?;
+    let request = read_request(group, partition.partition, Backlog { topic_id, leader_epoch: LeaderEpoch(0) });
+    let mut response = here.call_broker(broker, &request).await?;
+    let state = response.results.pop().and_then(|mut topic| topic.partitions.pop()).ok_or_else(unanswered)?;
+    if state.error_code == ErrorCode::FencedLeaderEpoch.code() {
+        return Ok(true);
+    }
+    error::check(state.error_code, state.error_message.as_deref())?;
+    Ok(false)
+}
+
 /// Marks records as acknowledged in this cluster. The group must have its start offsets.
 pub async fn write(here: &mut Cluster, metadata: &MetadataCache, group: &str, finished: &[Finished]) -> Result<()> {
-    let gone = || ClientError::kafka(ErrorCode::UnknownTopicOrPartition, "one of its topics has been deleted here");
     for one in finished {
         let index = one.partition.partition;
         let topic_id = metadata.topic_id(&one.partition.topic).ok_or_else(gone)?;
         let (_, leader_epoch) = metadata.leader_of(topic_id, index).ok_or_else(gone)?;
-        let broker = coordinators(here, group, &[(topic_id, index)]).await?.pop().ok_or_else(unanswered)?;
+        let broker = coordinator(here, group, topic_id, index).await?;
 
         let mut response = here.call_broker(broker, &summary_request(group, topic_id, index)).await?;
         let state = response.results.pop().and_then(|mut topic| topic.partitions.pop()).ok_or_else(unanswered)?;
@@ -123,6 +143,14 @@ impl Finished {
             ..Default::default()
         }
     }
+}
+
+fn gone() -> ClientError {
+    ClientError::kafka(ErrorCode::UnknownTopicOrPartition, "one of its topics has been deleted here")
+}
+
+async fn coordinator(cluster: &mut Cluster, group: &str, topic_id: TopicId, index: PartitionIndex) -> Result<i32> {
+    coordinators(cluster, group, &[(topic_id, index)]).await?.pop().ok_or_else(unanswered)
 }
 
 async fn coordinators(
