@@ -10,7 +10,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::clock::{Instant, monotonic};
 use crate::system::PerProcess;
@@ -35,6 +35,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(300);
 const MAX_NAMES: usize = 4_096;
 
 static NAMES: PerProcess<Mutex<BTreeMap<String, Name>>> = PerProcess::new(Mutex::default);
+/// Notified when a lookup has ended.
+static ANSWERED: PerProcess<Notify> = PerProcess::new(Notify::new);
 
 /// Addresses without a port, or the kind and text of an error.
 type Answer = Result<Vec<SocketAddr>, (io::ErrorKind, String)>;
@@ -94,20 +96,17 @@ pub fn has_moved(host: &str, ip: IpAddr) -> bool {
     last_good(host).is_some_and(|known| known.iter().all(|address| address.ip() != ip))
 }
 
-/// Looks a host up, with growing pauses, until it has none of the `used` addresses.
+/// Looks a host up, with growing pauses, until it has none of the `used` addresses. The lookups of others count too.
 pub async fn until_moved(host: &str, used: &[SocketAddr]) {
     if host.parse::<IpAddr>().is_ok() {
         return std::future::pending().await;
     }
     let is_used = |address: &SocketAddr| used.iter().any(|old| old.ip() == address.ip());
+    let moved_to = || last_good(host).filter(|known| !known.iter().any(is_used));
+    let answered = ANSWERED.get();
     let mut pause = Duration::from_secs(1);
-    loop {
-        task::sleep(pause).await;
-        if let Some(Ok(found)) = start_or_join(host).answer().await
-            && !found.iter().any(is_used)
-        {
-            return;
-        }
+    while task::timeout(pause, task::wait_for(&answered, moved_to)).await.is_err() {
+        start_or_join(host);
         pause = MAX_PAUSE.min(pause * 2);
     }
 }
@@ -160,6 +159,7 @@ async fn run(host: String, sender: watch::Sender<Option<Answer>>) {
         name.record(&answer);
     }
     sender.send_replace(Some(answer));
+    ANSWERED.get().notify_waiters();
 }
 
 fn warn(host: &str, cause: &str) {

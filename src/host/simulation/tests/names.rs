@@ -1,6 +1,8 @@
 //! Lookups with slow, failing and stale DNS.
 
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::net::names;
@@ -85,4 +87,22 @@ fn a_move_is_noticed_and_a_failure_is_no_move() {
     assert!(!has_moved());
     case.world.run_for(2 * SECOND);
     assert!(has_moved() && moves());
+}
+
+#[test]
+fn a_move_that_another_lookup_finds_ends_the_wait_at_once() {
+    let case = Case::new();
+    let (peer, has_ended) = (case.peer, Arc::new(AtomicBool::new(false)));
+    let ended = has_ended.clone();
+    assert_eq!(case.look_up(), Some(Ok(peer)));
+    case.node.spawn(async move {
+        names::until_moved("peer", &[(peer, 1).into()]).await;
+        ended.store(true, Ordering::Relaxed);
+    });
+    case.world.run_for(20 * SECOND);
+    case.move_peer(Duration::ZERO);
+    assert!(!has_ended.load(Ordering::Relaxed));
+    assert_eq!(case.look_up(), Some(Ok(ELSEWHERE)));
+    case.world.run_for(SECOND / 10);
+    assert!(has_ended.load(Ordering::Relaxed));
 }
