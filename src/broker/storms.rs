@@ -164,7 +164,7 @@ impl Storms {
             async move {
                 let mut warnings: [Option<Held>; Created::ALL.len()] = Default::default();
                 let mut sweeper = producer_ids::Sweeper::default();
-                while stop.sleep(TICK).await {
+                while stop.sleep_about(TICK).await {
                     for (kind, warning) in Created::ALL.into_iter().zip(&mut warnings) {
                         storms.warn(kind, warning);
                     }

@@ -6,6 +6,7 @@
 #[cfg(target_os = "linux")]
 mod linux;
 mod portable;
+mod timer;
 
 use std::fs::File;
 use std::io::{self, IoSlice};
@@ -13,6 +14,7 @@ use std::ops::Range;
 
 use tokio::net::TcpStream;
 
+pub(crate) use self::timer::Timer;
 use crate::process::Usage;
 
 /// Returns true if the portable versions are in use.

@@ -103,7 +103,7 @@ impl Listening {
         let tick_registry = Arc::clone(&registry);
         ticking.spawn(tasks.watch("connection limits", async move {
             loop {
-                host::task::sleep(Duration::from_millis(TICK_MS)).await;
+                host::task::sleep_about(Duration::from_millis(TICK_MS)).await;
                 tick_registry.tick();
             }
         }));

@@ -54,13 +54,13 @@ impl Default for ElectionConfig {
 }
 
 impl ElectionConfig {
-    /// Interval of a leader's heartbeats.
+    /// Interval of a leader's heartbeats, before it is [rounded](host::task::next_round).
     pub(crate) fn heartbeat_ms(&self) -> u64 {
         (self.leader_timeout_ms(0) / 4).clamp(1, 100)
     }
 
     /// The effective fetch timeout, after which a voter starts an election. `pause_ms` is the longest recent
-    /// pause between two of the leader's messages. By default the timeout is at least eight heartbeat intervals, so
+    /// pause between two of the leader's messages. By default the timeout is at least six heartbeat intervals, so
     /// that a busy machine, a slow disk or a lost packet does not trigger an election. A killed leader is detected
     /// sooner, because its connections break.
     pub(crate) fn leader_timeout_ms(&self, pause_ms: u64) -> u64 {

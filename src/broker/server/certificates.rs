@@ -33,7 +33,7 @@ async fn run(listeners: Vec<ListenerTls>) {
             watched
         });
         watched = round.await.unwrap_or_else(|_| listeners.iter().map(Watched::new).collect());
-        host::task::sleep(RELOAD_INTERVAL).await;
+        host::task::sleep_about(RELOAD_INTERVAL).await;
     }
 }
 

@@ -44,7 +44,7 @@ impl Housekeeping {
             // These wait for other nodes, so each has its own loop.
             let watching = async {
                 loop {
-                    host::task::sleep(TICK).await;
+                    host::task::sleep_about(TICK).await;
                     for watch in &mut watches {
                         watch.check(&self.replicas);
                     }
@@ -52,7 +52,7 @@ impl Housekeeping {
             };
             let assigning = async {
                 loop {
-                    host::task::sleep(TICK).await;
+                    host::task::sleep_about(TICK).await;
                     self.replicas.assignments.send().await;
                 }
             };
@@ -85,7 +85,7 @@ impl Housekeeping {
         let mut offline = logs.offline_dirs();
         let (mut last_offset_expiry, mut last_id_expiry) = (host::clock::monotonic(), host::clock::monotonic());
         loop {
-            if !stop.sleep(TICK).await {
+            if !stop.sleep_about(TICK).await {
                 return;
             }
             let (config, quotas) = (metadata.config(), self.quotas.version());
@@ -132,7 +132,7 @@ impl Housekeeping {
 
 /// Applies retention, writes checkpoints and removes deleted files in one log directory.
 async fn maintain(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
-    while stop.sleep(TICK).await {
+    while stop.sleep_about(TICK).await {
         let (logs, dir) = (logs.clone(), dir.clone());
         if let Err(error) = host::task::blocking(move || logs.maintain(&dir, host::clock::now())).await {
             error!(%error, "periodic log maintenance failed");
@@ -142,7 +142,7 @@ async fn maintain(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
 
 /// Flushes sealed (rolled) segments. Runs as a separate task, so that a slow flush does not delay checkpoints.
 async fn flush(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
-    while stop.sleep(TICK).await {
+    while stop.sleep_about(TICK).await {
         let (logs, dir) = (logs.clone(), dir.clone());
         if logs.may_have_unflushed(&dir)
             && let Err(error) = host::task::blocking(move || logs.flush_sealed_in(&dir)).await

@@ -25,7 +25,7 @@ async fn watch(logs: Arc<LogManager>, volume: Arc<Volume>, stop: StopSignal) {
         if let Err(error) = host::task::blocking(move || logs.watch_space(&volume)).await {
             tracing::error!(%error, "the disk space could not be measured");
         }
-        if !stop.sleep(INTERVAL).await {
+        if !stop.sleep_about(INTERVAL).await {
             return;
         }
     }

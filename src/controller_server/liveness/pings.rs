@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Address, Pool};
-use host::clock::monotonic;
-use host::task::{JoinSet, sleep, sleep_until};
+use host::task::{JoinSet, next_round, sleep_about, sleep_until};
 use model::{BrokerEpoch, NodeId};
 use wire::messages::api_versions::ApiVersionsRequest;
 use wire::own_fields::{self, Ping, Pong};
@@ -68,26 +67,26 @@ impl Pinger {
                     task.spawn(self.clone().keep_pinging(id, ping.clone()));
                 }
             }
-            sleep(VOTERS_CHECK).await;
+            sleep_about(VOTERS_CHECK).await;
         }
     }
 
     async fn keep_pinging(self: Arc<Self>, controller: NodeId, ping: Ping) {
         let mut has_failed = false;
         loop {
-            let sent_at = monotonic();
+            let usually = next_round(INTERVAL_MS);
             let result = self.ping(controller, &ping).await;
-            let interval_ms = match &result {
+            let next = match &result {
                 Ok(Some(pong)) => {
                     self.pass_on_leader(pong);
-                    INTERVAL_MS
+                    usually
                 }
-                Ok(None) => IGNORED_INTERVAL_MS,
-                Err(_) if has_failed => FAILING_INTERVAL_MS,
-                Err(_) => INTERVAL_MS,
+                Ok(None) => usually.plus_ms(IGNORED_INTERVAL_MS - INTERVAL_MS),
+                Err(_) if has_failed => usually.plus_ms(FAILING_INTERVAL_MS - INTERVAL_MS),
+                Err(_) => usually,
             };
             has_failed = result.is_err();
-            sleep_until(sent_at.plus_ms(interval_ms)).await;
+            sleep_until(next).await;
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use controller::{Event, Reply, SilentBroker};
 use host::clock::monotonic;
-use host::task::{Essential, JoinSet, Worker, sleep};
+use host::task::{Essential, JoinSet, Worker, sleep_about};
 use model::NodeId;
 use quorum::Quorum;
 use tokio::sync::Notify;
@@ -48,7 +48,7 @@ impl SilenceMonitor {
         loop {
             self.node.witness.until_pinged().await;
             let since = monotonic();
-            sleep(Duration::from_millis(TICK_MS)).await;
+            sleep_about(Duration::from_millis(TICK_MS)).await;
             // A late tick means that this node was paused or starved, and pings may be waiting unread.
             let listened_ms = since.elapsed_ms().min(2 * TICK_MS);
             self.node.witness.on_listened(listened_ms as i64, limit_ms);

@@ -6,9 +6,9 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
-use std::sync::{Arc, OnceLock, Weak};
-use std::thread::{self, Thread};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
+use std::sync::{Arc, Weak};
+use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -17,12 +17,13 @@ use tokio::task::block_in_place;
 
 use super::catch_panic;
 use super::cpu_bound::HeldPermit;
+use super::doze::{Doze, PERIOD_MS};
 use super::stand_ins::{Gate, Lease, StandIns};
+use crate::clock::{Instant, monotonic};
 
 /// A call that is in progress at two ticks in a row gets its worker replaced.
-const TICK: Duration = Duration::from_millis(4);
-/// The watchdog sleeps after this many ticks without a call.
-const IDLE_TICKS: u32 = 8;
+const TICK: Duration = Duration::from_millis(TICK_MS);
+const TICK_MS: u64 = 4;
 /// Offers that were taken back stay queued. After this many, a worker takes another stand-in, and the old one discards
 /// them.
 const STALE_OFFERS: u32 = 256;
@@ -68,8 +69,9 @@ struct Reserve {
     max_stuck: usize,
     /// The bits of each [`Wait`] of which a call has outlasted a tick. Further such calls are relieved at once.
     stuck_kinds: AtomicU8,
-    watchdog: OnceLock<Thread>,
-    is_watchdog_asleep: AtomicBool,
+    doze: Doze,
+    /// Less than a millisecond before tokio's timers count from.
+    started: Instant,
 }
 
 /// A thread of a [`Runtime`].
@@ -121,8 +123,8 @@ impl Runtime {
                 members: Mutex::default(),
                 max_stuck: threads.saturating_sub(workers),
                 stuck_kinds: AtomicU8::new(0),
-                watchdog: OnceLock::new(),
-                is_watchdog_asleep: AtomicBool::new(false),
+                doze: Doze::new(TICK),
+                started: monotonic(),
             }
         });
         let mut builder = Builder::new_multi_thread();
@@ -130,10 +132,7 @@ impl Runtime {
         // Tokio panics if it cannot start the first worker.
         let inner = catch_panic(|| builder.build()).map_err(io::Error::other)??;
         let runtime = Self { handle: inner.handle().clone(), inner: Some(inner), reserve: reserve.clone() };
-        thread::Builder::new().name("watchdog".to_owned()).spawn(move || {
-            let _ = reserve.watchdog.set(thread::current());
-            reserve.watch();
-        })?;
+        thread::Builder::new().name("watchdog".to_owned()).spawn(move || reserve.watch())?;
         Ok(runtime)
     }
 
@@ -149,7 +148,7 @@ impl Drop for Runtime {
         for member in &*self.reserve.members.lock() {
             member.calls.gate.lock().open();
         }
-        self.reserve.watchdog.get().into_iter().for_each(Thread::unpark);
+        self.reserve.doze.close();
         self.inner.take().into_iter().for_each(tokio::runtime::Runtime::shutdown_background);
     }
 }
@@ -206,6 +205,11 @@ pub(super) fn plane() -> Plane {
     with_member(|member| member.reserve.plane).unwrap_or_default()
 }
 
+/// Returns when the runtime of the calling thread was started; `None` outside a node's runtimes.
+pub(super) fn runtime_start() -> Option<Instant> {
+    with_member(|member| member.reserve.started)
+}
+
 /// Frees the stand-in of a thread that is no longer a worker.
 fn end_lease() {
     with_member(|member| member.lease.take());
@@ -218,6 +222,8 @@ fn with_member<T>(act: impl FnOnce(&Member) -> T) -> Option<T> {
 /// A call in progress on this thread.
 struct Call {
     is_likely_to_last: bool,
+    /// True if the timer of a sleeping watchdog runs for it.
+    is_timed: bool,
 }
 
 impl Call {
@@ -229,10 +235,8 @@ impl Call {
             }
             calls.kind.store(kind as u8, Relaxed);
             calls.count.fetch_add(1, SeqCst);
-            if reserve.is_watchdog_asleep.load(SeqCst) && reserve.is_watchdog_asleep.swap(false, SeqCst) {
-                reserve.watchdog.get().into_iter().for_each(Thread::unpark);
-            }
-            Some(Self { is_likely_to_last: reserve.stuck_kinds.load(Relaxed) & kind as u8 != 0 })
+            let is_timed = reserve.doze.begin_call();
+            Some(Self { is_likely_to_last: reserve.stuck_kinds.load(Relaxed) & kind as u8 != 0, is_timed })
         };
         with_member(begin).flatten()
     }
@@ -240,7 +244,12 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        with_member(|member| member.calls.count.fetch_add(1, Relaxed));
+        with_member(|member| {
+            if self.is_timed {
+                member.reserve.doze.end_call();
+            }
+            member.calls.count.fetch_add(1, SeqCst);
+        });
     }
 }
 
@@ -300,21 +309,30 @@ impl Reserve {
 
     #[allow(clippy::disallowed_methods, reason = "the watchdog measures real time, on a thread of its own")]
     fn watch(&self) {
-        let mut idle_ticks = 0;
         while !self.stand_ins.is_closed() {
-            thread::sleep(TICK);
-            let (progress, stuck_kinds) = self.tick();
-            self.stuck_kinds.store(stuck_kinds, Relaxed);
-            idle_ticks = if progress > 0 || stuck_kinds != 0 { 0 } else { idle_ticks + 1 };
-            if idle_ticks >= IDLE_TICKS {
-                // Either a thread that begins a call sees the flag, or this check sees the call.
-                self.is_watchdog_asleep.store(true, SeqCst);
-                if self.members.lock().iter().all(|member| member.calls.count.load(SeqCst) == member.seen) {
-                    thread::park();
-                }
-                self.is_watchdog_asleep.store(false, SeqCst);
-                idle_ticks = 0;
+            let (mut steps, mut was_stuck) = (0, false);
+            for _ in 0..PERIOD_MS / TICK_MS {
+                thread::sleep(TICK);
+                let (progress, stuck_kinds) = self.tick();
+                self.stuck_kinds.store(stuck_kinds, Relaxed);
+                steps += progress;
+                was_stuck |= stuck_kinds != 0;
             }
+            if !was_stuck && self.doze.is_due_after(steps.div_ceil(2)) {
+                self.doze.sleep(|| self.is_in_call());
+                self.note_calls();
+            }
+        }
+    }
+
+    fn is_in_call(&self) -> bool {
+        self.members.lock().iter().any(|member| !member.calls.count.load(SeqCst).is_multiple_of(2))
+    }
+
+    /// Has the next tick relieve the calls that are in progress now, unless they end before.
+    fn note_calls(&self) {
+        for member in &mut *self.members.lock() {
+            member.seen = member.calls.count.load(SeqCst);
         }
     }
 
@@ -377,6 +395,26 @@ mod tests {
             }
         });
         assert!(runtime.reserve.stand_ins.started() < 40, "the 80 calls should have shared their stand-ins");
+    }
+
+    #[test]
+    fn a_call_that_lasts_is_relieved_while_the_watchdog_sleeps() {
+        let runtime = Runtime::new(Plane::Data, 1, 4).unwrap();
+        runtime.handle().block_on(async {
+            for quick_calls in [0, 3, 100] {
+                while !runtime.reserve.doze.is_asleep() {
+                    sleep(TICK).await;
+                }
+                let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel::<()>());
+                let waiting = spawn(async move {
+                    (0..quick_calls).for_each(|_| may_block(|| ()));
+                    may_block(|| begin.send(()).map(|()| ended.recv_timeout(LONG)))
+                });
+                begun.await.unwrap();
+                spawn(async move { end.send(()).unwrap() }).await.unwrap();
+                assert_eq!(waiting.await.unwrap(), Ok(Ok(())));
+            }
+        });
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::{Essential, JoinHandle, restart_on_panic, spawn, timeout};
+use super::{Essential, JoinHandle, restart_on_panic, sleep_about, spawn, timeout};
 
 /// A background task. Dropping the handle signals the task to stop, but does not wait for it to exit.
 #[derive(Debug)]
@@ -82,6 +82,15 @@ impl StopSignal {
     /// Sleeps between two rounds of work. Returns true after `time`, or false as soon as the worker is asked to stop.
     pub async fn sleep(&self, time: Duration) -> bool {
         timeout(time, self.wait()).await.is_err()
+    }
+
+    /// As [`StopSignal::sleep`], for work that is repeated all the time: see [`sleep_about`].
+    pub async fn sleep_about(&self, period: Duration) -> bool {
+        tokio::select! {
+            biased;
+            () = self.wait() => false,
+            () = sleep_about(period) => true,
+        }
     }
 }
 

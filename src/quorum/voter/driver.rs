@@ -90,7 +90,7 @@ impl Driver {
     ) -> Result<DriverExit, VoterFailure> {
         let mut metrics = self.raft.metrics();
         let heartbeat_ms = self.peers.election.heartbeat_ms();
-        let mut next_tick = clock::monotonic().plus_ms(heartbeat_ms);
+        let mut next_tick = task::next_round(heartbeat_ms);
         let mut next_housekeeping = clock::monotonic().plus_ms(HOUSEKEEPING_MS);
         let (mut running, mut term) = (true, 0);
         loop {
@@ -138,7 +138,7 @@ impl Driver {
             // Check the clock after every wakeup, so that periodic work stays on schedule however many events arrive.
             let now = clock::monotonic();
             if now >= next_tick {
-                next_tick = now.plus_ms(heartbeat_ms);
+                next_tick = task::next_round(heartbeat_ms);
                 self.purge_journal(&raft_state).await?;
             }
             if self.begin_housekeeping(now, now >= next_housekeeping) {

@@ -67,7 +67,7 @@ impl Healing {
             if may_have_new_damage || is_round || !retries.is_empty() {
                 retries = self.attempt_all(&dir, retries).await;
             }
-            host::task::sleep(TICK).await;
+            host::task::sleep_about(TICK).await;
         }
     }
 

@@ -16,6 +16,14 @@ impl Handle<ApiVersionsRequest> for ControllerNode {
         context: &Context,
         request: ApiVersionsRequest,
     ) -> HandlerResponse<ApiVersionsResponse, FileSlice> {
+        if let Some(ping) = own_fields::get_tag::<Ping>(&request.unknown_tags)
+            && self.is_voter_session(context.session())
+        {
+            // The sender reads nothing else.
+            let mut response = ApiVersionsResponse::default();
+            own_fields::insert_tag(&mut response.unknown_tags, &self.pong(&ping));
+            return response.into();
+        }
         let applied = self.images.borrow().clone();
         let listener_apis = ListenerApis {
             apis: APIS,
@@ -29,11 +37,6 @@ impl Handle<ApiVersionsRequest> for ControllerNode {
                 return error_response(ErrorCode::RebootstrapRequired).into();
             }
             own_fields::insert_tag(&mut response.unknown_tags, &check);
-        }
-        if let Some(ping) = own_fields::get_tag::<Ping>(&request.unknown_tags)
-            && self.is_voter_session(context.session())
-        {
-            own_fields::insert_tag(&mut response.unknown_tags, &self.pong(&ping));
         }
         response.into()
     }

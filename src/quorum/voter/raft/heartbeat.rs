@@ -106,6 +106,7 @@ impl Heartbeats {
             let mut next = clock::monotonic();
             let mut had_majority_at = next;
             while raft.server_metrics().borrow().vote == vote {
+                let next_round = task::next_round(self.peers.election.heartbeat_ms());
                 let Ok(committed) = raft.with_raft_state(|state| state.committed).await else { return };
                 while beats.try_join_next().is_some() {}
                 let now = clock::monotonic();
@@ -128,7 +129,7 @@ impl Heartbeats {
                         beats.spawn(send(peers, journal, raft.clone(), target, beat.clone()));
                     }
                 }
-                next = next.plus_ms(self.peers.election.heartbeat_ms()).max(clock::monotonic());
+                next = next_round.max(clock::monotonic());
                 task::sleep_until(next).await;
             }
         }

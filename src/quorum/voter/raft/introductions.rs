@@ -7,7 +7,6 @@
 use std::io;
 use std::sync::Arc;
 
-use host::clock;
 use host::task::{self, JoinSet};
 use model::NodeId;
 
@@ -82,7 +81,7 @@ impl Peers {
 pub(crate) async fn run(peers: &Arc<Peers>, raft: &Raft, bootstrap: &[Address]) {
     let mut wait = LastingWait::default();
     loop {
-        let next = clock::monotonic().plus_ms(INTERVAL_MS);
+        let next = task::next_round(INTERVAL_MS);
         let leads = serve::is_leader(raft);
         let needs_introductions = !peers.roster.is_static() || !peers.roster.is_voter();
         let seeks = needs_introductions && !leads && !peers.hears_leader();

@@ -127,7 +127,7 @@ impl Probes {
     async fn watch(&self, node: ReplicaKey) {
         let (mut wait, mut behind) = (LastingWait::default(), None);
         loop {
-            let next = clock::monotonic().plus_ms(INTERVAL_MS);
+            let next = task::next_round(INTERVAL_MS);
             if let Ok(Some(last)) = self.probe(node).await {
                 behind = self.nudge(node, last, behind).await;
                 let leads = self.history.raft.server_metrics().borrow().current_leader == Some(raft_id(node.id));

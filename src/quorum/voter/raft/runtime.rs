@@ -47,7 +47,8 @@ impl AsyncRuntime for Runtime {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        task::sleep_until(deadline.0)
+        // openraft sleeps between its ticks, which need not be punctual.
+        task::sleep_about(deadline.0.duration_since(host::clock::monotonic()))
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {

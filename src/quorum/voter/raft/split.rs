@@ -115,7 +115,7 @@ pub(crate) async fn watch(peers: &Arc<Peers>, probes: &Arc<Probes>, config: &Quo
                 tracing::error!(address = at, cause, "a second cluster has this cluster's id");
             }
         }
-        task::sleep(INTERVAL).await;
+        task::sleep_about(INTERVAL).await;
     }
 }
 
