@@ -73,7 +73,7 @@ impl ChannelBuilder {
         };
         let (requests, mut responses) = (
             RequestSender { write, metrics: self.metrics.clone() },
-            ResponseReceiver { read, peer, response: BytesMut::new(), metrics: self.metrics.clone() },
+            ResponseReceiver { read, peer, response: BytesMut::new(), last_length: 0, metrics: self.metrics.clone() },
         );
         let reauthenticate_at = match &self.login {
             Some(login) => login.authenticate(host, &requests, &mut responses).await?,

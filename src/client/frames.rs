@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use host::clock::{Instant, monotonic};
 use host::net::{SocketOptions, Stream, names};
 use telemetry::ChannelMetrics;
@@ -13,9 +13,11 @@ use telemetry::ChannelMetrics;
 use crate::ChannelBuilder;
 use crate::channel::{ReadHalf, WriteHalf};
 
-/// The maximum number of bytes reserved for a response up front, whatever its length prefix says. The buffer grows as
-/// bytes arrive.
+/// The maximum number of bytes reserved for a response up front, whatever its length prefix says, unless the last one was
+/// longer. The buffer grows as bytes arrive.
 const INITIAL_BUFFER: usize = 64 << 10;
+/// The least room for the first read of a response.
+const MIN_READ: usize = 512;
 /// The size of a response's length prefix, in bytes.
 const PREFIX: usize = 4;
 /// The end of the error of a connection whose deadline passes before its host has an address.
@@ -33,8 +35,10 @@ pub struct RequestSender {
 pub struct ResponseReceiver {
     pub(crate) read: ReadHalf,
     pub(crate) peer: SocketAddr,
-    /// The bytes of the next response received so far, length prefix included.
+    /// The bytes that were received and not yet returned, length prefixes included.
     pub(crate) response: BytesMut,
+    /// The length of the last response, from which that of the next is guessed.
+    pub(crate) last_length: usize,
     pub(crate) metrics: Option<Arc<ChannelMetrics>>,
 }
 
@@ -153,11 +157,16 @@ impl ResponseReceiver {
             io::Error::new(io::ErrorKind::InvalidData, format!("a response has a negative length prefix: {length}"))
         })?;
         self.fill(PREFIX + length, idle_timeout).await?;
+        let rest = BytesMut::from(self.response.get(PREFIX + length..).unwrap_or_default());
+        let mut response = std::mem::replace(&mut self.response, rest);
+        response.truncate(PREFIX + length);
+        self.last_length = length;
         if let Some(metrics) = &self.metrics {
             metrics.responses.increment();
-            metrics.incoming_bytes.add(self.response.len() as u64);
+            metrics.incoming_bytes.add(response.len() as u64);
         }
-        Ok(std::mem::take(&mut self.response).freeze().slice(PREFIX..))
+        response.advance(PREFIX);
+        Ok(response.freeze())
     }
 
     /// Returns false if the peer has closed the connection, or sent anything since the last response.
@@ -165,15 +174,18 @@ impl ResponseReceiver {
         self.response.is_empty() && self.read.is_quiet()
     }
 
-    /// Reads until the buffer holds `length` bytes of the next response. Never reads beyond that.
+    /// Reads until the buffer holds `length` bytes. A short response takes one system call: the room for it is ample, and
+    /// a read that leaves room shows that nothing more has arrived.
     async fn fill(&mut self, length: usize, idle_timeout: Option<Duration>) -> io::Result<()> {
         while self.response.len() < length {
-            let (received, missing) = (self.response.len(), length - self.response.len());
-            if received == self.response.capacity() {
-                self.response.reserve(received.max(INITIAL_BUFFER).min(missing));
+            let received = self.response.len();
+            if received == 0 {
+                self.response.reserve((2 * self.last_length).clamp(MIN_READ, INITIAL_BUFFER));
+            } else if received == self.response.capacity() {
+                let trusted = received.max(self.last_length + INITIAL_BUFFER);
+                self.response.reserve(trusted.min(length - received + 1));
             }
-            let mut room = (&mut self.response).limit(missing);
-            let read = self.read.read(&mut room);
+            let read = self.read.read(&mut self.response);
             let bytes_read = match idle_timeout {
                 None => read.await?,
                 Some(idle_timeout) => {
