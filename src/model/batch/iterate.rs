@@ -2,7 +2,7 @@
 //! [`for_each_partial_record`] leaves out keys and values (`DefaultRecordBatch.skipKeyValueIterator`). That function is
 //! on the hot path, because it visits each appended record.
 
-use super::compression::{reader, streaming_limit};
+use super::compression::streaming_limit;
 use super::cursor::Cursor;
 use super::record::header_count;
 use super::stream::Stream;
@@ -73,7 +73,7 @@ pub fn for_each_record<E: From<BatchError>>(
 
 fn stream<'a>(batch: &Batch<'a>, limit: usize) -> Result<Stream<'a>, BatchError> {
     let (codec, bytes) = (batch.compression()?, batch.payload());
-    Ok(Stream::new(codec, reader(codec, bytes)?, streaming_limit(codec, bytes, limit)))
+    Stream::new(codec, bytes, streaming_limit(codec, bytes, limit))
 }
 
 fn visit_slice(batch: &Batch<'_>, mut visit: impl FnMut(PartialRecord)) -> Result<(), BatchError> {

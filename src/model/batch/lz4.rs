@@ -11,6 +11,8 @@ use twox_hash::XxHash32;
 const MAGIC: [u8; 4] = 0x184D_2204u32.to_le_bytes();
 /// The bit of a block's length field that marks an uncompressed block.
 const STORED: u32 = 1 << 31;
+/// Few blocks expand by more than this factor.
+const USUAL_RATIO: usize = 5;
 
 /// Decompresses one frame.
 pub(super) struct Reader<'a> {
@@ -98,10 +100,15 @@ impl Frame {
         if is_stored {
             out.extend_from_slice(block);
         } else {
-            // A compressed byte expands to at most 255 bytes, so a small block needs only a small buffer.
-            out.resize(self.block_max.min(length * 255 + 16), 0);
-            let written = block::decompress_into(block, out).map_err(|_| invalid("a damaged lz4 block"))?;
-            out.truncate(written);
+            // A compressed byte expands to at most 255 bytes. The buffer has to be zeroed, so try a smaller one first.
+            let most = self.block_max.min(length * 255 + 16);
+            out.resize(most.min(out.capacity().max(length * USUAL_RATIO)), 0);
+            let mut written = block::decompress_into(block, out);
+            if written.is_err() && out.len() < most {
+                out.resize(most, 0);
+                written = block::decompress_into(block, out);
+            }
+            out.truncate(written.map_err(|_| invalid("a damaged lz4 block"))?);
         }
         if self.has_block_checksums && take_u32(rest)? != hash(block) {
             return Err(invalid("lz4 block checksum mismatch"));
@@ -114,26 +121,34 @@ impl<'a> Reader<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> Self {
         Self { rest: Some(bytes), frame: None, block: Vec::new(), at: 0 }
     }
-}
 
-impl Read for Reader<'_> {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        while self.at == self.block.len() {
-            let Some(rest) = &mut self.rest else { return Ok(0) };
+    /// Replaces `out` with the next block that has bytes, or empties it at the end of the frame. Do not mix this with
+    /// [`Read::read`].
+    pub(super) fn next_block(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
+        out.clear();
+        while out.is_empty() {
+            let Some(rest) = &mut self.rest else { break };
             let frame = match self.frame {
                 Some(frame) => frame,
                 None => *self.frame.insert(Frame::read(rest)?),
             };
-            self.at = 0;
-            if !frame.next(rest, &mut self.block)? {
+            if !frame.next(rest, out)? {
                 self.rest = None;
             }
         }
-        let left = self.block.get(self.at..).unwrap_or_default();
-        let length = left.len().min(out.len());
-        if let (Some(to), Some(from)) = (out.get_mut(..length), left.get(..length)) {
-            to.copy_from_slice(from);
+        Ok(())
+    }
+}
+
+impl Read for Reader<'_> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        if self.at == self.block.len() {
+            let mut block = std::mem::take(&mut self.block);
+            self.at = 0;
+            self.next_block(&mut block)?;
+            self.block = block;
         }
+        let length = self.block.get(self.at..).unwrap_or_default().read(out)?;
         self.at += length;
         Ok(length)
     }

@@ -1,17 +1,16 @@
-//! Reads record fields from a decompressor through a fixed-size buffer (the window), and limits the total decompressed
-//! size.
+//! Reads record fields from a decompressor through a buffer (the window), and limits the total decompressed size.
 
 use std::io::Read;
 
-use super::{BatchError, Compression};
+use super::{BatchError, Compression, compression, lz4};
 
 const WINDOW: usize = 16 * 1024;
 
 /// A stream of decompressed bytes.
 pub(super) struct Stream<'a> {
     codec: Compression,
-    reader: Box<dyn Read + 'a>,
-    window: Box<[u8]>,
+    source: Source<'a>,
+    window: Vec<u8>,
     at: usize,
     filled: usize,
     /// The number of decompressed bytes that precede the window's contents.
@@ -19,10 +18,19 @@ pub(super) struct Stream<'a> {
     limit: usize,
 }
 
+enum Source<'a> {
+    /// Each block becomes the window, which saves a copy.
+    Lz4(lz4::Reader<'a>),
+    Other(Box<dyn Read + 'a>),
+}
+
 impl<'a> Stream<'a> {
-    pub(super) fn new(codec: Compression, reader: Box<dyn Read + 'a>, limit: usize) -> Self {
-        let window = vec![0; WINDOW].into_boxed_slice();
-        Self { codec, reader, window, at: 0, filled: 0, before: 0, limit }
+    pub(super) fn new(codec: Compression, bytes: &'a [u8], limit: usize) -> Result<Self, BatchError> {
+        let (source, window) = match codec {
+            Compression::Lz4 => (Source::Lz4(lz4::Reader::new(bytes)), Vec::new()),
+            _ => (Source::Other(compression::reader(codec, bytes)?), vec![0; WINDOW]),
+        };
+        Ok(Self { codec, source, window, at: 0, filled: 0, before: 0, limit })
     }
 
     /// Returns the number of bytes read.
@@ -40,7 +48,11 @@ impl<'a> Stream<'a> {
     fn refill(&mut self) -> Result<bool, BatchError> {
         self.before += self.filled as u64;
         self.at = 0;
-        self.filled = self.reader.read(&mut self.window).map_err(|_| BatchError::Decompress(self.codec))?;
+        let read = match &mut self.source {
+            Source::Lz4(reader) => reader.next_block(&mut self.window).map(|()| self.window.len()),
+            Source::Other(reader) => reader.read(&mut self.window),
+        };
+        self.filled = read.map_err(|_| BatchError::Decompress(self.codec))?;
         if self.before + self.filled as u64 > self.limit as u64 {
             return Err(BatchError::TooLarge(self.limit));
         }
