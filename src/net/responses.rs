@@ -1,5 +1,8 @@
 //! The queue of responses that a connection still has to send, in the order of its requests. The reader adds an entry
 //! per request, and the writer takes the entries that are ready.
+//!
+//! A response that comes later needs a task to poll it. If no other request is in flight, the writer has nothing else to
+//! do, so it is that task.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -9,8 +12,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use host::clock::{Instant, monotonic};
-use host::task::JoinHandle;
-use parking_lot::Mutex;
+use host::task::{BoxFuture, JoinHandle, catch_panic};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::timer::Timer;
 use crate::{Chunk, Limits, Response};
@@ -28,6 +31,8 @@ pub(crate) struct ResponseQueue {
 
 #[derive(Debug, Default)]
 struct State {
+    /// Comes before all entries. It is taken out while it is polled.
+    awaited: Option<Awaited>,
     entries: VecDeque<Entry>,
     in_flight: usize,
     request_bytes: u64,
@@ -77,6 +82,31 @@ struct Later(JoinHandle<(Response, Option<Timer>)>);
 impl Drop for Later {
     fn drop(&mut self) {
         self.0.abort();
+    }
+}
+
+/// A response that the writer polls.
+struct Awaited {
+    response: BoxFuture<'static, Response>,
+    timer: Option<Timer>,
+    request_bytes: u64,
+}
+
+impl Awaited {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Response> {
+        // After a panic, close the connection, or the client would mistake a later response for the missing one.
+        let polled = catch_panic(|| self.response.as_mut().poll(cx));
+        let response = std::task::ready!(polled.unwrap_or(Poll::Ready(Response::Close)));
+        if let Some(timer) = &mut self.timer {
+            timer.on_response_ready();
+        }
+        Poll::Ready(response)
+    }
+}
+
+impl std::fmt::Debug for Awaited {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Awaited").finish_non_exhaustive()
     }
 }
 
@@ -161,13 +191,41 @@ impl ResponseQueue {
         self.push_entry(Pending::Ready(response, timer), request_bytes, bytes);
     }
 
-    /// Starts a task that produces the response for the most recently registered request.
-    pub(crate) fn push_later(
-        &self,
-        response: impl Future<Output = Response> + Send + 'static,
-        request_bytes: u64,
-        mut timer: Option<Timer>,
-    ) {
+    /// Queues the future of the response for the most recently registered request.
+    pub(crate) fn push_later(&self, response: BoxFuture<'static, Response>, request_bytes: u64, timer: Option<Timer>) {
+        let mut state = self.state.lock();
+        // Without its waker, the writer is still busy with the last response.
+        let idle_writer = if state.in_flight == 1 { state.writer.take() } else { None };
+        drop(state);
+        match idle_writer {
+            Some(writer) => self.leave_to_writer(Awaited { response, timer, request_bytes }, writer),
+            None => self.spawn(response, request_bytes, timer),
+        }
+    }
+
+    /// Polls a response once on behalf of the writer, which then need not wake before the response can go on.
+    fn leave_to_writer(&self, mut awaited: Awaited, writer: Waker) {
+        let polled = awaited.poll(&mut Context::from_waker(&writer));
+        if let Poll::Ready(response) = polled {
+            self.push(response, awaited.request_bytes, awaited.timer);
+            return writer.wake();
+        }
+        let mut state = self.state.lock();
+        if state.phase == Phase::Closed {
+            drop(state);
+            return writer.wake();
+        }
+        state.request_bytes += awaited.request_bytes;
+        state.awaited = Some(awaited);
+        // Meanwhile the writer may have woken and found nothing, or have missed a change of the phase.
+        if state.writer.is_some() || state.phase != Phase::Open {
+            drop(state);
+            return writer.wake();
+        }
+        state.writer = Some(writer);
+    }
+
+    fn spawn(&self, response: BoxFuture<'static, Response>, request_bytes: u64, mut timer: Option<Timer>) {
         let task = host::task::spawn(async move {
             let response = response.await;
             if let Some(timer) = &mut timer {
@@ -190,7 +248,7 @@ impl ResponseQueue {
 
     /// Polled by the writer: waits for the next responses in request order, and takes as many as may be sent together.
     pub(crate) fn poll_next(&self, cx: &mut Context<'_>, batch: &mut Batch) -> Poll<Next> {
-        let mut guard = self.state.lock();
+        let mut guard = self.poll_awaited(cx);
         let state = &mut *guard;
         match state.phase {
             Phase::Closed => return Poll::Ready(Next::End),
@@ -200,7 +258,7 @@ impl ResponseQueue {
             }
             Phase::Open | Phase::Draining => {}
         }
-        while batch.response_bytes < BATCH_BYTES && !batch.closes {
+        while state.awaited.is_none() && batch.response_bytes < BATCH_BYTES && !batch.closes {
             let Some(mut entry) = state.entries.pop_front() else { break };
             let (response, timer) = match &mut entry.response {
                 Pending::Ready(response, timer) => (std::mem::replace(response, Response::None), timer.take()),
@@ -237,6 +295,37 @@ impl ResponseQueue {
         }
         state.writer = Some(cx.waker().clone());
         Poll::Pending
+    }
+
+    /// Polls the awaited response, if there is one, and makes it the first entry once it is ready. Returns the lock, so
+    /// that none is added before the writer has left its waker.
+    fn poll_awaited(&self, cx: &mut Context<'_>) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        if state.phase == Phase::Closed {
+            return state;
+        }
+        let Some(mut awaited) = state.awaited.take() else { return state };
+        drop(state);
+        let Poll::Ready(response) = awaited.poll(cx) else {
+            let mut state = self.state.lock();
+            state.awaited = Some(awaited);
+            return state;
+        };
+        let Awaited { response: future, timer, request_bytes } = awaited;
+        drop(future);
+        let bytes = in_memory(&response);
+        self.total_bytes.fetch_add(bytes, Relaxed);
+        let mut state = self.state.lock();
+        state.response_bytes += bytes;
+        state.entries.push_front(Entry { response: Pending::Ready(response, timer), request_bytes });
+        state
+    }
+
+    /// Records that the writer has ended, and drops the response that it has awaited.
+    pub(crate) fn writer_ended(&self) {
+        self.enter(Phase::Closed);
+        let awaited = self.state.lock().awaited.take();
+        drop(awaited);
     }
 
     /// Polled by the writer during a write: waits until the connection is closed.

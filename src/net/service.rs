@@ -106,8 +106,8 @@ pub struct PeerInfo {
 pub enum RequestOutcome {
     /// The response is known.
     Ready(Response),
-    /// A future that produces the response. It runs as a separate task. Later requests are handled meanwhile, but their
-    /// responses are sent after this one. The future is dropped if the connection ends.
+    /// A future that produces the response. Once it waits, later requests are handled, but their responses are sent after
+    /// this one. The future is dropped if the connection ends.
     Later(Pin<Box<dyn Future<Output = Response> + Send>>),
     /// Close the connection, after the responses to earlier requests have been sent.
     Close,

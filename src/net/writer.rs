@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 use crate::Chunk;
 use crate::connection::Shared;
 use crate::limits::{COPIED_FILE, INLINE_FILE};
-use crate::responses::{Batch, Next, Phase};
+use crate::responses::{Batch, Next};
 use crate::transport::WriteHalf;
 
 /// Maximum number of chunks in one system call.
@@ -149,7 +149,7 @@ impl Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        self.shared.responses.enter(Phase::Closed);
+        self.shared.responses.writer_ended();
         self.write.shutdown(Shutdown::Both);
     }
 }
