@@ -55,7 +55,7 @@ pub struct Node {
 pub struct Fetches {
     /// The fetch sessions (KIP-227).
     pub sessions: FetchSessions,
-    /// The alarms of the followers' sessions, by session id.
+    /// The alarms of the sessions, by session id.
     pub alarms: Sharded<Mutex<BTreeMap<i32, Arc<Alarm>>>>,
     /// The limit on fetches that are parked while they wait for records.
     pub delayed_limit: DelayedFetchLimit,

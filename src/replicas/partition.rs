@@ -67,7 +67,9 @@ pub struct Partition {
     /// Fetches of followers, parked until enough records are appended, committed or not.
     pub follower_fetches: DelayedFetches,
     /// The followers' fetch sessions in which this partition rests.
-    alarms: Alarms,
+    follower_alarms: Alarms,
+    /// The consumers' fetch sessions in which it rests.
+    consumer_alarms: Alarms,
     /// The task that moves this replica to another log directory, parked until records are appended.
     pub log_dir_move: Watchers,
     /// Coordinator writes and acks=all produce requests, parked until the high watermark passes their records or the
@@ -153,7 +155,8 @@ impl Partition {
             consumer_fetches: DelayedFetches::default(),
             share_fetches: Watchers::default(),
             follower_fetches: DelayedFetches::default(),
-            alarms: Alarms::default(),
+            follower_alarms: Alarms::default(),
+            consumer_alarms: Alarms::default(),
             log_dir_move: Watchers::default(),
             delayed_produces: Watchers::default(),
             delayed_deletes: Watchers::default(),
@@ -359,7 +362,7 @@ impl Partition {
         drop(leader);
         self.apply_effects(&log, &effects);
         self.follower_fetches.on_new_records(&log);
-        self.end_rests();
+        self.follower_alarms.ring(self.key());
         self.log_dir_move.wake();
         if !acks_all {
             // Either a handover sees this offset, or the check below sees the handover.
@@ -465,7 +468,8 @@ impl Partition {
     /// Wakes all requests and tasks that are parked on this partition.
     pub fn wake(&self) {
         self.consumer_fetches.wake();
-        self.wake_followers();
+        self.follower_fetches.wake();
+        self.end_rests();
         Watchers::wake_each(&[&self.log_dir_move, &self.delayed_produces, &self.delayed_deletes, &self.share_fetches]);
     }
 
@@ -496,6 +500,7 @@ impl Partition {
         if let Some(high_watermark) = effects.high_watermark {
             log.set_high_watermark(high_watermark);
             self.consumer_fetches.on_new_records(log);
+            self.consumer_alarms.ring(self.key());
             Watchers::wake_each(&[&self.delayed_produces, &self.share_fetches]);
         }
         if effects.start_moved {

@@ -35,6 +35,8 @@ pub const FINAL_EPOCH: i32 = -1;
 pub const INVALID_SESSION_ID: i32 = 0;
 /// The last use of a session is known to within this many milliseconds.
 const TOUCH_MS: i64 = 1_000;
+/// All rests may end at once, so a session with more partitions is always expected to read them all.
+const MAX_SURPRISE: usize = 2_000;
 
 /// A topic as the request identifies it: by id since Fetch v13, by name in older versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -97,7 +99,7 @@ pub struct FetchContext {
 enum Kind {
     Sessionless,
     Full { uses_topic_ids: bool, from_follower: bool },
-    Incremental { session_id: i32, next_epoch: i32 },
+    Incremental { session_id: i32, next_epoch: i32, from_follower: bool },
 }
 
 impl FetchContext {
@@ -190,9 +192,13 @@ impl FetchSessions {
         self.index.get(id).is_some()
     }
 
-    /// Returns the number of partitions in a session, or 0 if it does not exist.
-    pub fn size_of(&self, id: i32) -> usize {
-        self.index.get(id).map_or(0, |shared| shared.size())
+    /// Returns how many partitions the next fetch of a session is expected to read, or 0 if it does not exist.
+    pub fn expected_reads(&self, id: i32) -> usize {
+        match self.index.get(id) {
+            Some(shared) if shared.size() <= MAX_SURPRISE => shared.last_read(),
+            Some(shared) => shared.size(),
+            None => 0,
+        }
     }
 
     /// Returns the number of partitions in all sessions.
@@ -247,7 +253,7 @@ impl FetchSessions {
             return Ok(FetchContext { kind: Kind::Sessionless, partitions });
         }
         session.epoch = next_epoch(epoch);
-        let kind = Kind::Incremental { session_id, next_epoch: session.epoch };
+        let kind = Kind::Incremental { session_id, next_epoch: session.epoch, from_follower };
         let (partitions, size) = (session.partitions(), session.len());
         drop(session);
         if size != shared.size() || now.ms_since(shared.last_used()).abs() >= TOUCH_MS {
@@ -297,10 +303,11 @@ impl FetchSessions {
                 }
                 SessionResponse { error: ErrorCode::None, session_id, include: all() }
             }
-            Kind::Incremental { session_id, next_epoch } => match self.get(session_id) {
+            Kind::Incremental { session_id, next_epoch, .. } => match self.get(session_id) {
                 // The session was evicted while the fetch was parked: include all partitions.
                 None => SessionResponse { error: ErrorCode::None, session_id, include: all() },
                 Some(session) => {
+                    session.note_read(statuses.len());
                     let mut session = session.lock();
                     let (error, include) = if session.epoch != next_epoch {
                         (ErrorCode::InvalidFetchSessionEpoch, vec![false; statuses.len()])
@@ -321,7 +328,7 @@ impl FetchSessions {
     pub fn finish_throttled(&self, context: &FetchContext) -> SessionResponse {
         let (error, session_id) = match context.kind {
             Kind::Sessionless | Kind::Full { .. } => (ErrorCode::None, INVALID_SESSION_ID),
-            Kind::Incremental { session_id, next_epoch } => match self.get(session_id) {
+            Kind::Incremental { session_id, next_epoch, .. } => match self.get(session_id) {
                 Some(session) if session.lock().epoch != next_epoch => {
                     (ErrorCode::InvalidFetchSessionEpoch, session_id)
                 }

@@ -134,7 +134,7 @@ metrics! {
     Counter FAILED_PRODUCE_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=FailedProduceRequestsPerSec"
         "Produce requests that failed with an unexpected error, counted once per failed partition.";
     Counter FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=TotalFetchRequestsPerSec"
-        "Fetch requests from clients and followers, counted once per partition that is read. Followers skip idle ones.";
+        "Fetch requests from clients and followers, counted once per partition that is read. Sessions skip idle ones.";
     Counter FAILED_FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=FailedFetchRequestsPerSec"
         "Fetch requests that failed with an unexpected error, counted once per failed partition.";
     Counter REPLICATION_BYTES_IN "kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesInPerSec"

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use client::ChannelBuilder;
 use client::protocol::{joined, string, topic_name};
 use config::NodeConfig;
+use host::net::Stream;
 use host::simulation::{DiskFaults, Machine, World};
 use host::system::PerProcess;
 use kafka_protocol::messages::create_topics_request::{
@@ -125,6 +126,20 @@ impl Lab {
         self.world.run_until(3 * SECOND, || pending.lock().is_some());
         assert_eq!(self.world.panics(), [""; 0]);
         pending.lock().take().unwrap_or_else(|| panic!("node {id} does not respond to API {}", R::KEY))
+    }
+
+    /// Returns the response of a node's HTTP server, which must listen on port 9404.
+    pub fn http(&self, id: i32, request: &'static [u8]) -> String {
+        let asking = async move {
+            let stream = Stream::connect(([127, 0, 0, 1], 9404).into(), Default::default()).await.unwrap();
+            let (mut read, write) = stream.split();
+            let requests = client::RequestSender::new(write);
+            requests.send(request).await.unwrap();
+            let mut response = Vec::new();
+            while read.read(&mut response).await.unwrap() > 0 {}
+            String::from_utf8(response).unwrap()
+        };
+        self.world.run(self.node(id), 5 * SECOND, asking).unwrap()
     }
 
     /// Lets time pass until `holds` returns true.

@@ -2,6 +2,7 @@
 
 mod authentication;
 mod bad_sectors;
+mod batch_costs;
 mod careless_clients;
 mod client_quotas;
 mod cluster;

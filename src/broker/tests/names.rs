@@ -1,6 +1,5 @@
 //! Clusters whose DNS is slow, fails, or gives out old addresses.
 
-use host::net::Stream;
 use host::simulation::{DnsFaults, Machine};
 use host::troubles::Trouble;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
@@ -54,16 +53,7 @@ impl Lab {
     }
 
     fn is_ok(&self, id: i32, request: &'static [u8]) -> bool {
-        let asking = async move {
-            let stream = Stream::connect(([127, 0, 0, 1], 9404).into(), Default::default()).await.unwrap();
-            let (mut read, write) = stream.split();
-            let requests = client::RequestSender::new(write);
-            requests.send(request).await.unwrap();
-            let mut response = Vec::new();
-            while read.read(&mut response).await.unwrap() > 0 {}
-            response.starts_with(b"HTTP/1.0 200")
-        };
-        self.world.run(self.node(id), 5 * SECOND, asking).unwrap()
+        self.http(id, request).starts_with("HTTP/1.0 200")
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 
+pub use self::wait::Parked;
 use crate::purgatory::FetchIsolation;
 use crate::read::{Pending, Purpose, ReadFailure, Records};
 use crate::replica_selector::ClientRack;
@@ -137,6 +138,10 @@ impl FetchResult {
     /// Returns true if the only records that the response could have are still being read from remote storage.
     fn has_only_pending(&self) -> bool {
         self.bytes == 0 && self.waits_for(Pending::Remote)
+    }
+
+    fn has_found_nothing(&self) -> bool {
+        self.partitions.iter().all(|read| matches!(read, Ok(PartitionRead { found: Found::Nothing, .. })))
     }
 
     fn waits_for(&self, pending: Pending) -> bool {

@@ -113,7 +113,7 @@ async fn a_producer_and_a_consumer_wait_for_the_follower() {
     let (from_start, params) = (at(&partition, 0), params(CONSUMER));
     let delayed = vec![DelayedProduce::new((), partition.clone(), &append)];
     let mut producing = pin!(wait_for_isr(delayed, LONG, |(), error| panic!("{error}")));
-    let mut consuming = pin!(broker.replicas.read_when_ready(&from_start, &params, || false));
+    let mut consuming = pin!(broker.replicas.read_when_ready(&from_start, &params, None, || false));
     assert!(matches!(broker.read(&partition, 0, FOLLOWER), Ok(Found::Batches { .. })));
     tokio::select! {
         biased;

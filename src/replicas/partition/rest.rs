@@ -1,4 +1,4 @@
-//! Lets the fetches of a follower leave out a partition in which it has nothing to learn.
+//! Lets the fetches of a follower or a consumer leave out a partition in which it has nothing to learn.
 
 use std::sync::Arc;
 
@@ -12,8 +12,14 @@ use crate::purgatory::Alarm;
 impl Partition {
     /// Returns true if the follower is in sync, has all records, and knows that they are committed. It then counts as
     /// having fetched, and `alarm` rings at the next append or change of the metadata.
-    pub fn begin_rest(&self, follower: NodeId, broker_epoch: BrokerEpoch, quiet: &Quiet, alarm: &Arc<Alarm>) -> bool {
-        self.alarms.set(alarm);
+    pub fn begin_follower_rest(
+        &self,
+        follower: NodeId,
+        broker_epoch: BrokerEpoch,
+        quiet: &Quiet,
+        alarm: &Arc<Alarm>,
+    ) -> bool {
+        self.follower_alarms.set(alarm);
         let (log, fetch_offset) = (self.log(), quiet.fetch.fetch_offset);
         let knows_all = [log.end_offset(), log.high_watermark(), quiet.high_watermark] == [fetch_offset; 3]
             && log.start_offset() == quiet.log_start_offset;
@@ -40,14 +46,28 @@ impl Partition {
         matches!(repeated, Some(Ok(_)))
     }
 
-    /// Has the followers' fetches read this partition again.
+    /// Returns true if a consumer has all committed records of this leader, and knows that. `alarm` then rings when more
+    /// are committed, or the metadata changes.
+    pub fn begin_consumer_rest(&self, quiet: &Quiet, alarm: &Arc<Alarm>) -> bool {
+        self.consumer_alarms.set(alarm);
+        let log = self.log();
+        let is_at_end = [log.high_watermark(), quiet.high_watermark] == [quiet.fetch.fetch_offset; 2];
+        let claimed_epoch = quiet.fetch.leader_epoch.map_or(-1, |epoch| epoch.0);
+        is_at_end
+            && log.start_offset() == quiet.log_start_offset
+            && !log.is_offline()
+            && self.check_leads(claimed_epoch).is_ok()
+    }
+
+    /// Has all fetches read this partition again.
     pub(crate) fn end_rests(&self) {
-        self.alarms.ring(self.key());
+        self.follower_alarms.ring(self.key());
+        self.consumer_alarms.ring(self.key());
     }
 
     /// Wakes the parked fetches of all followers, also those in which this partition rests.
     pub fn wake_followers(&self) {
         self.follower_fetches.wake();
-        self.end_rests();
+        self.follower_alarms.ring(self.key());
     }
 }

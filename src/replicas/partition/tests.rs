@@ -196,7 +196,19 @@ impl Case {
 
     /// Lets the partition rest for broker 2, which fetches from `offset` and was told this high watermark.
     fn rest(&self, offset: i64, high_watermark: i64) -> Option<Arc<Alarm>> {
-        let quiet = Quiet {
+        let alarm = Arc::default();
+        let quiet = self.quiet(offset, high_watermark);
+        self.partition.begin_follower_rest(NodeId(2), BrokerEpoch(-1), &quiet, &alarm).then_some(alarm)
+    }
+
+    /// As [`Case::rest`], for a consumer.
+    fn consumer_rest(&self, offset: i64, high_watermark: i64) -> Option<Arc<Alarm>> {
+        let alarm = Arc::default();
+        self.partition.begin_consumer_rest(&self.quiet(offset, high_watermark), &alarm).then_some(alarm)
+    }
+
+    fn quiet(&self, offset: i64, high_watermark: i64) -> Quiet {
+        Quiet {
             key: PartitionKey { topic: TopicKey::Id(self.partition.topic_id), partition: PartitionIndex(0) },
             fetch: SessionPartition {
                 fetch_offset: Offset(offset),
@@ -207,9 +219,25 @@ impl Case {
             },
             high_watermark: Offset(high_watermark),
             log_start_offset: Offset(0),
-        };
-        Some(Arc::default()).filter(|alarm| self.partition.begin_rest(NodeId(2), BrokerEpoch(-1), &quiet, alarm))
+        }
     }
+}
+
+#[test]
+fn a_commit_and_a_new_leader_end_the_rest_of_a_consumer() {
+    let case = Case::with_follower_in_sync();
+    let alarm = case.consumer_rest(0, 0).unwrap();
+    case.append();
+    assert_eq!(alarm.take(), [], "the record is not committed");
+    case.fetch(1).unwrap();
+    assert_eq!(alarm.take(), [case.partition.key()]);
+    assert!(case.consumer_rest(0, 1).is_none(), "the consumer lacks a record");
+    assert!(case.consumer_rest(1, 0).is_none(), "the consumer lacks the high watermark");
+
+    let alarm = case.consumer_rest(1, 1).unwrap();
+    case.partition.become_follower(LeaderEpoch(4));
+    assert_eq!(alarm.take(), [case.partition.key()]);
+    assert!(case.consumer_rest(1, 1).is_none());
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Tells a follower's fetch session which of its resting partitions have changed.
+//! Tells a fetch session which of its resting partitions have changed.
 
 use std::sync::{Arc, Weak};
 

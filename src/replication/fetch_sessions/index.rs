@@ -32,6 +32,7 @@ struct Shard(RwLock<BTreeMap<i32, Arc<SharedSession>>>);
 pub(super) struct SharedSession {
     session: Mutex<FetchSession>,
     size: AtomicUsize,
+    last_read: AtomicUsize,
     last_used: AtomicI64,
 }
 
@@ -59,7 +60,8 @@ impl Index {
 
     /// Adds a session. Its partitions count from its first [use](Index::note_use) on.
     pub(super) fn insert(&self, id: i32, session: FetchSession, now: Timestamp) -> Arc<SharedSession> {
-        let shared = SharedSession { session: Mutex::new(session), size: 0.into(), last_used: now.0.into() };
+        let last_read = session.len().into();
+        let shared = SharedSession { session: Mutex::new(session), size: 0.into(), last_read, last_used: now.0.into() };
         let shared = Arc::new(shared);
         self.shard(id).0.write().insert(id, shared.clone());
         shared
@@ -91,6 +93,15 @@ impl SharedSession {
     /// Returns the number of partitions at the last use.
     pub(super) fn size(&self) -> usize {
         self.size.load(Relaxed)
+    }
+
+    /// Returns the number of partitions that the last fetch has read.
+    pub(super) fn last_read(&self) -> usize {
+        self.last_read.load(Relaxed)
+    }
+
+    pub(super) fn note_read(&self, partitions: usize) {
+        self.last_read.store(partitions, Relaxed);
     }
 
     pub(super) fn last_used(&self) -> Timestamp {

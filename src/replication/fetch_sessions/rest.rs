@@ -5,7 +5,7 @@ use model::{Offset, Timestamp};
 
 use super::{FetchContext, FetchSessions, Kind, PartitionKey, SessionPartition};
 
-/// A partition that was in none of the last requests and responses of its session.
+/// A partition that was not in the last response of its session, nor in the request since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quiet {
     /// The partition.
@@ -21,7 +21,8 @@ pub struct Quiet {
 impl FetchSessions {
     /// Updates the partitions of an incremental fetch. Those that have `changed`, and those whose rest is over at
     /// `now`, are added. Then each quiet one is left out until the time that `rest_until` returns, if it returns one.
-    /// The caller must watch such a partition, and pass it as `changed`.
+    /// The caller must watch such a partition, and pass it as `changed`. A consumer's partition is read between two
+    /// rests, which shows it what the caller does not watch.
     pub fn rest(
         &self,
         context: &mut FetchContext,
@@ -29,12 +30,12 @@ impl FetchSessions {
         now: Timestamp,
         mut rest_until: impl FnMut(&Quiet) -> Option<Timestamp>,
     ) {
-        let Kind::Incremental { session_id, next_epoch } = context.kind else { return };
+        let Kind::Incremental { session_id, next_epoch, from_follower } = context.kind else { return };
         let Some(session) = self.get(session_id) else { return };
         let quiet = {
             let mut session = session.lock();
             session.rouse(changed);
-            session.end_rests(now);
+            session.end_rests(now, !from_follower);
             session.quiet()
         };
         let rests: Vec<_> = quiet.iter().filter_map(|quiet| Some((&quiet.key, rest_until(quiet)?))).collect();

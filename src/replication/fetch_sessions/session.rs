@@ -7,9 +7,6 @@ use model::{ErrorCode, Offset, Timestamp, TopicId, TopicName};
 
 use super::{INITIAL_EPOCH, PartitionKey, PartitionStatus, Quiet, SessionPartition, TopicKey, next_epoch};
 
-/// A partition is quiet when it was in none of this many requests and responses.
-const QUIET_FETCHES: u8 = 3;
-
 /// A fetch session. A partition that returned records moves to the end of the read order, so that the response size
 /// limit does not starve the other partitions.
 #[derive(Clone, Debug)]
@@ -36,8 +33,8 @@ struct CachedPartition {
     high_watermark: Offset,
     /// The log start offset in the last response, or -1.
     log_start_offset: Offset,
-    /// The number of fetches since it was last in a request or a response.
-    quiet_fetches: u8,
+    /// True if the last fetch has read it, and has found nothing to tell.
+    is_quiet: bool,
 }
 
 impl CachedPartition {
@@ -105,7 +102,7 @@ impl FetchSession {
                         cached.high_watermark = Offset::NONE;
                     }
                     cached.fetch = *fetch;
-                    cached.quiet_fetches = 0;
+                    cached.is_quiet = false;
                 }
                 None => self.push_back(CachedPartition {
                     key: key.clone(),
@@ -113,7 +110,7 @@ impl FetchSession {
                     name: None,
                     high_watermark: Offset::NONE,
                     log_start_offset: Offset::NONE,
-                    quiet_fetches: 0,
+                    is_quiet: false,
                 }),
             }
         }
@@ -157,7 +154,7 @@ impl FetchSession {
             || status.diverging
             || failed;
         cached.note_sent(status);
-        cached.quiet_fetches = if must { 0 } else { cached.quiet_fetches.saturating_add(1) };
+        cached.is_quiet = !must;
         if status.has_records
             && let Some(cached) = self.by_position.remove(&position)
         {
@@ -168,7 +165,7 @@ impl FetchSession {
 
     /// Returns the partitions that could rest. The first one never does: a fetch without partitions does not wait.
     pub(super) fn quiet(&self) -> Vec<Quiet> {
-        let quiet = self.by_position.values().skip(1).filter(|cached| cached.quiet_fetches >= QUIET_FETCHES);
+        let quiet = self.by_position.values().skip(1).filter(|cached| cached.is_quiet);
         let describe = |cached: &CachedPartition| Quiet {
             key: cached.key.clone(),
             fetch: cached.fetch,
@@ -194,18 +191,22 @@ impl FetchSession {
             let resting = self.position_of.get(key).and_then(|at| self.resting.remove_entry(at));
             if let Some((position, (cached, until))) = resting {
                 self.rest_ends.remove(&(until, position));
-                self.by_position.insert(position, CachedPartition { quiet_fetches: 0, ..cached });
+                self.by_position.insert(position, CachedPartition { is_quiet: false, ..cached });
             }
         }
     }
 
-    /// Ends the rests that are over at `now`, and another one if all partitions rest.
-    pub(super) fn end_rests(&mut self, now: Timestamp) {
+    /// Ends the rests that are over at `now`, and another one if all partitions rest. With `must_read`, these partitions
+    /// are read before they can rest again.
+    pub(super) fn end_rests(&mut self, now: Timestamp, must_read: bool) {
         while let Some(&(until, position)) = self.rest_ends.first()
             && (until <= now || self.by_position.is_empty())
         {
             self.rest_ends.pop_first();
-            self.by_position.extend(self.resting.remove(&position).map(|(cached, _)| (position, cached)));
+            if let Some((mut cached, _)) = self.resting.remove(&position) {
+                cached.is_quiet = !must_read;
+                self.by_position.insert(position, cached);
+            }
         }
     }
 

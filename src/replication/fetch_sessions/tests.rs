@@ -59,7 +59,7 @@ fn with_session() -> FetchSessions {
 fn a_fetch_in_a_session_does_not_need_the_lock_of_the_cache() {
     let sessions = with_session();
     let _locked = sessions.cache.lock();
-    assert_eq!(sessions.size_of(7), 3);
+    assert_eq!(sessions.partitions(), 3);
     let mut context = sessions.begin(request(7, 1, &[(1, 6)], &[]), NOW.plus_ms(TOUCH_MS - 1)).unwrap();
     sessions.rest(&mut context, &[], NOW, |_| None);
     sessions.resolve_names(7, |_| None);
@@ -298,11 +298,12 @@ fn fetch_with_rests(sessions: &FetchSessions, request: SessionRequest, changed: 
 
 fn with_resting_partitions() -> FetchSessions {
     let sessions = with_session();
-    for epoch in 1..=3 {
-        assert_eq!(fetch_with_rests(&sessions, request(7, epoch, &[], &[]), &[], 0), [0, 1, 2]);
+    assert_eq!(fetch_with_rests(&sessions, request(7, 1, &[], &[]), &[], 0), [0, 1, 2]);
+    assert_eq!(sessions.expected_reads(7), 3);
+    for epoch in 2..=4 {
+        assert_eq!(fetch_with_rests(&sessions, request(7, epoch, &[], &[]), &[], 0), [0]);
     }
-    assert_eq!(fetch_with_rests(&sessions, request(7, 4, &[], &[]), &[], 0), [0]);
-    assert_eq!(sessions.size_of(7), 3);
+    assert_eq!((sessions.partitions(), sessions.expected_reads(7)), (3, 1));
     sessions
 }
 
@@ -322,5 +323,15 @@ fn a_fetch_keeps_one_partition_and_no_forgotten_one() {
     let sessions = with_resting_partitions();
     assert_eq!(fetch_with_rests(&sessions, request(7, 5, &[], &[0, 1]), &[1], 0), [2]);
     assert_eq!(fetch_with_rests(&sessions, request(7, 6, &[], &[]), &[], 100), [2]);
-    assert_eq!(sessions.size_of(7), 1);
+    assert_eq!(sessions.partitions(), 1);
+}
+
+#[test]
+fn only_a_consumer_reads_a_partition_between_two_rests() {
+    for (from_follower, expected) in [(false, &[0, 1, 2][..]), (true, &[0])] {
+        let sessions = with_resting_partitions();
+        let mut context = sessions.begin(SessionRequest { from_follower, ..request(7, 5, &[], &[]) }, NOW).unwrap();
+        sessions.rest(&mut context, &[], Timestamp(100), |_| Some(Timestamp(200)));
+        assert_eq!(Vec::from_iter(to_read(&context).into_iter().map(|(index, _)| index)), expected);
+    }
 }

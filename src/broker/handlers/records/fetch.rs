@@ -37,7 +37,7 @@ impl Handle<FetchRequest> for Node {
         if is_follower {
             self.replicas.partitions.room.note_fetch(NodeId(replica_of(&request)), &request.unknown_tagged_fields);
         }
-        let is_long = !is_follower && self.fetches.sessions.size_of(request.session_id) > LONG_REQUEST_ENTRIES;
+        let is_long = !is_follower && self.fetches.sessions.expected_reads(request.session_id) > LONG_REQUEST_ENTRIES;
         if !is_long {
             return self.fetch(context, request);
         }
@@ -107,9 +107,9 @@ impl Node {
                     return HandlerResponse::Chunks(fetch::encode(context, response));
                 }
             };
-        let alarm = self.alarm_of(&session, &params);
+        let alarm = self.alarm_of(context, &session);
         if let Some(alarm) = &alarm {
-            self.update_rests(context, &mut session, params.reader, alarm);
+            self.update_rests(context, &mut session, &params, alarm);
         }
         let mut partitions = self.partitions_to_read(context, &session, &params);
         self.resolve_topic_names(session.session_id());
@@ -119,7 +119,7 @@ impl Node {
                 .filter_map(|partition| self.replicas.partitions.get(partition.topic, partition.index));
             hosted_partitions.for_each(|partition| partition.wake_followers());
         }
-        let mut fetched = self.replicas.read_now(&partitions, &params);
+        let (mut fetched, parked) = self.replicas.read_or_park(&partitions, &params);
         self.replace_stale_topic_ids(&session, &mut fetched);
         if fetched.is_enough(&params) {
             return self.fetch_response(context, &session, &partitions, &params, fetched);
@@ -137,7 +137,8 @@ impl Node {
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let context = context.clone();
         HandlerResponse::Later(Box::pin(async move {
-            let mut fetched = node.wait_for_records(&context, (&mut session, &mut partitions), &params, alarm).await;
+            let waiting = node.wait_for_records(&context, (&mut session, &mut partitions), &params, parked, alarm);
+            let mut fetched = waiting.await;
             drop(permit);
             // At this point, UNKNOWN_TOPIC_ID means that the topic was deleted while the fetch was parked. Report
             // UNKNOWN_TOPIC_OR_PARTITION instead.
@@ -258,7 +259,9 @@ impl Node {
         let statuses: Vec<_> = keys.clone().cloned().zip(partitions.iter().map(status_of)).collect();
         let random_id = || i32::from_be_bytes(host::random::bytes()) & i32::MAX;
         let response = self.fetches.sessions.finish(session, &statuses, host::clock::now(), random_id);
-        self.resolve_topic_names(response.session_id);
+        if !session.is_incremental() {
+            self.resolve_topic_names(response.session_id);
+        }
         let published = self.published();
         let mut topics: Vec<fetch::Topic<FileSlice>> = Vec::new();
         let mut last_topic: Option<&TopicKey> = None;

@@ -1,5 +1,6 @@
 //! Waits for `fetch.min.bytes` (`ReplicaManager.fetchMessages`, `DelayedFetch`).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock::{Instant, monotonic};
@@ -14,18 +15,30 @@ const DISK_RETRY: Duration = Duration::from_millis(10);
 /// The longest wait of a fetch with unavailable records. A failure of remote storage is forgotten after a second.
 const UNAVAILABLE_WAIT_MS: u64 = 500;
 
+/// A fetch that has been parked on its partitions since before it read them, so any later change wakes it.
+pub struct Parked(Arc<DelayedFetch>);
+
 impl ReplicaManager {
-    /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. `is_replaced` returns true if the fetch is
-    /// from a follower that has since opened a new fetch session. Such a follower will ignore this response, so the
-    /// wait ends with an empty result.
-    pub async fn read_when_ready(
-        &self,
-        requested: &[FetchPartition],
-        params: &FetchParams,
-        is_replaced: impl Fn() -> bool + Sync,
-    ) -> FetchResult {
-        let started = monotonic();
-        let mut deadline = started.plus_ms(params.max_wait_ms);
+    /// Reads the partitions without waiting. A fetch that will probably have to wait is parked first, which saves
+    /// [`ReplicaManager::read_when_ready`] a second read.
+    pub fn read_or_park(&self, requested: &[FetchPartition], params: &FetchParams) -> (FetchResult, Option<Parked>) {
+        let is_at_end = |requested: &FetchPartition| {
+            let partition = self.partitions.get(requested.topic, requested.index);
+            partition.is_some_and(|it| params.isolation().end_offset(&it.log()) == requested.fetch_offset)
+        };
+        if params.max_wait_ms == 0 || !requested.iter().all(is_at_end) {
+            return (self.read_now(requested, params), None);
+        }
+        let delayed = self.park(requested, params);
+        let result = self.read_all(requested, params, Some(&delayed));
+        if !result.has_found_nothing() {
+            return (result, None);
+        }
+        delayed.set_missing(params.min_bytes);
+        (result, Some(Parked(delayed)))
+    }
+
+    fn park(&self, requested: &[FetchPartition], params: &FetchParams) -> Arc<DelayedFetch> {
         let delayed = DelayedFetch::new(params.isolation(), requested.len());
         for (at, requested) in requested.iter().enumerate() {
             let Some(partition) = self.partitions.get(requested.topic, requested.index) else { continue };
@@ -34,17 +47,39 @@ impl ReplicaManager {
                 Reader::Follower(..) | Reader::Repairer => partition.follower_fetches.park(&delayed, at),
             }
         }
+        delayed
+    }
+
+    /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. `is_replaced` returns true if the fetch is
+    /// from a follower that has since opened a new fetch session. Such a follower will ignore this response, so the
+    /// wait ends with an empty result.
+    pub async fn read_when_ready(
+        &self,
+        requested: &[FetchPartition],
+        params: &FetchParams,
+        parked: Option<Parked>,
+        is_replaced: impl Fn() -> bool + Sync,
+    ) -> FetchResult {
+        let started = monotonic();
+        let mut deadline = started.plus_ms(params.max_wait_ms);
+        let mut has_just_read = parked.is_some();
+        let delayed = match parked {
+            Some(Parked(delayed)) => delayed,
+            None => self.park(requested, params),
+        };
         loop {
             let read = || {
-                // The fetch must already be parked on its partitions, so that appends wake it. Otherwise it could miss
-                // an append that happens during this read.
-                delayed.begin();
-                let result = self.read_all(requested, params, Some(&delayed));
-                let is_sooner = || self.deadline_after(&result, started, deadline) < deadline;
-                if result.is_enough(params) || result.waits_for(Pending::Disk) || is_sooner() {
-                    return Some(result);
+                if !std::mem::take(&mut has_just_read) {
+                    // The fetch must already be parked on its partitions, so that appends wake it. Otherwise it could
+                    // miss an append that happens during this read.
+                    delayed.begin();
+                    let result = self.read_all(requested, params, Some(&delayed));
+                    let is_sooner = || self.deadline_after(&result, started, deadline) < deadline;
+                    if result.is_enough(params) || result.waits_for(Pending::Disk) || is_sooner() {
+                        return Some(result);
+                    }
+                    delayed.set_missing(params.min_bytes.saturating_sub(result.bytes));
                 }
-                delayed.set_missing(params.min_bytes.saturating_sub(result.bytes));
                 is_replaced().then(FetchResult::default)
             };
             let result = delayed.wait_for(deadline, read).await.unwrap_or_else(|| self.read_now(requested, params));

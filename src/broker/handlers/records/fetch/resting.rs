@@ -1,10 +1,10 @@
-//! Leaves idle partitions out of a follower's fetches. Otherwise each write with acks=all would wait for several reads
-//! of every partition that the two brokers share.
+//! Leaves idle partitions out of the fetches of a session. Otherwise each write with acks=all would wait for several reads
+//! of every partition that two brokers share, and each batch for a consumer would cost as many.
 
 use std::sync::Arc;
 
 use replicas::Alarm;
-use replicas::fetch::{FetchParams, FetchPartition, FetchResult, Reader};
+use replicas::fetch::{FetchParams, FetchPartition, FetchResult, Parked, Reader};
 use replication::fetch_sessions::{FetchContext, PartitionKey, Quiet, TopicKey};
 use wire::Context;
 
@@ -12,21 +12,22 @@ use crate::node::Node;
 
 /// The longest rest. What rings no alarm, such as retention, reaches a follower after this time.
 const MAX_REST_MS: i64 = 5_000;
+/// The same for a consumer, which also learns late that it has lost its right to an idle partition. It is less than a
+/// consumer's usual wait, so one that gets no records at all reads every partition with each fetch.
+const MAX_CONSUMER_REST_MS: i64 = 400;
 
 impl Node {
     /// Returns the alarm of the session, if partitions may rest in it.
-    pub(super) fn alarm_of(&self, session: &FetchContext, params: &FetchParams) -> Option<Arc<Alarm>> {
-        if !session.is_incremental() || !matches!(params.reader, Reader::Follower(..)) {
+    pub(super) fn alarm_of(&self, context: &Context, session: &FetchContext) -> Option<Arc<Alarm>> {
+        if !session.is_incremental() || !context.topics_by_id() {
             return None;
         }
         let id = session.session_id();
-        if let Some(alarm) = self.fetches.alarms.of(&id).lock().get(&id) {
-            return Some(alarm.clone());
+        let mut alarms = self.fetches.alarms.of(&id).lock();
+        if !alarms.contains_key(&id) {
+            alarms.retain(|id, _| self.fetches.sessions.has(*id));
         }
-        for shard in self.fetches.alarms.iter() {
-            shard.lock().retain(|id, _| self.fetches.sessions.has(*id));
-        }
-        Some(self.fetches.alarms.of(&id).lock().entry(id).or_default().clone())
+        Some(alarms.entry(id).or_default().clone())
     }
 
     /// Adds the partitions whose rest has ended to the fetch, and takes out those that can rest.
@@ -34,25 +35,44 @@ impl Node {
         &self,
         context: &Context,
         session: &mut FetchContext,
-        reader: Reader,
+        params: &FetchParams,
         alarm: &Arc<Alarm>,
     ) {
-        let Reader::Follower(follower, broker_epoch) = reader else { return };
         let key = |(topic, partition)| PartitionKey { topic: TopicKey::Id(topic), partition };
         let changed: Vec<_> = alarm.take().into_iter().map(key).collect();
-        // The time of a rest counts as lag, if an append follows.
-        let longest_ms = (self.config().replication.lag_time_max_ms / 6).clamp(2, MAX_REST_MS);
-        let (now, may_replicate) = (host::clock::uptime(), self.security.may_replicate(context));
+        let now = host::clock::uptime();
+        let longest_ms = self.longest_rest_ms(context, params);
         let rest_until = |quiet: &Quiet| {
+            let longest_ms = longest_ms?;
             let TopicKey::Id(topic) = quiet.key.topic else { return None };
-            let partition = self.replicas.partitions.get(topic, quiet.key.partition).filter(|_| may_replicate)?;
+            let partition = self.replicas.partitions.get(topic, quiet.key.partition)?;
+            let has_begun = match params.reader {
+                Reader::Follower(follower, epoch) => partition.begin_follower_rest(follower, epoch, quiet, alarm),
+                Reader::Consumer { .. } | Reader::Repairer => partition.begin_consumer_rest(quiet, alarm),
+            };
             // Rests differ in length, so that no fetch has to look at all partitions.
             let [.., high, low] = *topic.as_bytes();
             let scatter = i64::from(u16::from_be_bytes([high, low])) + i64::from(quiet.key.partition.0) * 7919;
             let early_ms = scatter % (longest_ms / 2);
-            partition.begin_rest(follower, broker_epoch, quiet, alarm).then_some(now.plus_ms(longest_ms - early_ms))
+            has_begun.then_some(now.plus_ms(longest_ms - early_ms))
         };
         self.fetches.sessions.rest(session, &changed, now, rest_until);
+    }
+
+    /// Returns `None` if this fetch begins no rests.
+    fn longest_rest_ms(&self, context: &Context, params: &FetchParams) -> Option<i64> {
+        match params.reader {
+            Reader::Follower(..) if self.security.may_replicate(context) => {
+                // The time of a rest counts as lag, if an append follows.
+                Some((self.config().replication.lag_time_max_ms / 6).clamp(2, MAX_REST_MS))
+            }
+            // A partition that joins a parked fetch makes it read all again, which a wait for many bytes would repeat.
+            // The choice of a closer replica rings no alarm.
+            Reader::Consumer { .. } if params.min_bytes <= 1 && params.client_rack.is_none() => {
+                Some(MAX_CONSUMER_REST_MS)
+            }
+            _ => None,
+        }
     }
 
     /// Waits for `min_bytes`. A resting partition that changes meanwhile joins `session` and `partitions`.
@@ -61,20 +81,24 @@ impl Node {
         context: &Context,
         (session, partitions): (&mut FetchContext, &mut Vec<FetchPartition>),
         params: &FetchParams,
+        mut parked: Option<Parked>,
         alarm: Option<Arc<Alarm>>,
     ) -> FetchResult {
-        let Some(alarm) = alarm else { return self.replicas.read_when_ready(partitions, params, || false).await };
         let (session_id, started) = (session.session_id(), host::clock::monotonic());
-        let is_replaced = || !self.fetches.sessions.has(session_id);
+        let may_be_replaced = session.is_incremental() && matches!(params.reader, Reader::Follower(..));
+        let is_replaced = || may_be_replaced && !self.fetches.sessions.has(session_id);
+        let Some(alarm) = alarm else {
+            return self.replicas.read_when_ready(partitions, params, parked, is_replaced).await;
+        };
         loop {
             let max_wait_ms = params.max_wait_ms.saturating_sub(started.elapsed_ms());
             let params = FetchParams { max_wait_ms, ..params.clone() };
             tokio::select! {
                 biased;
-                fetched = self.replicas.read_when_ready(partitions, &params, is_replaced) => return fetched,
+                fetched = self.replicas.read_when_ready(partitions, &params, parked.take(), is_replaced) => return fetched,
                 () = alarm.rung() => {}
             }
-            self.update_rests(context, session, params.reader, &alarm);
+            self.update_rests(context, session, &params, &alarm);
             *partitions = self.partitions_to_read(context, session, &params);
         }
     }
