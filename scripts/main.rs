@@ -6,6 +6,7 @@ mod artifacts;
 mod cluster;
 mod dist;
 mod fuzz;
+mod hot_code;
 mod judge;
 mod lints;
 mod recording;
@@ -48,6 +49,12 @@ enum Command {
         /// Writes nothing, and fails if a file is stale
         #[arg(long)]
         check: bool,
+    },
+    /// Writes the list of the functions that the linker puts together, from profiles of busy nodes
+    HotCode {
+        /// Files of `perf record`
+        #[arg(required = true)]
+        profiles: Vec<std::path::PathBuf>,
     },
     /// Lints the Python code, the shell scripts, the chart and the workflows
     Lint,
@@ -106,6 +113,7 @@ fn run(command: Command) -> Result<bool> {
         Command::Tidy => tidy::tidy()?.is_green(),
         Command::Schemas { check: true } => schemas::check()?.is_green(),
         Command::Schemas { check: false } => schemas::write().map(|()| true)?,
+        Command::HotCode { profiles } => hot_code::write(&profiles).map(|()| true)?,
         Command::Lint => lints::scripts()?.is_green(),
         Command::Macos => lints::macos()?.is_green(),
         Command::Dist(options) => dist::dist(&options).map(|()| true)?,
