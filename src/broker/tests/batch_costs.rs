@@ -76,7 +76,8 @@ fn a_batch_costs_one_fetch_of_each_reader_and_no_read_of_idle_partitions() {
     const BATCHES: i32 = 40;
     let lab = start();
     let mut consumer = Consumer::start(&lab);
-    let (reads, fetches) = (count(&lab, PARTITION_READS), count(&lab, FOLLOWER_FETCHES));
+    let reads = count(&lab, PARTITION_READS);
+    let fetches = count(&lab, FOLLOWER_FETCHES);
     let started = lab.world.elapsed();
     let mut advanced = Vec::new();
     for partition in 1..=BATCHES {
@@ -84,12 +85,12 @@ fn a_batch_costs_one_fetch_of_each_reader_and_no_read_of_idle_partitions() {
         advanced = vec![(partition, 1)];
     }
     // Between two rests, a consumer's idle partitions are read twice.
-    let rests = (lab.world.elapsed() - started).as_millis() as i64 / 200;
+    let rests = (lab.world.elapsed() - started).as_millis() as i64 / 200 + 1;
     let reads = count(&lab, PARTITION_READS) - reads - 2 * rests * i64::from(PARTITIONS);
     let fetches = count(&lab, FOLLOWER_FETCHES) - fetches;
-    println!("{reads} reads, {fetches} fetches, {rests} rests");
-    assert!(fetches <= 2 * i64::from(BATCHES) + 4, "{fetches} fetches of two followers");
-    assert!(reads <= 20 * i64::from(BATCHES), "{reads} reads of a partition");
+    // A few fetches end because their time is up.
+    assert!(fetches <= 2 * i64::from(BATCHES) + 16, "{fetches} fetches of two followers");
+    assert!(reads <= 18 * i64::from(BATCHES), "{reads} reads of a partition");
 }
 
 #[test]

@@ -310,7 +310,8 @@ impl Reserve {
     #[allow(clippy::disallowed_methods, reason = "the watchdog measures real time, on a thread of its own")]
     fn watch(&self) {
         while !self.stand_ins.is_closed() {
-            let (mut steps, mut was_stuck) = (0, false);
+            let mut steps = 0;
+            let mut was_stuck = false;
             for _ in 0..PERIOD_MS / TICK_MS {
                 thread::sleep(TICK);
                 let (progress, stuck_kinds) = self.tick();

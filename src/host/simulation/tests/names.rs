@@ -92,7 +92,8 @@ fn a_move_is_noticed_and_a_failure_is_no_move() {
 #[test]
 fn a_move_that_another_lookup_finds_ends_the_wait_at_once() {
     let case = Case::new();
-    let (peer, has_ended) = (case.peer, Arc::new(AtomicBool::new(false)));
+    let peer = case.peer;
+    let has_ended = Arc::new(AtomicBool::new(false));
     let ended = has_ended.clone();
     assert_eq!(case.look_up(), Some(Ok(peer)));
     case.node.spawn(async move {
