@@ -129,7 +129,7 @@ pub struct Bench {
     #[arg(long, value_name = "N")]
     pub seconds: Option<u64>,
     /// The records a second of all 50 producers in `steady-keyed`
-    #[arg(long, value_name = "N", default_value_t = 500)]
+    #[arg(long, value_name = "N", default_value_t = 200)]
     pub keyed_rate: u64,
     /// Writes docs/reference/bench.md and the figures of docs/performance.md. Drops the figures of any other build
     #[arg(long)]
