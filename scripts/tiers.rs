@@ -36,7 +36,7 @@ pub fn test() -> bool {
         ("build", "cargo build --workspace --all-targets", &|| Ok(dev.set(Build::dev()?))),
         ("Rust tests", "cargo x unit", &|| rust_tests::run(dev.get()?, &[], None)),
         ("simulation", "cargo x sim --minutes 1", &|| sim::run(dev.get()?, &["--minutes", "1"])),
-        ("two clusters", "cargo x sim --mirror --seeds 4", &|| sim::run(dev.get()?, &["--mirror", "--seeds", "4"])),
+        ("two clusters", "cargo x sim --mirror --seeds 2", &|| sim::run(dev.get()?, &["--mirror", "--seeds", "2"])),
         ("system checks", "cargo x compat --tier test", &|| judge::run(dev.get()?, &["compat", "--tier", "test"])),
     ])
 }

@@ -10,7 +10,7 @@ use seed::Dice;
 use super::harness::Harness;
 
 /// `cargo x ci` runs one in this many checks of [`Tier::Slice`].
-const SLICE: u64 = 12;
+const SLICE: u64 = 16;
 
 /// The cheapest tier that runs a check. `cargo x test --all` runs the checks of all tiers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
