@@ -35,7 +35,7 @@ pub enum Brokers {
 pub static ALL: [Workload; 19] = [
     Workload {
         name: "steady-plain",
-        minutes: 8,
+        minutes: 7,
         brokers: Brokers::Cluster(steady::plain),
         about: "Three nodes have a topic of 48 partitions with three replicas. `kafka-producer-perf-test` sends it\n\
                 5,000 JSON records of about 400 bytes a second, with acks=all and lz4. `kafka-consumer-perf-test`\n\
@@ -44,7 +44,7 @@ pub static ALL: [Workload; 19] = [
     },
     Workload {
         name: "steady-latency",
-        minutes: 5,
+        minutes: 4,
         brokers: Brokers::Cluster(steady::latency),
         about: "The load of `steady-plain` with `linger.ms=0`, from a Java producer and a consumer in one process.\n\
                 Latency is the time from when a record was due to be sent until the consumer has it.",
@@ -58,34 +58,34 @@ pub static ALL: [Workload; 19] = [
     },
     Workload {
         name: "steady-tls",
-        minutes: 8,
+        minutes: 9,
         brokers: Brokers::Own(steady::over_tls),
         about: "The load of `steady-plain` on a new cluster, with TLS for the clients and for replication.",
     },
     Workload {
         name: "tools",
-        minutes: 7,
+        minutes: 12,
         brokers: Brokers::Node(java_tools::at_full_speed),
         about: "Kafka's load generators run at full speed with their default settings, records of 1 KiB, and one\n\
                 partition on one node. Each round starts the tool anew, and the tool limits the rate.",
     },
     Workload {
         name: "load",
-        minutes: 4,
+        minutes: 5,
         brokers: Brokers::Node(load::throughput),
         about: "A client that does no other work writes batches of 64 KiB to 12 partitions on one node, with\n\
                 acks=all and five requests in flight. Then it reads them from the page cache.",
     },
     Workload {
         name: "latency",
-        minutes: 2,
+        minutes: 3,
         brokers: Brokers::Node(load::latency),
         about: "Each millisecond, 20 records of 1 KiB are written to one partition on one node, with acks=all.\n\
                 Latency is the time from when they were due to be sent until the response.",
     },
     Workload {
         name: "beside",
-        minutes: 4,
+        minutes: 5,
         brokers: Brokers::Node(beside::busy_disk),
         about: "The writes of `latency`, while another client reads from the disk, or floods it with writes.",
     },
@@ -97,7 +97,7 @@ pub static ALL: [Workload; 19] = [
     },
     Workload {
         name: "sustained",
-        minutes: 2,
+        minutes: 3,
         brokers: Brokers::Node(sustained::with_full_memory),
         about: "The writes of `load`, until they are on the disk, with only 1 GiB left for the page cache. In a\n\
                 virtual machine, the first use of a page can cost more than all else in an append. Only this\n\
@@ -105,7 +105,7 @@ pub static ALL: [Workload; 19] = [
     },
     Workload {
         name: "mirror",
-        minutes: 7,
+        minutes: 11,
         brokers: Brokers::Own(mirror::rounds),
         about: "A node copies from a broker of Kafka. The column *Kafka* is a broker with MirrorMaker 2 of 4.3.1\n\
                 (two tasks, batches of 512 KiB), and has the CPU of both. The backlog builds up while the copying is\n\
@@ -113,7 +113,7 @@ pub static ALL: [Workload; 19] = [
     },
     Workload {
         name: "stall",
-        minutes: 4,
+        minutes: 6,
         brokers: Brokers::Own(stall::rounds),
         about: "One of a node's two disks is frozen. A producer, a consumer and a group member use the other. Four\n\
                 stalled producers leave some of Kafka's eight request threads free; sixteen do not.",
