@@ -6,7 +6,7 @@ x-node: &node
   build:
     context: ..
     dockerfile: docker/Dockerfile
-  image: ottla:0.2.0
+  image: ottla:0.3.0
   stop_grace_period: 60s
 x-format: &format
   <<: *node

@@ -8,7 +8,7 @@ services:
     build:
       context: ..
       dockerfile: docker/Dockerfile
-    image: ottla:0.2.0
+    image: ottla:0.3.0
     command: >-
       serve
       --config=/server.properties
