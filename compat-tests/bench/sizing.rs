@@ -17,6 +17,8 @@ const TOPIC: &str = "sizing";
 const PARTITIONS: i32 = 10;
 /// Number of offsets that each group commits.
 const GROUP_OFFSETS: i32 = 100;
+/// With its budget, a node would throttle the producers and expire their ids.
+const NO_BUDGET: (&str, &str) = ("ottla.producer.ids.budget", "0");
 
 /// Adds this many items to a node. Returns the connections that must stay open.
 type Add = fn(&Running, usize) -> Result<Vec<Connection>>;
@@ -37,7 +39,7 @@ pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut She
     for _ in 0..plan.rounds {
         for contender in contenders.iter().copied().filter(|it| *it != Contender::Kafka) {
             for (item, count, add, aim) in ITEMS {
-                let node = Site::new(contender, dir, &[])?.start()?;
+                let node = Site::new(contender, dir, &[NO_BUDGET])?.start()?;
                 let bytes = cost(&node, count, add).with_context(|| format!("{}: {item}", contender.text()))?;
                 sheet.add(&format!("memory of {item}, among {count}"), Unit::Bytes, Aim::Under(aim), contender, bytes);
                 node.kill();
