@@ -120,33 +120,33 @@ pub static ALL: [Workload; 19] = [
     },
     Workload {
         name: "start",
-        minutes: 2,
+        minutes: 3,
         brokers: Brokers::Own(start::rounds),
         about: "One node starts on an empty directory, and then twice with 200 partitions, until each of them is\n\
                 served.",
     },
     Workload {
         name: "wide",
-        minutes: 4,
+        minutes: 6,
         brokers: Brokers::Own(wide::rounds),
         about: "In a new cluster of three nodes, the one with the active controller gets SIGKILL, and is started\n\
                 again.",
     },
     Workload {
         name: "hung",
-        minutes: 5,
+        minutes: 8,
         brokers: Brokers::Own(hung::rounds),
         about: "In a new cluster of three nodes, one gets SIGSTOP. The client retries at the other two every 100 ms.",
     },
     Workload {
         name: "connections",
-        minutes: 1,
+        minutes: 2,
         brokers: Brokers::Own(connections::rounds),
         about: "Each connection to a new node writes one record and stays open.",
     },
     Workload {
         name: "sizing",
-        minutes: 1,
+        minutes: 4,
         brokers: Brokers::Own(sizing::rounds),
         about: "What one more item adds to the memory of a node. Kafka is left out: the size of its process shows\n\
                 what its garbage collector does.",
