@@ -80,10 +80,15 @@ impl Shape {
         // A batch has a little more than 120,000 bytes, and up to one transaction marker follows it.
         let most = ((self.local + self.segment) / 120_000 + 1).cast_signed() * (RECORDS + 1);
         let end = history.end();
-        history.leader.call("the old segments are only in the store", |connection, topic| {
-            let local_start = leader::list_offset(connection, topic, EARLIEST_LOCAL)?;
-            ensure!(end - local_start <= most, "offsets {local_start} to {end} are local");
-            Ok(local_start)
-        })
+        let mut local_start = i64::MIN;
+        // Gigabytes can take longer than one wait allows, so each segment that leaves the disk starts a new wait.
+        while local_start < end - most {
+            local_start = history.leader.call("the old segments are only in the store", |connection, topic| {
+                let start = leader::list_offset(connection, topic, EARLIEST_LOCAL)?;
+                ensure!(start > local_start, "offsets {start} to {end} are local");
+                Ok(start)
+            })?;
+        }
+        Ok(local_start)
     }
 }
