@@ -29,7 +29,7 @@ events_logger = "file"
 pub struct Podman {
     folder: PathBuf,
     /// Podman does not clean up after a container if the path of its `runroot` has more than 50 characters.
-    _run_root: tempfile::TempDir,
+    run_root: tempfile::TempDir,
 }
 
 /// A podman process that serves the Docker API. It is stopped when dropped.
@@ -53,7 +53,7 @@ impl Podman {
         let storage = format!("[storage]\ndriver = \"vfs\"\ngraphroot = \"{dir}/images\"\nrunroot = \"{run}\"\n");
         std::fs::write(folder.join("storage.conf"), storage)?;
         std::fs::write(folder.join("containers.conf"), CONFIG)?;
-        Ok(Self { folder: folder.to_owned(), _run_root: run_root })
+        Ok(Self { folder: folder.to_owned(), run_root })
     }
 
     pub fn folder(&self) -> &Path {
@@ -116,7 +116,8 @@ impl Podman {
 
     /// Starts a podman process that serves the Docker API.
     pub fn serve_docker_api(&self) -> Result<DockerApi> {
-        let socket = self.folder.join("docker.sock");
+        // The path of a socket has at most 107 bytes, and that of a check's folder may be longer.
+        let socket = self.run_root.path().join("docker.sock");
         let mut podman = self.environment(Command::new("podman"));
         podman.args(["system", "service", "--time=0"]).arg(format!("unix://{}", socket.display()));
         let process = Process::start(podman, &self.folder.join("docker.log"))?;
