@@ -1,5 +1,7 @@
 //! Runs the tests of kgo, the client package of franz-go. They are compiled into a single Go test program.
 
+mod interrupted;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
@@ -30,6 +32,9 @@ const LOGINS: &[&str] = &["TestSCRAMAuth", "TestSCRAMAuthBadCredentials", "TestO
 
 /// Tests that fail on COORDINATOR_LOAD_IN_PROGRESS, which the first group request to a new cluster can get.
 const NEED_COORDINATORS: &[&str] = &["TestShareGroupOffsetsAdmin"];
+
+/// How often a subtest that a kill has interrupted is run again.
+const MORE_TRIES: usize = 5;
 
 pub struct Kgo;
 
@@ -84,25 +89,62 @@ impl Suite for Kgo {
         if NEED_COORDINATORS.contains(&check_run.check) {
             admin::wait_for_all_coordinators(&mut Connection::open(check_run.address)?)?;
         }
-        let mut command = Command::new(program()?);
-        // Let Go's own timeout expire first, because it prints stack traces that show where the test hangs.
-        let timeout_secs = check_run.limit.saturating_sub(Duration::from_secs(1)).as_secs().max(1);
-        let count = if TWICE.contains(&check_run.check) { "2" } else { "1" };
-        command
-            .args(["-test.run", &format!("^{}$", check_run.check), "-test.v", "-test.count", count])
-            .args(["-test.timeout", &format!("{timeout_secs}s")])
-            .env("KGO_SEEDS", check_run.address)
-            .env("KGO_TEST_RF", check_run.brokers.to_string())
-            .env("KGO_TEST_RECORDS", RECORDS)
-            .env("KGO_LOG_LEVEL", "none");
-        if LOGINS.contains(&check_run.check) {
-            let address = format!("localhost:{}", login_port("kgo"));
-            command.env("KGO_TEST_SCRAM_SEEDS", &address).env("KGO_TEST_SCRAM", "testuser:testpass");
-            command.env("KGO_TEST_OAUTH_SEEDS", &address);
+        let output = run_test(check_run, check_run.check)?;
+        let mut outcome = outcome(&output, check_run.check);
+        let interrupted = interrupted::subtests(&output, check_run.check);
+        if check_run.under_kills && !interrupted.is_empty() {
+            outcome = Some(run_again(check_run, &interrupted)?);
         }
-        let outcome = outcome(&check_run.finish(command)?, check_run.check);
         Ok(outcome.map(|outcome| (check_run.check.to_owned(), outcome)).into_iter().collect())
     }
+}
+
+/// Runs a test or a subtest, and returns the output.
+fn run_test(check_run: &CheckRun<'_>, name: &str) -> Result<String> {
+    let mut command = Command::new(program()?);
+    // Let Go's own timeout expire first, because it prints stack traces that show where the test hangs.
+    let timeout_secs = check_run.limit.saturating_sub(Duration::from_secs(1)).as_secs().max(1);
+    let count = if TWICE.contains(&check_run.check) { "2" } else { "1" };
+    command
+        .args(["-test.run", &interrupted::pattern(name), "-test.v", "-test.count", count])
+        .args(["-test.timeout", &format!("{timeout_secs}s")])
+        .env("KGO_SEEDS", check_run.address)
+        .env("KGO_TEST_RF", check_run.brokers.to_string())
+        .env("KGO_TEST_RECORDS", RECORDS)
+        .env("KGO_LOG_LEVEL", "none");
+    if LOGINS.contains(&check_run.check) {
+        let address = format!("localhost:{}", login_port("kgo"));
+        command.env("KGO_TEST_SCRAM_SEEDS", &address).env("KGO_TEST_SCRAM", "testuser:testpass");
+        command.env("KGO_TEST_OAUTH_SEEDS", &address);
+    }
+    check_run.finish(command)
+}
+
+/// Runs each of these subtests until it passes. Any failure that is not an interruption counts at once.
+fn run_again(check_run: &CheckRun<'_>, subtests: &[&str]) -> Result<Outcome> {
+    for subtest in subtests {
+        if !passes_again(check_run, subtest)? {
+            return Ok(Outcome::Failed);
+        }
+    }
+    Ok(Outcome::Passed)
+}
+
+fn passes_again(check_run: &CheckRun<'_>, subtest: &str) -> Result<bool> {
+    for _ in 0..MORE_TRIES {
+        // The log is appended to, so keep the last one under another name.
+        std::fs::rename(check_run.log(), check_run.log().with_extension("before"))?;
+        let output = run_test(check_run, subtest)?;
+        // The pattern also selects the subtests whose names go on from this one's.
+        let interrupted = interrupted::subtests(&output, check_run.check);
+        if interrupted.is_empty() {
+            return Ok(outcome(&output, subtest) == Some(Outcome::Passed));
+        }
+        if output.contains(&format!("--- PASS: {subtest} ")) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the outcome of one test from the output of `go test -v`. If a subtest was skipped in the last run, the test
