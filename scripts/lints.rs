@@ -87,7 +87,7 @@ pub fn advisories() -> Result<Tally> {
         println!("skipped: the database of advisories at github.com cannot be reached");
         return Ok(Tally { skipped: 1, ..Tally::default() });
     }
-    check(deny(&["check", "--disable-fetch", "advisories"])?)
+    check(deny(&["check", "advisories"])?)
 }
 
 fn check(command: Command) -> Result<Tally> {
