@@ -8,6 +8,7 @@ mod table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -95,6 +96,8 @@ struct CheckRun<'a> {
     brokers: usize,
     /// True if brokers are killed during the check.
     under_kills: bool,
+    /// How often a test has been run again because a kill interrupted it.
+    reruns: AtomicUsize,
 }
 
 /// Returns the checks of one part of `cargo x test --all`.
@@ -184,8 +187,15 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let folder = harness.folder(name)?;
     let check = |target: &Target| {
         let brokers = if suite.needs_cluster() { 3 } else { 1 };
-        let mut check_run =
-            CheckRun { check: check_name, address: &target.address, folder, limit, brokers, under_kills: false };
+        let mut check_run = CheckRun {
+            check: check_name,
+            address: &target.address,
+            folder,
+            limit,
+            brokers,
+            under_kills: false,
+            reruns: AtomicUsize::new(0),
+        };
         let against = harness.options.against;
         let faults = |outcomes: &BTreeMap<String, Outcome>| -> Vec<String> {
             rows.iter()
@@ -221,8 +231,15 @@ fn run_under_kills(harness: &Harness, name: &str) -> Result<String> {
     let folder = harness.folder(name)?;
     let mut nodes = kills::start(harness.options.against, &folder.join("nodes"))?;
     let address = nodes.addresses().join(",");
-    let check_run =
-        CheckRun { check, address: &address, folder, limit: UNDER_KILLS_LIMIT, brokers: 3, under_kills: true };
+    let check_run = CheckRun {
+        check,
+        address: &address,
+        folder,
+        limit: UNDER_KILLS_LIMIT,
+        brokers: 3,
+        under_kills: true,
+        reruns: AtomicUsize::new(0),
+    };
     let (outcomes, kills) = kills::during(&mut nodes, || suite.run(&check_run))?;
     let tests = rows(suite)?.into_iter().filter(|row| suite.check(row.test) == check);
     let failed: Vec<&str> =
@@ -230,7 +247,8 @@ fn run_under_kills(harness: &Harness, name: &str) -> Result<String> {
     if !failed.is_empty() {
         bail!("these tests did not pass: {failed:?}\n{}", check_run.last_output());
     }
-    Ok(format!("brokers were killed {kills} times"))
+    let reruns = check_run.reruns.load(Ordering::Relaxed);
+    Ok(format!("brokers were killed {kills} times; {reruns} interrupted tests were run again"))
 }
 
 /// Deletes the topics whose names contain the name of a test, so that a second try does not find topics left by the

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::OnceLock;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -134,6 +135,7 @@ fn passes_again(check_run: &CheckRun<'_>, subtest: &str) -> Result<bool> {
     for _ in 0..MORE_TRIES {
         // The log is appended to, so keep the last one under another name.
         std::fs::rename(check_run.log(), check_run.log().with_extension("before"))?;
+        check_run.reruns.fetch_add(1, Ordering::Relaxed);
         let output = run_test(check_run, subtest)?;
         // The pattern also selects the subtests whose names go on from this one's.
         let interrupted = interrupted::subtests(&output, check_run.check);

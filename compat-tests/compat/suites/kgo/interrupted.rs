@@ -1,5 +1,5 @@
-//! kgo's ETL tests are not written for brokers that die: they fail at errors that any broker's death can cause. This
-//! tells those failures from the ones that lost or repeated a record.
+//! kgo's ETL tests are not written for brokers that die: a subtest ends at its first error, even one that any broker's
+//! death can cause. Such a try never compares its records and proves nothing, so the subtest must run again to its end.
 
 /// What a client may report when a broker dies. The classic protocol stores a generation only with its assignment, so a
 /// new coordinator does not know a rebalance that was under way.
