@@ -125,7 +125,8 @@ impl Node {
             }
             Kind::Ottla => Command::new(self.program()?),
         };
-        command.args(["format", "-t", &self.layout.cluster_id, "-c"]).arg(self.properties());
+        // An id from ZooKeeper may start with a dash, which Kafka would take for an option.
+        command.args(["format", &format!("--cluster-id={}", self.layout.cluster_id), "-c"]).arg(self.properties());
         command.args(match (self.layout.quorum, &self.layout.initial_controllers) {
             (Quorum::Dynamic, _) => vec!["--standalone"],
             (Quorum::Joining, None) => vec!["--no-initial-controllers"],
