@@ -55,6 +55,8 @@ const VOLATILE: &[(&str, &str)] = &[
     (r"TopicId: [A-Za-z0-9_-]{22}", "TopicId: ID"),
     (r"\b1[78][0-9]{11}\b", "TIME"),
     (r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[.,]\d+", "TIME"),
+    // The progress that ProducerPerformance prints every five seconds.
+    (r"(?m)^\d+ records sent, .* ms max latency\.\n", ""),
     (r"(records sent, ).*", "$1 FIGURES"),
     (
         r"(?m)^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d:\d+, .*?, ([0-9.]+), [0-9.]+, (\d+), [0-9.]+, .*",
