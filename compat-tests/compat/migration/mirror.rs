@@ -1,4 +1,4 @@
-//! Copies a Kafka cluster to Ottla with MirrorMaker 2, configured as in `docs/migrate.md`.
+//! Copies a Kafka cluster to Ottla with MirrorMaker 2, configured as in `docs/mirrormaker.md`.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -78,7 +78,7 @@ fn produce(address: &str, numbers: Range<u32>) -> Result<()> {
 
 /// Starts MirrorMaker with the manual's file, in which only the addresses and the path of the CA are replaced.
 fn start_mirror_maker(dir: &Path, old: &SecureNode, new: &str) -> Result<Process> {
-    let page = std::fs::read_to_string(paths::checkout()?.join("docs/migrate.md"))?;
+    let page = std::fs::read_to_string(paths::checkout()?.join("docs/mirrormaker.md"))?;
     let block = page.split("title=\"mirror.properties\"\n").nth(1).and_then(|rest| rest.split("```").next());
     let text = block
         .context("the manual has no mirror.properties")?
