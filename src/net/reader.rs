@@ -4,7 +4,7 @@
 
 use std::future::poll_fn;
 use std::ops::ControlFlow::{self, Break, Continue};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -314,7 +314,13 @@ impl<S: Service> Reader<S> {
         }
         let len = frame.bytes.len() as u64;
         let started = arrived.map(|_| monotonic());
-        let outcome = self.service.request(&mut self.connection, frame).await;
+        // What is sent before a login may only look like such a request.
+        let may_abandon =
+            self.service.may_abandon(&frame.bytes) && self.service.request_max_bytes(&self.connection).is_none();
+        let outcome = {
+            let request = pin!(self.service.request(&mut self.connection, frame));
+            if may_abandon { unless_client_leaves(&self.shared, &self.read, request).await } else { request.await }
+        };
         let timer = arrived.zip(started).and_then(|(arrived, started)| {
             let slot = self.service.metrics_slot(&self.connection)?;
             Some(Timer::after_handling(slot, arrived, started))
@@ -364,6 +370,25 @@ async fn before_login_deadline<T>(deadline: Option<Instant>, wait: impl Future<O
             result.ok()
         }
     }
+}
+
+/// Awaits a request, or gives it up without a response if the client leaves first. Reading goes on, because writes that
+/// expect no response may follow.
+async fn unless_client_leaves(
+    shared: &Shared,
+    read: &ReadHalf,
+    mut request: Pin<&mut impl Future<Output = RequestOutcome>>,
+) -> RequestOutcome {
+    tokio::select! {
+        biased;
+        outcome = &mut request => return outcome,
+        () = read.closed() => {}
+    }
+    // A server that stops ends the stream itself, and still sends the response.
+    if matches!(shared.responses.phase(), Phase::Stopping | Phase::Draining) {
+        return request.await;
+    }
+    RequestOutcome::Ready(Response::None)
 }
 
 /// Waits until the throttle time is over, the client disconnects, or the server stops.

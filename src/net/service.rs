@@ -35,6 +35,12 @@ pub trait Service: Send + Sync + 'static {
         Caller::Client
     }
 
+    /// Returns true if a request changes nothing and may take long. [`Service::request`] is then dropped if the client
+    /// leaves before it has returned.
+    fn may_abandon(&self, _request: &[u8]) -> bool {
+        false
+    }
+
     /// Returns true if the next request must wait until all earlier ones are answered, because one of their responses
     /// may mute the connection.
     fn expects_throttle(&self, _connection: &Self::Connection) -> bool {

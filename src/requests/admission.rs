@@ -72,6 +72,13 @@ impl Admission {
     }
 }
 
+/// Returns true if a request, with its header, asks for a listing that is of no use once its client has left. Metadata
+/// does not count, because it may create topics.
+pub fn may_abandon(request: &[u8]) -> bool {
+    let api = request.first_chunk().and_then(|key| ApiKey::try_from(i16::from_be_bytes(*key)).ok());
+    api.is_some_and(|api| is_listing(api) || api == ApiKey::OffsetFetch)
+}
+
 /// Returns true if any request of this API may have a long response. The handlers of Metadata and OffsetFetch judge each
 /// request instead ([`wire::Handle::has_long_response`]).
 fn is_listing(api: ApiKey) -> bool {

@@ -64,6 +64,10 @@ impl net::Service for Service {
         }
     }
 
+    fn may_abandon(&self, request: &[u8]) -> bool {
+        requests::admission::may_abandon(request)
+    }
+
     fn expects_throttle(&self, Served { connection, .. }: &Served) -> bool {
         connection.expects_throttle
     }

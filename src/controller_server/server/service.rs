@@ -41,6 +41,10 @@ impl net::Service for ControllerService {
         connection.request_max_bytes()
     }
 
+    fn may_abandon(&self, request: &[u8]) -> bool {
+        requests::admission::may_abandon(request)
+    }
+
     async fn request(&self, connection: &mut Connection, frame: Frame) -> net::RequestOutcome {
         let Frame { mut bytes, permit } = frame;
         if let Some(outcome) = connection.authenticate(&bytes).await {

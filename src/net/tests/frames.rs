@@ -154,6 +154,17 @@ async fn a_disconnect_ends_the_requests_in_flight() {
 }
 
 #[tokio::test]
+async fn a_listing_is_given_up_if_its_client_leaves_and_the_requests_behind_it_are_handled() {
+    let setup = serve(Limits::default());
+    let mut client = setup.client().await;
+    client.raw(&[request(LISTING, &[1]), request(LISTING, &[2]), request(NOTHING, b"")].concat()).await;
+    setup.service.handled(1).await;
+    drop(client);
+    setup.until(|stats| stats.connections == 0).await;
+    assert_eq!(*setup.service.handled.borrow(), 3);
+}
+
+#[tokio::test]
 async fn file_chunks_and_bytes_arrive_in_order() {
     let dir = tempfile::tempdir().unwrap();
     let content: Vec<u8> = (0..2_000_000u32).map(|i| (i ^ i >> 9) as u8).collect();

@@ -183,12 +183,12 @@ async fn at_max_connections_a_client_must_wait_but_a_broker_connection_evicts_a_
 
 #[tokio::test(start_paused = true)]
 async fn stopping_the_server_waits_for_pending_responses_within_the_grace_period() {
-    for answered in [true, false] {
+    for (kind, answered) in [(LATER, true), (LATER, false), (LISTING, true)] {
         let setup = serve(Limits { connections_max_idle_ms: -1, ..Limits::default() });
         let mut idle = setup.client().await;
         assert!(idle.echo(b"").await);
         let mut client = setup.client().await;
-        client.send(LATER, &[1]).await;
+        client.send(kind, &[1]).await;
         setup.service.handled(2).await;
         let service = std::sync::Arc::clone(&setup.service);
         let grace = Duration::from_secs(3_600);
@@ -197,7 +197,7 @@ async fn stopping_the_server_waits_for_pending_responses_within_the_grace_period
         assert_eq!(idle.drain().await, 0, "idle connections should be closed at once");
         if answered {
             service.release(1).await;
-            assert_eq!(client.response().await.unwrap(), [LATER, 1][..]);
+            assert_eq!(client.response().await.unwrap(), [kind, 1][..]);
         }
         assert_eq!(stopping.await.unwrap(), u32::from(!answered));
         assert_eq!(start.elapsed() >= grace, !answered);

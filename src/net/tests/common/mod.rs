@@ -21,6 +21,8 @@ use tokio::sync::{oneshot, watch};
 pub const ECHO: u8 = b'e';
 /// Responds when [`Tester::release`] is called with the request's second byte.
 pub const LATER: u8 = b'l';
+/// As [`LATER`], but later requests wait for it, and it may be abandoned.
+pub const LISTING: u8 = b'i';
 pub const NOTHING: u8 = b'n';
 /// Sends no response, and burns CPU time so that the service falls behind the client.
 pub const WORK: u8 = b'w';
@@ -83,6 +85,10 @@ impl Service for Tester {
         *connection
     }
 
+    fn may_abandon(&self, request: &[u8]) -> bool {
+        request.first() == Some(&LISTING)
+    }
+
     async fn request(&self, connection: &mut Option<i32>, frame: Frame) -> RequestOutcome {
         self.handled.send_modify(|n| *n += 1);
         let bytes = frame.bytes.clone();
@@ -96,6 +102,12 @@ impl Service for Tester {
                     let _ = released.await;
                     response(vec![Chunk::Bytes(bytes)])
                 }))
+            }
+            LISTING => {
+                let (send, released) = oneshot::channel();
+                self.waiting.lock().insert(second, send);
+                let _ = released.await;
+                RequestOutcome::Ready(response(vec![Chunk::Bytes(bytes)]))
             }
             NOTHING => RequestOutcome::Ready(Response::None),
             WORK => {
