@@ -5,6 +5,7 @@ use metadata::{Image, Partition, Record, Topic};
 use model::{ErrorCode, NodeId, PartitionIndex};
 
 use crate::effective_config::ElectionDefaults;
+use crate::message_budget::MessageBudget;
 use crate::partition_change::{BrokerChange, Election, PartitionChange};
 use crate::recovery::{Reports, compares_logs, running};
 use crate::sessions::BrokerSessions;
@@ -57,13 +58,16 @@ impl Controller {
             (index, result)
         };
         let results = match request.partitions {
-            Some(topics) => topics
-                .into_iter()
-                .map(|(topic, indexes)| {
-                    let partitions = indexes.into_iter().map(|index| elect_one(&topic, index)).collect();
-                    ElectionResult { topic, partitions }
-                })
-                .collect(),
+            Some(topics) => {
+                let mut messages = MessageBudget::new();
+                let mut results = Vec::new();
+                for (topic, indexes) in topics {
+                    let elected = indexes.into_iter().map(|index| elect_one(&topic, index));
+                    let partitions = elected.map(|(index, result)| (index, messages.fit(result))).collect();
+                    results.push(ElectionResult { topic, partitions });
+                }
+                results
+            }
             None => image
                 .topics()
                 .map(|topic| {

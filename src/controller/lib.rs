@@ -33,6 +33,7 @@ mod event;
 mod features;
 mod invariants;
 mod isr;
+mod message_budget;
 mod mirrors;
 mod missing_replicas;
 mod partition_cap;

@@ -7,6 +7,7 @@ use metadata::{Image, Partition, Record, Topic};
 use model::{ErrorCode, NodeId, PartitionIndex};
 
 use crate::draft::Draft;
+use crate::message_budget::MessageBudget;
 use crate::partition_change::{Election, PartitionChange};
 use crate::rules::Size;
 use crate::topics::MAX_RECORDS;
@@ -19,6 +20,7 @@ use crate::{
 impl Controller {
     pub(crate) fn alter_reassignments(&mut self, image: &Image, request: AlterReassignments) -> Decision {
         let mut draft = Draft::new(image);
+        let mut messages = MessageBudget::new();
         let mut results = Vec::new();
         for (name, partitions) in request.topics {
             let mut alter = |wanted: &ReassignedPartition| {
@@ -31,7 +33,7 @@ impl Controller {
                 records.extend(record.map(Record::from));
                 Ok(())
             };
-            let partitions = partitions.iter().map(|wanted| (wanted.partition, alter(wanted))).collect();
+            let partitions = partitions.iter().map(|wanted| (wanted.partition, messages.fit(alter(wanted)))).collect();
             results.push(ReassignmentResult { topic: name, partitions });
         }
         Decision::atomic(draft.into_records(), Reply::AlterReassignments(results))

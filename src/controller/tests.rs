@@ -13,6 +13,7 @@ mod features;
 mod golden;
 mod isr;
 mod kit;
+mod message_budget;
 mod mirrors;
 mod missing_replicas;
 mod placement;
