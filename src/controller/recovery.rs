@@ -9,6 +9,7 @@
 //! | [`model::LogSummary`] | which of the reported logs is the most complete |
 //! | [`evidence`] | whether a replica that has not reported could have more |
 //! | [`absentees`] | which replicas may have missed commits under other rules |
+//! | [`last_commits`] | which leader epochs have committed nothing |
 //! | this one | whether to elect now, or to wait |
 //!
 //! The most complete log that was reported is elected if one of these holds:
@@ -23,6 +24,7 @@
 mod absentees;
 mod doubts;
 mod evidence;
+mod last_commits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +35,7 @@ use model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 
 use self::doubts::Deposition;
 use self::evidence::Evidence;
+pub(crate) use self::last_commits::LastCommits;
 use crate::brokers::check_epoch;
 use crate::partition_change::{Election, PartitionChange, is_replica_online};
 use crate::sessions::Elapsed;
@@ -56,6 +59,7 @@ pub(crate) struct Reports {
     unclean_elections: BTreeMap<Key, LeaderEpoch>,
     depositions: BTreeMap<Key, Deposition>,
     pub(crate) absentees: absentees::Absentees,
+    pub(crate) last_commits: LastCommits,
 }
 
 /// The most complete of the replicas that run.
@@ -119,7 +123,10 @@ impl Reports {
         let min_isr = min_isr.min(settled.max(1));
         let deposed = deposition.map(|it| it.leader);
         let absentees = self.absentees.of(key, partition);
-        let evidence = Evidence { partition, min_isr, logs, last_leader, deposed, absentees };
+        // A leader that was deposed lacked committed records, so those of its epoch show nothing.
+        let was_deposed_since = |epoch| self.depositions.get(&key).is_some_and(|it| it.leaderless_epoch > epoch);
+        let last_commit = self.last_commits.of(key).filter(|epoch| !was_deposed_since(*epoch));
+        let evidence = Evidence { partition, min_isr, logs, last_leader, deposed, absentees, last_commit };
 
         let (leader, covers_all) = evidence.most_complete()?;
         let best = evidence.log_of(leader)?;
@@ -144,6 +151,7 @@ impl Reports {
     /// Forgets the elections that are over, and deleted partitions.
     fn forget_outdated(&mut self, image: &Image) {
         self.absentees.forget_returned(image);
+        self.last_commits.forget_deleted(image);
         let epoch_of = |key: &Key| find(image, *key).map(|(_, partition)| partition.leader_epoch);
         self.enough_since.retain(|key, (epoch, _)| epoch_of(key) == Some(*epoch));
         self.required_starts.retain(|key, (epoch, ..)| epoch_of(key) == Some(*epoch));

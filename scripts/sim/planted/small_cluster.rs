@@ -39,6 +39,13 @@ pub const BUGS: &[Bug] = &[
         finder: Finder::Test { package: "controller", filter: "small_cluster::two_kills" },
     },
     Bug {
+        name: "later-epoch-wins-a-fork",
+        file: "src/controller/recovery/evidence.rs",
+        sound: "self.last_commit.unwrap_or(last_led)..=last_led",
+        broken: "(if PLANTED { LeaderEpoch(0) } else { self.last_commit.unwrap_or(last_led) })..=last_led",
+        finder: Finder::Test { package: "controller", filter: "small_cluster::three_kills" },
+    },
+    Bug {
         name: "short-replica-stays-eligible",
         file: "src/controller/recovery/doubts.rs",
         sound: "if !is_trusted ||",

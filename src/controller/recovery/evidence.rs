@@ -24,6 +24,8 @@ pub(super) struct Evidence<'a> {
     pub(super) deposed: Option<NodeId>,
     /// See [`super::absentees`].
     pub(super) absentees: Vec<NodeId>,
+    /// See [`super::last_commits`].
+    pub(super) last_commit: Option<LeaderEpoch>,
 }
 
 impl Evidence<'_> {
@@ -47,6 +49,7 @@ impl Evidence<'_> {
 
     /// Returns a replica that settles a fork in place of a last leader whose log is away or blank. A log that ends with
     /// a record of that leader's epoch is a prefix of its log, so a branch that forks from it was never committed.
+    /// The record of an earlier leader shows as much, if nothing could be committed after its epoch.
     fn witness_of_last_leader(&self) -> Option<NodeId> {
         let last_leaders_log = self.last_leader.and_then(|id| self.log_of(id));
         if last_leaders_log.is_some_and(|log| !log.is_blank()) {
@@ -54,8 +57,9 @@ impl Evidence<'_> {
         }
         // The epoch rose when the partition lost its leader.
         let last_led = LeaderEpoch(self.partition.leader_epoch.0 - 1);
-        let witnesses = self.logs.iter().filter(|(_, log)| log.last_epoch() == Some(last_led));
-        witnesses.max_by_key(|(_, log)| (log.end, log.start)).map(|(id, _)| *id)
+        let epochs = self.last_commit.unwrap_or(last_led)..=last_led;
+        let witnesses = self.logs.iter().filter(|(_, log)| log.last_epoch().is_some_and(|it| epochs.contains(&it)));
+        witnesses.max_by_key(|(_, log)| (log.last_epoch(), log.end, log.start)).map(|(id, _)| *id)
     }
 
     pub(super) fn has_heard_all(&self) -> bool {

@@ -79,6 +79,45 @@ fn a_record_of_the_last_leaders_epoch_settles_a_fork_after_its_disk_is_lost() {
 }
 
 #[test]
+fn a_leader_that_could_commit_nothing_leaves_a_fork_to_the_one_before() {
+    let nothing: fn(&mut Script) = |_| {};
+    let stale_replica_rejoins: fn(&mut Script) = |script| {
+        send_heartbeat(script, 1);
+        alter_isr(script, 3, new_isr(script, &[3, 1]));
+        fence(script, 1);
+    };
+    let lower_minimum: fn(&mut Script) = |script| {
+        for minimum in ["1", "2"] {
+            send(script, "", alter(2, "t", &[("min.insync.replicas", 0, Some(minimum))]));
+        }
+    };
+    for (meanwhile, expected) in [(nothing, 2), (stale_replica_rejoins, -1), (lower_minimum, -1)] {
+        let script = &mut reporting_cluster();
+        // Broker 2 leads in epoch 1. Broker 3 leads in epoch 2, alone in the ISR, and then loses its disk.
+        fence(script, 1);
+        fence(script, 2);
+        meanwhile(script);
+        fence(script, 3);
+        pass_seconds(script, 20, &[]);
+        for (broker, directory) in [(1, 101), (2, 102), (3, 77)] {
+            let features = script.shard.latest().brokers[&NodeId(broker)].features.clone();
+            let log_dirs = vec![id(directory)];
+            send(script, "", Event::RegisterBroker(RegisterBroker { features, log_dirs, ..registration(broker) }));
+        }
+        let stale = LogSummary { end: Offset(6), ..five_records() };
+        let mut later = LogSummary { end: Offset(9), ..five_records() };
+        later.epochs.push((LeaderEpoch(1), Offset(5)));
+        for _ in 0..2 {
+            pass_seconds(script, 20, &[1, 2, 3]);
+            for (broker, log) in (1..).zip([&stale, &later, &LogSummary::default()]) {
+                report_log(script, broker, log.clone());
+            }
+        }
+        assert_eq!(leader(script), expected);
+    }
+}
+
+#[test]
 fn replicas_that_damage_has_emptied_wait_for_the_one_with_the_records() {
     let script = &mut cluster(3);
     send(script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));

@@ -21,6 +21,8 @@ struct Bounds {
     /// False for the feature levels of Apache Kafka 3.9, without eligible leader replicas.
     has_elr: bool,
     is_mirror: bool,
+    /// True if the controller remembers in which leader epoch the partition could last commit.
+    remembers_last_commit: bool,
     /// True if the partition begins with a committed record.
     has_first_record: bool,
     writes: u8,
@@ -39,6 +41,7 @@ struct Bounds {
 const ONE_FAULT: Bounds = Bounds {
     has_elr: true,
     is_mirror: false,
+    remembers_last_commit: false,
     has_first_record: true,
     writes: 1,
     trims: 1,
@@ -79,6 +82,13 @@ fn one_fault_of_a_mirror() {
 #[test]
 fn two_kills_with_forks() {
     check(Bounds { has_first_record: false, writes: 2, exits: &[Exit::Kill], losses: 0, ..TWO_FAULTS });
+}
+
+#[test]
+fn three_kills_with_forks_and_a_lost_disk() {
+    // It takes the third for the branch of the earlier epoch to be the committed one.
+    let forks = Bounds { has_first_record: false, writes: 2, trims: 0, exits: &[Exit::Kill], ..TWO_FAULTS };
+    check(Bounds { faults: 3, remembers_last_commit: true, kinds_of_loss: &[Loss::Wiped], ..forks });
 }
 
 #[test]

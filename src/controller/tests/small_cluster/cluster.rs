@@ -65,7 +65,7 @@ impl Cluster {
     pub(super) fn new(bounds: Bounds) -> Self {
         let mut cluster = Self {
             left: bounds,
-            metadata: Metadata::new(bounds.has_elr),
+            metadata: Metadata::new(bounds),
             brokers: Default::default(),
             leading: None,
             backup: Rc::default(),
@@ -109,6 +109,9 @@ impl Cluster {
         bytes.extend_from_slice(&[partition.leader.0 as u8, partition.recovering as u8, self.has_hidden_loss as u8]);
         bytes.extend_from_slice(&[bits(&partition.isr), bits(&partition.elr), bits(&partition.last_known_elr)]);
         epochs.push(partition.leader_epoch);
+        let last_commit = self.metadata.last_commit();
+        bytes.push(last_commit.is_some() as u8);
+        epochs.extend(last_commit);
         for (offset, epoch) in &self.committed {
             bytes.push(offset.0 as u8);
             epochs.push(*epoch);

@@ -1,7 +1,7 @@
 //! The real controller, as a function from one version of the metadata to the next.
 //!
-//! Each call goes to a controller that has just become active, so its outcome depends on the metadata alone. Many states
-//! of the search share a version, which therefore remembers the outcomes.
+//! Each call goes to a controller that has just become active, so its outcome depends on the metadata alone, and on the
+//! last commit if that is remembered. Many states of the search share a version, which therefore remembers the outcomes.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -10,11 +10,13 @@ use machine::EventContext;
 use metadata::records::{BrokerFeature, PartitionChangeRecord};
 use metadata::{ConfigResource, Image, Partition, Record};
 use mirroring::Mark;
-use model::{BrokerEpoch, LogSummary, NodeId, Offset, PartitionIndex, Timestamp, TopicPartition};
+use model::{BrokerEpoch, LeaderEpoch, LogSummary, NodeId, Offset, PartitionIndex, Timestamp, TopicPartition};
 use replication::leader::{BrokerView, IsrChange};
 
+use super::Bounds;
 use super::cluster::{BROKERS, Id, node};
 use crate::configs::config_record;
+use crate::recovery::LastCommits;
 use crate::tests::kit;
 use crate::*;
 
@@ -63,11 +65,16 @@ pub(super) struct Metadata {
 
 impl Metadata {
     /// Returns a cluster whose first broker leads a new partition, in leader epoch 1. A mirror's source has epoch 0.
-    pub(super) fn new(has_elr: bool) -> Rc<Self> {
-        let script = if has_elr { kit::cluster(0) } else { kit::old_cluster(0, KAFKA_3_9) };
+    pub(super) fn new(bounds: Bounds) -> Rc<Self> {
+        let script = if bounds.has_elr { kit::cluster(0) } else { kit::old_cluster(0, KAFKA_3_9) };
         // The search decides how long an election waits for a broker.
         let controller = Rc::new(RefCell::new(kit::machine_with("ottla.leader.recovery.wait.ms=0\n")));
-        let mut quorum = Quorum { controller, image: script.shard.latest().clone(), next: script.shard.next_offset() };
+        let mut quorum = Quorum {
+            controller,
+            image: script.shard.latest().clone(),
+            next: script.shard.next_offset(),
+            last_commits: bounds.remembers_last_commit.then(LastCommits::default),
+        };
         for id in BROKERS {
             quorum.start(id, Arrival { was_clean: false, has_new_disk: true, is_short: false });
         }
@@ -92,6 +99,10 @@ impl Metadata {
             quorum,
             outcomes: RefCell::default(),
         })
+    }
+
+    pub(super) fn last_commit(&self) -> Option<LeaderEpoch> {
+        self.quorum.last_commits.as_ref()?.of((kit::id(TOPIC), PARTITION))
     }
 
     pub(super) fn after(&self, call: Call) -> Outcome {
@@ -127,6 +138,7 @@ struct Quorum {
     controller: Rc<RefCell<Controller>>,
     image: Image,
     next: Offset,
+    last_commits: Option<LastCommits>,
 }
 
 impl Quorum {
@@ -235,7 +247,17 @@ impl Quorum {
 
     fn submit(&mut self, event: Event) -> Reply {
         let at = EventContext { now: Timestamp(0), wall: Timestamp(0), next: self.next };
-        let decision = self.controller.borrow_mut().decide_event(&self.image, at, event);
+        let mut controller = self.controller.borrow_mut();
+        controller.reports.last_commits = self.last_commits.clone().unwrap_or_default();
+        let decision = controller.decide_event(&self.image, at, event);
+        if let Some(last_commits) = &mut self.last_commits {
+            last_commits.note(
+                &self.image,
+                controller.effective_config.election_defaults(&self.image),
+                &decision.records,
+            );
+        }
+        drop(controller);
         for record in decision.records {
             self.write(record);
         }
