@@ -122,6 +122,20 @@ fn overlapping_damage_on_all_replicas_is_repaired_when_consumers_meet_it() {
 }
 
 #[test]
+fn records_are_not_called_lost_while_another_replica_expects_its_read_error_to_pass() {
+    let lab = with_records("", &[1, 2], &[]);
+    damage_first_record(&lab, 1, "t");
+    let lift = lab.node(2).spoil(first_segment(&lab, 2, "t").unwrap().as_ref(), 20).unwrap();
+    for _ in 0..10 {
+        assert_ne!(lab.first_batch(1, "t").error_code, ErrorCode::CorruptMessage.code(), "clients should retry");
+        assert!(!serves(&lab, 1, 0));
+        lab.world.run_for(SECOND);
+    }
+    lift();
+    lab.within(35 * SECOND, "both replicas serve the record", || serves(&lab, 1, 0) && serves(&lab, 2, 0));
+}
+
+#[test]
 fn the_scrubber_repairs_what_nobody_reads_and_the_bad_file_is_kept_for_a_while() {
     let lab = with_records("ottla.scrub.interval.ms=20000\nottla.set.aside.retention.ms=60000", &[1, 2, 3], &[]);
     damage_record(&lab, 2, "t", 4);

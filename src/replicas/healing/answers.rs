@@ -92,6 +92,9 @@ impl<'a> Answers<'a> {
     pub(super) fn add(&mut self, source: Source, answer: io::Result<Answer>, own: OwnLog) -> Option<Found> {
         match answer {
             Ok(Answer::Batches(batches, high_watermark)) => return self.add_batches(&batches, high_watermark, own),
+            Ok(Answer::Compacted) => {
+                return Some(Found { batches: Bytes::new(), offsets: self.wanted.offsets.clone() });
+            }
             Ok(Answer::MissingUpto(offset)) => self.resume_by(offset),
             Ok(Answer::RepairingUpto(offset)) => {
                 self.miss.awaits_repair = true;

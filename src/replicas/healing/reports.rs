@@ -64,7 +64,9 @@ fn report(partition: &Partition) -> ReplicaReport {
     let is_suspect = log.has_suspects();
     let holes = log.holes().into_iter().take(MAX_HOLES).map(|hole| {
         let (from, upto) = (hole.offsets.start, hole.offsets.end);
-        MissingOffsets { from, upto, is_lost: hole.search == Search::Lost, ..Default::default() }
+        let is_lost = hole.search == Search::Lost;
+        let expects_salvage = !is_lost && log.expects_salvage(hole.offsets);
+        MissingOffsets { from, upto, is_lost, expects_salvage, ..Default::default() }
     });
     let health = partition.health.lock();
     ReplicaReport {

@@ -33,9 +33,11 @@ pub(super) enum Source {
 pub(super) enum Answer {
     /// Batches, which may be damaged or of another history, and the source's high watermark.
     Batches(Bytes, Offset),
+    /// Compaction had removed all wanted offsets from this replica before the damage.
+    Compacted,
     /// Nothing below this offset.
     MissingUpto(Offset),
-    /// Nothing below this offset until its own repair. Its next batch may then show that compaction has left a gap.
+    /// Nothing below this offset until its own repair. It may then have the records, or a batch after their gap.
     RepairingUpto(Offset),
     /// It has deleted the records below this offset on purpose.
     DeletedUpto(Offset),
@@ -110,6 +112,7 @@ async fn ask_files_set_aside(partition: &Partition, offsets: Range<Offset>) -> i
     match host::task::blocking(move || log.salvage(offsets)).await.map_err(io::Error::other)? {
         // Nothing in the file counts as committed, so only batches with the log's own epochs are taken.
         Salvaged::Batches(batches) => Ok(Answer::Batches(batches, Offset::NONE)),
+        Salvaged::Compacted => Ok(Answer::Compacted),
         Salvaged::NotYet(error) => Err(io::Error::other(error)),
         Salvaged::MissingUpto(offset) => Ok(Answer::MissingUpto(offset)),
     }
@@ -123,7 +126,9 @@ fn answer_of_holes(report: &ReplicaReport, from: Offset, error: ErrorCode) -> Op
     }
     let hole = report.holes.iter().find(|hole| hole.upto > from)?;
     if hole.from <= from {
-        return Some(Answer::MissingUpto(hole.upto));
+        // That wait is for a disk and has a limit, so no two replicas wait for each other.
+        let answer = if hole.expects_salvage { Answer::RepairingUpto } else { Answer::MissingUpto };
+        return Some(answer(hole.upto));
     }
     // Compaction may have left nothing between the offset and this hole.
     let has_run_into_hole = report.is_compacted && error != ErrorCode::None;
@@ -151,5 +156,13 @@ mod tests {
         assert_eq!(answer(9, true, true), Some(Answer::MissingUpto(Offset(20))));
         assert_eq!(answer(10, false, true), Some(Answer::MissingUpto(Offset(20))));
         assert_eq!((answer(9, true, false), answer(20, true, true)), (None, None));
+    }
+
+    #[test]
+    fn offsets_are_not_missing_while_another_replica_expects_them_from_its_own_file() {
+        let hole = MissingOffsets { from: Offset(10), upto: Offset(20), expects_salvage: true, ..Default::default() };
+        let report = ReplicaReport { holes: vec![hole], ..Default::default() };
+        let answer = answer_of_holes(&report, Offset(12), ErrorCode::KafkaStorageError);
+        assert_eq!(answer, Some(Answer::RepairingUpto(Offset(20))));
     }
 }

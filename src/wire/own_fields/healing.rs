@@ -127,6 +127,8 @@ schema! {
         upto: Offset, 0+;
         /// True if all other replicas have been asked for them in vain.
         is_lost: bool, 0+;
+        /// True while the replica expects them from a file that its disk has refused to read.
+        expects_salvage: bool, 0+, tag 0;
     }
 
     /// A check of all segments of a replica.

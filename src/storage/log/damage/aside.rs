@@ -1,12 +1,13 @@
 //! Keeps the bytes that a repair or a truncation takes out of a log, in files named `BASE.log.TIME.aside`.
 //!
-//! A segment with unreadable bytes is `BASE.log.TIME.unreadable.aside` while the log has holes: see [`super::salvage`].
+//! A segment with unreadable bytes is `BASE.log.TIME.upto-END.unreadable.aside` while the log has holes: see
+//! [`super::salvage`]. `END` is the offset at which it ended, which the log forgets as the holes shrink.
 
 use std::io;
 use std::ops::Range;
 
 use host::fs::{DirEntryInfo, File};
-use model::Timestamp;
+use model::{Offset, Timestamp};
 
 use super::Damage;
 use super::survey::STEP_BYTES;
@@ -18,6 +19,7 @@ use crate::space::Work;
 
 const SUFFIX: &str = ".aside";
 const UNREADABLE: &str = ".unreadable";
+const UPTO: &str = ".upto-";
 
 /// A file in a partition's directory that is no part of its log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +35,8 @@ pub struct SetAside {
 impl SetAside {
     pub(super) fn of(entry: &DirEntryInfo) -> Option<Self> {
         let middle = files::parse(&entry.name)?.1.strip_prefix("log.")?.strip_suffix(SUFFIX)?;
-        let since = middle.trim_end_matches(UNREADABLE).parse().ok()?;
+        let middle = middle.trim_end_matches(UNREADABLE);
+        let since = middle.split_once(UPTO).map_or(middle, |(time, _)| time).parse().ok()?;
         Some(Self { since: Timestamp(since), name: entry.name.clone(), size: entry.len })
     }
 
@@ -42,9 +45,17 @@ impl SetAside {
         self.name.contains(UNREADABLE)
     }
 
-    fn new(dir: &PartitionDir, segment: &Segment, size: u64, mut since: Timestamp) -> Self {
+    /// Returns the offset at which the segment ended, if its name tells.
+    pub(super) fn end(&self) -> Option<Offset> {
+        let (_, rest) = self.name.split_once(UPTO)?;
+        let (end, _) = rest.split_once('.')?;
+        end.parse().ok().map(Offset)
+    }
+
+    fn new(dir: &PartitionDir, segment: &Segment, end: Option<Offset>, size: u64, mut since: Timestamp) -> Self {
+        let end = end.map(|end| format!("{UPTO}{end}")).unwrap_or_default();
         loop {
-            let name = format!("{}.{}{SUFFIX}", files::name(segment.base, LOG), since.0);
+            let name = format!("{}.{}{end}{SUFFIX}", files::name(segment.base, LOG), since.0);
             if !host::fs::exists(dir.path(&name)) && !host::fs::exists(dir.path(&as_unreadable(&name))) {
                 return Self { since, name, size };
             }
@@ -59,9 +70,15 @@ fn as_unreadable(name: &str) -> String {
 
 impl Damage {
     /// Keeps the `.log` file of a segment with unreadable bytes. No copy would have them, so this needs a hard link.
-    pub(super) fn set_unreadable_aside(&self, dir: &PartitionDir, segment: &Segment, now: Timestamp) -> io::Result<()> {
+    pub(super) fn set_unreadable_aside(
+        &self,
+        dir: &PartitionDir,
+        segment: &Segment,
+        end: Option<Offset>,
+        now: Timestamp,
+    ) -> io::Result<()> {
         use io::ErrorKind::{NotFound, PermissionDenied, Unsupported};
-        let mut aside = SetAside::new(dir, segment, segment.size(), now);
+        let mut aside = SetAside::new(dir, segment, end, segment.size(), now);
         aside.name = as_unreadable(&aside.name);
         match host::fs::hard_link(segment.path(LOG), dir.path(&aside.name)) {
             Ok(()) => self.note(dir, aside),
@@ -74,7 +91,7 @@ impl Damage {
 
     /// Keeps the `.log` file of a segment that is about to be deleted.
     pub(in crate::log) fn set_aside(&self, dir: &PartitionDir, segment: &Segment, now: Timestamp) -> io::Result<()> {
-        let aside = SetAside::new(dir, segment, segment.size(), now);
+        let aside = SetAside::new(dir, segment, None, segment.size(), now);
         if aside.size == 0 || host::fs::hard_link(segment.path(LOG), dir.path(&aside.name)).is_err() {
             return self.copy_aside(dir, segment, 0..aside.size, now);
         }
@@ -90,7 +107,7 @@ impl Damage {
         now: Timestamp,
     ) -> io::Result<()> {
         let Some(from) = unless_corrupt(segment.file_uncached())? else { return Ok(()) };
-        let aside = SetAside::new(dir, segment, bytes.end.min(from.len()?).saturating_sub(bytes.start), now);
+        let aside = SetAside::new(dir, segment, None, bytes.end.min(from.len()?).saturating_sub(bytes.start), now);
         if aside.size == 0 {
             return Ok(());
         }

@@ -292,7 +292,7 @@ impl LogLoader<'_> {
         let ends = pieces.iter().skip(1).map(|piece| piece.base).chain(gap.map(|gap| gap.end));
         self.damage.store_gaps(self.partition_dir, |gaps| gaps.hole_ends.extend(ends))?;
         if survey.has_unreadable_bytes() {
-            self.damage.set_unreadable_aside(self.partition_dir, &old, self.now)?;
+            self.damage.set_unreadable_aside(self.partition_dir, &old, end, self.now)?;
         } else {
             self.damage.set_aside(self.partition_dir, &old, self.now)?;
         }

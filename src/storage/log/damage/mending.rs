@@ -198,7 +198,7 @@ impl Mending {
             log.doubt_producers(Some(old.base))?;
         }
         if survey.has_unreadable_bytes() {
-            log.damage.set_unreadable_aside(&log.partition_dir, old, now)?;
+            log.damage.set_unreadable_aside(&log.partition_dir, old, Some(offsets.end), now)?;
         } else if has_damaged_bytes {
             log.damage.set_aside(&log.partition_dir, old, now)?;
         }

@@ -13,6 +13,7 @@ use host::fs::File;
 use model::Offset;
 use model::batch::Batch;
 
+use super::aside::SetAside;
 use super::survey::STEP_BYTES;
 use super::walk::{Expected, Found, Walk};
 use super::window::Window;
@@ -29,6 +30,8 @@ const MAX_PAUSE_MS: u64 = 3_600_000;
 pub enum Salvaged {
     /// Intact batches. They may be from before a truncation.
     Batches(Bytes),
+    /// Nothing, because compaction had removed all of the wanted offsets.
+    Compacted,
     /// Nothing yet, because of this error.
     NotYet(String),
     /// Nothing below this offset.
@@ -79,11 +82,11 @@ impl Log {
         let mut files = self.unreadable_files();
         files.sort();
         for file in files.iter().rev() {
-            match self.read_aside(&file.name, &offsets, &mut miss) {
-                Ok(batches) if batches.is_empty() => {}
-                Ok(batches) => {
+            match self.read_aside(file, &offsets, &mut miss) {
+                Ok(None) => {}
+                Ok(Some(salvaged)) => {
                     tracing::info!(dir = %self.dir().display(), file = file.name, "a file that was unreadable has missing records");
-                    return Salvaged::Batches(batches.into());
+                    return salvaged;
                 }
                 Err(error) => miss.error = Some(error.to_string()),
             }
@@ -92,21 +95,36 @@ impl Log {
         miss.answer()
     }
 
-    /// Returns about a megabyte of the batches from `offsets.start` on. If there is none, `miss` learns why.
-    fn read_aside(&self, name: &str, offsets: &Range<Offset>, miss: &mut Miss) -> io::Result<Vec<u8>> {
-        let mut batches = Vec::new();
-        let Some((base, _)) = files::parse(name) else { return Ok(batches) };
+    /// Returns true if a file may soon give records of `hole`: it has not been asked yet, or its error is expected to
+    /// pass. Does not block.
+    pub fn expects_salvage(&self, hole: Range<Offset>) -> bool {
+        if self.unreadable_files().is_empty() {
+            return false;
+        }
+        let progress = self.damage.salvage.lock();
+        if !progress.misses.contains_key(&hole.start) {
+            return true;
+        }
+        progress.misses.range(hole).any(|(_, miss)| miss.error.is_some() && miss.first.elapsed_ms() < GRACE_MS)
+    }
+
+    /// Returns about a megabyte of the batches from `offsets.start` on. If the file cannot tell, `miss` learns why.
+    fn read_aside(&self, aside: &SetAside, offsets: &Range<Offset>, miss: &mut Miss) -> io::Result<Option<Salvaged>> {
+        let name = &aside.name;
+        let Some((base, _)) = files::parse(name) else { return Ok(None) };
         if base > offsets.start {
             miss.resume = miss.resume.min(base);
-            return Ok(batches);
+            return Ok(None);
         }
         let key = (name.to_owned(), offsets.start);
         let mut bookmark = self.damage.salvage.lock().bookmarks.get(&key).copied().unwrap_or((0, base));
         let file = self.partition_dir.open(name, File::open_read)?;
         let size = file.len()?;
+        let end = aside.end();
         // The caller compares the leader epochs, so the walk must not correct them.
-        let expected = Expected { end: None, epochs: Default::default(), ..self.expected_upto(offsets.end) };
+        let expected = Expected { end, epochs: Default::default(), ..self.expected_upto(end.unwrap_or(offsets.end)) };
         let mut walk = Walk::new(Window::new(Some(Arc::new(file)), size), expected, bookmark.0, bookmark.1);
+        let mut batches = Vec::new();
         while let Some(found) = walk.advance(&[])? {
             let Found::Batch(place) = found else { continue };
             if walk.next > offsets.start {
@@ -128,6 +146,12 @@ impl Log {
         let next_wanted = offsets.start.max(bookmark.1);
         self.damage.salvage.lock().bookmarks.insert((key.0, next_wanted), bookmark);
         miss.error = walk.window.read_error.or(miss.error.take());
-        Ok(batches)
+        if !batches.is_empty() {
+            return Ok(Some(Salvaged::Batches(batches.into())));
+        }
+        // A compacted segment may end with a gap, which no later batch of the file accounts for.
+        let (position, after_last) = bookmark;
+        let has_gap_at_end = end.is_some_and(|end| offsets.end <= end && self.may_lack(after_last..end));
+        Ok((position == size && has_gap_at_end).then_some(Salvaged::Compacted))
     }
 }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use model::batch::Batch;
+
 use super::*;
+use crate::log::tests::keyed::{compact, compacted, keyed, put};
 use crate::log::{OpenError, Salvaged, StorageError};
 
 /// Runs a test as a process, which meets the disk's faults.
@@ -106,7 +109,9 @@ fn the_only_copy_returns_when_the_error_passes() {
             mend(&log).unwrap();
             let hole = log.holes()[0].offsets.clone();
             assert_eq!(hole, Offset(7)..Offset(12), "only the batches in the block should be missing");
+            assert!(log.expects_salvage(hole.clone()));
             assert!(matches!(log.salvage(hole.clone()), Salvaged::NotYet(_)));
+            assert!(log.expects_salvage(hole.clone()));
             lift();
             let Salvaged::Batches(bytes) = log.salvage(hole.clone()) else { panic!("the file can be read again") };
             let mut filling = log.begin_filling(hole, log.truncations(), NOW).unwrap();
@@ -160,4 +165,37 @@ fn errors_that_keep_returning_are_a_failure_of_the_disk() {
         }
         log.disk().read_errors.check().unwrap_err();
     });
+}
+
+#[test]
+fn a_compacted_file_explains_the_rest_of_a_hole() {
+    // Compaction leaves one batch of the offsets 0 to 20. Other replicas then fill the hole, except for offset 9.
+    for kept in [20, 5] {
+        exposed(move |machine| {
+            let segment_bytes = 21 * keyed(&[("a", "1")], BatchSettings::default()).len() as u64;
+            let config = LogConfig { segment_bytes, is_replicated: true, ..compacted() };
+            let options = || OpenOptions { config: config.clone(), ..only_copy() };
+            let log = Arc::new(Log::open(options(), NOW).unwrap());
+            for offset in 0..=21 {
+                put(&log, &[(if offset == kept { "b" } else { "a" }, "1")]);
+            }
+            log.roll(NOW).unwrap();
+            assert!(compact(&log, NOW));
+            let lift = machine.spoil(&file(0, "log"), 10).unwrap();
+            if let Ok(read) = log.read(Offset(0), 1 << 30, log.end_offset(), true) {
+                read.read_all().unwrap_err();
+            }
+            mend(&log).unwrap();
+            let rest = Offset(9)..Offset(10);
+            assert!(matches!(log.salvage(rest.clone()), Salvaged::NotYet(_)));
+
+            lift();
+            let log = Log::open(OpenOptions { clean: true, ..options() }, NOW).unwrap();
+            assert_eq!(log.holes()[0].offsets, Offset(0)..Offset(21));
+            match log.salvage(rest) {
+                Salvaged::Batches(bytes) => assert_eq!(Batch::first(&bytes).unwrap().base_offset(), Offset(20)),
+                salvaged => assert_eq!((kept, salvaged), (5, Salvaged::Compacted)),
+            }
+        });
+    }
 }
