@@ -4,8 +4,8 @@ use crate::ApiError;
 
 /// The bytes of error messages that a reply may still take.
 ///
-/// A partition takes four bytes in a request, and its error message repeats the topic's name. Without a limit, a request
-/// of 40 KiB gets a reply of 64 MiB, which is copied several times on its way to the client.
+/// A partition takes four bytes in a request, and its error message repeats the topic's name. Without a limit, a
+/// request of 40 KiB gets a reply of 64 MiB, which is copied several times on its way to the client.
 pub(crate) struct MessageBudget {
     bytes_left: usize,
 }
