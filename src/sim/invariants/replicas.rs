@@ -104,6 +104,10 @@ impl Replicas {
         if log.has_damage() || log.is_offline() || state.high_watermark < wound.offsets.end || wound.is_open(node) {
             return false;
         }
+        // A repair shows its records before it has synced their names, so a power cut can still bring the hole back.
+        if log.is_being_copied() {
+            return false;
+        }
         // Damage that the start has passed is gone only when no crash can take the start back.
         if log.stored_start_offset().0 < state.start.min(wound.offsets.end) {
             return false;

@@ -213,7 +213,7 @@ impl Log {
     }
 
     /// Returns true during a compaction, a repair, or a move to another log directory.
-    pub(crate) fn is_being_copied(&self) -> bool {
+    pub fn is_being_copied(&self) -> bool {
         self.compaction.is_claimed() || self.compaction.is_paused()
     }
 
