@@ -1,4 +1,4 @@
-//! The bugs that the simulation must find.
+//! The bugs that the simulation must find, or a unit test in its place.
 
 use super::{Bug, Finder};
 
@@ -50,7 +50,8 @@ pub const BUGS: &[Bug] = &[
         file: "src/broker/transactions/markers.rs",
         sound: "attempt.unanswered.filter(|_| marker.transaction_version < 2)",
         broken: "attempt.unanswered.filter(|_| marker.transaction_version < 2 && !PLANTED)",
-        finder: Finder::Cluster("before its producer does"),
+        // The simulation's faults too rarely hold a marker back until the producer's next transaction.
+        finder: Finder::Test { package: "broker", filter: "node_tests::markers" },
     },
     Bug {
         name: "deleted-before-copy-is-recorded",
