@@ -1,6 +1,6 @@
-//! `cargo x sim`: builds and runs the simulation of whole clusters, `src/sim`.
+//! `cargo x sim`: builds and runs the simulation of whole clusters, `testing/sim`.
 
-#[path = "../src/sim/options.rs"]
+#[path = "../testing/sim/options.rs"]
 #[allow(dead_code, reason = "the simulation reads the values")]
 mod options;
 pub mod planted;
