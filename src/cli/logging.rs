@@ -17,8 +17,8 @@ use crate::args::LogFormat;
 
 /// The log levels used if RUST_LOG is unset, empty or invalid. Logging is off for the `openraft` crate, which logs
 /// every Raft message that fails to reach a voter. The `quorum` crate logs the relevant events instead. It is also off
-/// for `apache_avro`, which criticizes the schemas that producers registered, and for `object_store`, which logs
-/// every retry without saying of what. The audit log has a level of its own, so that a quieter root leaves it on.
+/// for `object_store`, which logs every retry without saying of what. The audit log has a level of its own, so that a
+/// quieter root leaves it on. Nothing logs as `apache_avro`, but a request may set the level of each released logger.
 const LEVELS: &str = "info,audit=info,openraft=off,apache_avro=off,object_store=off";
 
 /// Installs the logger. RUST_LOG sets one level, or levels by crate such as `info,storage=debug`.

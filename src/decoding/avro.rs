@@ -2,11 +2,11 @@
 //!
 //! See the [specification](https://avro.apache.org/docs/1.12.0/specification/).
 
-use apache_avro::Uuid;
 use chrono::{DateTime, NaiveTime};
 use num_bigint::BigInt;
 use prost_reflect::prost::encoding::decode_varint;
 use schemas::avro_layout::{Layout, Logical, Type};
+use uuid::Uuid;
 
 use crate::output::{DecodeError, Detail, Output, Written, take_at_most};
 use crate::types::Pointer;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use apache_avro::Uuid;
+use uuid::Uuid;
 
 /// The name of a schema in a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

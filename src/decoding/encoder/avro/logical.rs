@@ -1,9 +1,9 @@
 //! Avro's UUIDs, decimals, dates, times and durations. None is rounded: a value with too many digits is refused.
 
-use apache_avro::Uuid;
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Utc};
 use num_bigint::{BigInt, Sign};
 use schemas::avro_layout::{Logical, Type};
+use uuid::Uuid;
 
 use super::write_bytes;
 use crate::avro::{DURATION_UNITS, MAX_DECIMAL_BYTES, NANOS_PER_SECOND, units_per_second};
