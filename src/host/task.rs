@@ -1,17 +1,19 @@
 //! Tasks, threads and timers. All of them are started here, so that they inherit their node's source of time and random
 //! numbers (its [`System`](system::System)).
 //!
-//! Futures and closures are boxed before they are passed to tokio. Otherwise tokio's task code would be compiled again
-//! for each of them.
+//! Tokio sees one type of task and one type of call, so that its code is compiled once (`erased.rs`).
 
 mod background;
 mod condition;
 mod control_plane;
 mod cpu_bound;
 mod doze;
+mod erased;
 mod errands;
 mod essential;
+mod join_handle;
 mod join_set;
+mod parallel;
 mod reserve;
 mod rounds;
 mod stand_ins;
@@ -21,7 +23,7 @@ mod worker;
 use std::io;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
-use std::sync::{LazyLock, Mutex};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 pub use background::{background, blocking};
@@ -34,11 +36,13 @@ pub use errands::Errands;
 #[cfg(feature = "simulation")]
 pub(crate) use essential::panic_message;
 pub use essential::{Essential, Failure, catch_future_panic, catch_panic, restart_on_panic};
+pub use join_handle::JoinHandle;
 pub use join_set::JoinSet;
+pub use parallel::parallel;
 pub use reserve::may_block;
 pub(crate) use reserve::{Wait, may_wait_for};
 pub use rounds::{next_round, sleep_about};
-pub use tokio::task::{JoinError, JoinHandle, coop::consume_budget, yield_now};
+pub use tokio::task::{JoinError, coop::consume_budget, yield_now};
 pub use tokio::time::{Interval, MissedTickBehavior, Sleep, Timeout, error::Elapsed, interval, sleep, timeout};
 pub use turns::{Turn, Turns};
 pub use worker::{StopSignal, Worker};
@@ -46,8 +50,11 @@ pub use worker::{StopSignal, Worker};
 use crate::clock::{Instant, monotonic};
 use crate::system;
 
-/// A boxed future. The body of an `async fn` is compiled again in each crate that awaits it. To compile a large future
-/// only once, in the crate that defines it, return it as a `BoxFuture` from a non-generic function.
+/// Makes an `async fn` return a [`BoxFuture`]. The body of a plain one is compiled again in each crate that awaits it,
+/// with all that it awaits in turn. Use this for large functions that other crates call. Each call allocates.
+pub use async_recursion::async_recursion as compiled_once;
+
+/// A boxed future.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Builds the runtime of a tool: one thread per processor.
@@ -71,15 +78,22 @@ pub fn busy_time() -> Vec<Duration> {
 
 /// Starts a task on the runtime. A panic in it is visible only through the handle: for a long-lived task that is never
 /// awaited, use a [`Worker`], [`Essential::spawn`] or [`restart_on_panic`].
-#[allow(clippy::disallowed_methods, reason = "this wrapper passes the caller's `System` on to the task")]
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future<Output: Send + 'static> + Send + 'static,
 {
-    let future: BoxFuture<'static, F::Output> = Box::pin(future);
+    JoinHandle::new(spawn_erased(erased::task(future)))
+}
+
+#[allow(clippy::disallowed_methods, reason = "this wrapper passes the caller's `System` on to the task")]
+fn spawn_erased(task: erased::Task) -> tokio::task::JoinHandle<erased::Output> {
+    tokio::spawn(on_callers_system(task))
+}
+
+fn on_callers_system(task: erased::Task) -> system::OnSystem<erased::Task> {
     #[cfg(feature = "simulation")]
-    let future = crate::simulation::scheduled(future);
-    tokio::spawn(system::inherit(future))
+    let task = crate::simulation::scheduled(task);
+    system::inherit(task)
 }
 
 /// Creates a future with `make` and runs it on a thread for blocking calls. The future runs to completion even if the
@@ -102,47 +116,8 @@ where
     F: FnOnce() -> T + Send + 'static,
 {
     if_simulated!(_ => Err(io::Error::new(io::ErrorKind::Unsupported, "a simulated process has no threads")));
+    let call: Box<dyn FnOnce() -> T + Send> = Box::new(call);
     std::thread::Builder::new().name(name.to_owned()).spawn(system::inherit_call(call))
-}
-
-/// Calls `work` on every item, and returns the results in the order of the items. Uses up to `threads` threads,
-/// including the calling thread. Threads take items one by one, so a slow item does not delay the others. If `work`
-/// panics, this call panics too, after all threads have finished.
-pub fn parallel<I, T, F>(name: &str, threads: NonZeroUsize, items: Vec<I>, work: F) -> Vec<T>
-where
-    I: Send,
-    T: Send,
-    F: Fn(I) -> T + Sync,
-{
-    if_simulated!(process => process.parallel(items, work));
-    let helpers = threads.get().min(items.len()).saturating_sub(1);
-    let queue = Mutex::new(items.into_iter().enumerate());
-    let next = || queue.lock().unwrap_or_else(std::sync::PoisonError::into_inner).next();
-    let drain = || {
-        let mut done = Vec::new();
-        while let Some((at, item)) = next() {
-            done.push((at, work(item)));
-        }
-        done
-    };
-    let mut results = std::thread::scope(|scope| {
-        // Ignore a thread that cannot be started: the others do its work.
-        let start = |_| {
-            let thread = std::thread::Builder::new().name(name.to_owned());
-            thread.spawn_scoped(scope, system::inherit_call(drain)).ok()
-        };
-        let started: Vec<_> = (0..helpers).filter_map(start).collect();
-        let mut results = drain();
-        for thread in started {
-            match thread.join() {
-                Ok(more) => results.extend(more),
-                Err(panic) => std::panic::resume_unwind(panic),
-            }
-        }
-        results
-    });
-    results.sort_by_key(|(at, _)| *at);
-    results.into_iter().map(|(_, result)| result).collect()
 }
 
 /// Sleeps until an instant.
@@ -172,14 +147,5 @@ mod tests {
             events += 1;
         }
         assert!(events > 0);
-    }
-
-    #[test]
-    fn parallel_results_keep_the_order_of_the_items() {
-        let four = NonZeroUsize::new(4).unwrap();
-        let squares = parallel("test", four, (0..1000u64).collect(), |n| n * n);
-        assert_eq!(squares, (0..1000u64).map(|n| n * n).collect::<Vec<_>>());
-        assert!(parallel("test", four, Vec::<u8>::new(), |n| n).is_empty());
-        assert!(std::panic::catch_unwind(|| parallel("test", four, vec![1, 2], |n| assert_eq!(n, 1))).is_err());
     }
 }

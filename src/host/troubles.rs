@@ -77,14 +77,18 @@ pub struct Held {
 impl Trouble {
     /// Reports a failed attempt that is repeated after `pause` at the latest.
     pub fn recurs(self, subject: impl Display, cause: impl Display, pause: Duration) {
-        let (key, cause) = ((subject.to_string(), 0), cause.to_string());
-        REGISTER.get().lock().note(self, key, cause, Some(pause));
+        self.note(&subject, &cause, Some(pause));
     }
 
     /// Reports a failure that lasts until [`Trouble::end`].
     pub fn begin(self, subject: impl Display, cause: impl Display) {
-        let (key, cause) = ((subject.to_string(), 0), cause.to_string());
-        REGISTER.get().lock().note(self, key, cause, None);
+        self.note(&subject, &cause, None);
+    }
+
+    fn note(self, subject: &dyn Display, cause: &dyn Display, pause: Option<Duration>) {
+        let key = (subject.to_string(), 0);
+        let cause = cause.to_string();
+        REGISTER.get().lock().note(self, key, cause, pause);
     }
 
     /// Ends a failure, if there is one.

@@ -14,7 +14,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::clock::{Instant, monotonic};
 use crate::system::PerProcess;
-use crate::task;
+use crate::task::{self, compiled_once};
 use crate::troubles::Trouble;
 
 /// How long after the start of a lookup its answer is preferred to the last good one.
@@ -58,6 +58,7 @@ struct Lookup {
 
 /// Returns the addresses of a host, or its last good ones. The list is never empty. Waits for slow DNS only if there
 /// are none.
+#[compiled_once]
 pub async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse() {
         return Ok(vec![SocketAddr::new(ip, port)]);

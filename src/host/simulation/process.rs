@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::world::Core;
 use super::{Files, Machine};
 use crate::process::Usage;
-use crate::task::JoinHandle;
+use crate::task::BoxFuture;
 use crate::{clock, system, task};
 
 pub(crate) struct Process {
@@ -82,11 +82,11 @@ impl Process {
         })
     }
 
-    /// Runs a blocking call as a task, after a drawn delay.
-    pub(crate) fn blocking<T: Send + 'static>(&self, call: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
+    /// Returns the task that stands for a blocking call: it makes the call after a drawn delay.
+    pub(crate) fn blocking<T: 'static>(&self, call: Box<dyn FnOnce() -> T + Send>) -> BoxFuture<'static, T> {
         let delay = self.machine.timing().blocking;
         let ms = self.core().dice.lock().delay(delay);
-        task::spawn(async move {
+        Box::pin(async move {
             if ms > 0 {
                 task::sleep(Duration::from_millis(ms)).await;
             }
@@ -94,13 +94,11 @@ impl Process {
         })
     }
 
-    /// Calls `work` on the items in a drawn order, and returns the results in the order of the items.
-    pub(crate) fn parallel<I, T>(&self, items: Vec<I>, work: impl Fn(I) -> T) -> Vec<T> {
-        let mut items: Vec<_> = items.into_iter().enumerate().collect();
-        self.core().dice.lock().shuffle(&mut items);
-        let mut results: Vec<_> = items.into_iter().map(|(at, item)| (at, work(item))).collect();
-        results.sort_by_key(|(at, _)| *at);
-        results.into_iter().map(|(_, result)| result).collect()
+    /// Returns the numbers below `count` in a drawn order.
+    pub(crate) fn shuffled(&self, count: usize) -> Vec<usize> {
+        let mut numbers: Vec<usize> = (0..count).collect();
+        self.core().dice.lock().shuffle(&mut numbers);
+        numbers
     }
 
     pub(crate) fn usage(&self) -> Usage {

@@ -4,9 +4,10 @@ use std::sync::{Arc, LazyLock};
 
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
-use tokio::task::JoinError;
+use tokio::task::{JoinError, JoinHandle};
 
-use super::{JoinHandle, catch_panic, may_block};
+use super::erased::{self, Call, Output};
+use super::{catch_panic, may_block};
 use crate::{os, system};
 
 /// The nice value of background threads, which still get about 25% of a CPU that they share with a normal thread.
@@ -34,7 +35,7 @@ where
     T: Send + 'static,
     F: FnOnce() -> T + Send + 'static,
 {
-    run_in(&BLOCKING, Box::new(call)).await
+    run_in(&BLOCKING, erased::call(call)).await.map(erased::restore)
 }
 
 /// As [`blocking`], for a CPU-heavy call. It has a lower priority, so that requests get a processor first.
@@ -43,12 +44,12 @@ where
     T: Send + 'static,
     F: FnOnce() -> T + Send + 'static,
 {
-    run_in(&BACKGROUND, Box::new(call)).await
+    run_in(&BACKGROUND, erased::call(call)).await.map(erased::restore)
 }
 
 #[allow(clippy::disallowed_methods, reason = "`inherit_call` passes on the caller's clocks and random numbers")]
-fn run_in<T: Send + 'static>(pool: &Pool, call: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
-    if_simulated!(process => process.blocking(call));
+fn run_in(pool: &Pool, call: Call) -> JoinHandle<Output> {
+    if_simulated!(process => super::spawn_erased(process.blocking(call)));
     let (runtime, call) = (Handle::current(), system::inherit_call(call));
     // A single-threaded runtime may have a paused clock, as in tests. If it used another pool than its own, it would
     // look idle during the call, and Tokio would advance its clock.
@@ -60,7 +61,7 @@ fn run_in<T: Send + 'static>(pool: &Pool, call: Box<dyn FnOnce() -> T + Send>) -
 
 /// Runs a call as a task if the pool has no thread, and the operating system refuses one.
 #[allow(clippy::disallowed_methods, reason = "the call has its clocks and random numbers already")]
-fn run_in_pool_or_task<T: Send + 'static>(pool: &Handle, call: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
+fn run_in_pool_or_task(pool: &Handle, call: Call) -> JoinHandle<Output> {
     let runtime = Handle::current();
     let slot = Arc::new(Mutex::new(Some(call)));
     let shared = slot.clone();
@@ -85,9 +86,9 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_call_runs_even_if_its_pool_gets_no_thread() {
         let refused = pool("refused").thread_stack_size(usize::MAX / 4).build().unwrap();
-        let result = run_in_pool_or_task(refused.handle(), Box::new(|| 7)).await;
+        let result = run_in_pool_or_task(refused.handle(), erased::call(|| 7)).await;
         refused.shutdown_background();
-        assert_eq!(result.unwrap(), 7);
+        assert_eq!(erased::restore::<i32>(result.unwrap()), 7);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -5,13 +5,14 @@ use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll};
 
 use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
 
+use super::BoxFuture;
 use super::reserve::Plane;
 use crate::clock::{Instant, monotonic};
 use crate::system::PerProcess;
@@ -57,27 +58,44 @@ pub(crate) fn outside_cpu_bound(wait: impl FnOnce()) {
 /// others. It also loses the permit if a call in [`may_block`](super::may_block) lasts. Calls may be nested.
 pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
     let mut work = pin!(work);
-    loop {
-        let polled = if IS_CPU_BOUND.get() {
-            poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await
-        } else {
-            let permits = if super::reserve::plane() == Plane::Control { &CONTROL_PERMITS } else { &PERMITS };
-            // `acquire_owned` fails only on a closed semaphore, and this one is never closed.
-            let mut permit = permits.get().into_owned().acquire_owned().await.ok();
-            poll_fn(|cx| Poll::Ready(compute(permit.take(), || work.as_mut().poll(cx)))).await
-        };
-        if let Poll::Ready(output) = polled {
-            return output;
+    let mut computation = Computation::default();
+    poll_fn(|cx| {
+        let mut polled = Poll::Pending;
+        computation.step(cx, &mut |cx| polled = work.as_mut().poll(cx));
+        polled
+    })
+    .await
+}
+
+/// The part of [`cpu_bound`] that is the same for all futures.
+#[derive(Default)]
+struct Computation {
+    /// The wait for the permit of the next step.
+    acquiring: Option<BoxFuture<'static, Result<OwnedSemaphorePermit, AcquireError>>>,
+}
+
+impl Computation {
+    /// Calls `poll_work` if there is a permit. Otherwise the task is woken when there is one.
+    fn step(&mut self, cx: &mut Context<'_>, poll_work: &mut dyn FnMut(&mut Context<'_>)) {
+        if IS_CPU_BOUND.get() {
+            self.acquiring = None;
+            return poll_work(cx);
         }
-        // Suspend until the next wake-up. Polling `work` above has registered this task's waker.
-        let mut is_woken = false;
-        poll_fn(|_| if std::mem::replace(&mut is_woken, true) { Poll::Ready(()) } else { Poll::Pending }).await;
+        let acquiring = self.acquiring.get_or_insert_with(|| {
+            let permits = if super::reserve::plane() == Plane::Control { &CONTROL_PERMITS } else { &PERMITS };
+            Box::pin(permits.get().into_owned().acquire_owned())
+        });
+        if let Poll::Ready(permit) = acquiring.as_mut().poll(cx) {
+            self.acquiring = None;
+            // `acquire_owned` fails only on a closed semaphore, and this one is never closed.
+            compute(permit.ok(), &mut || poll_work(cx));
+        }
     }
 }
 
-fn compute<T>(permit: Option<OwnedSemaphorePermit>, work: impl FnOnce() -> T) -> T {
-    let work = || {
-        HELD.with(|held| *held.0.lock() = permit);
+fn compute(mut permit: Option<OwnedSemaphorePermit>, work: &mut dyn FnMut()) {
+    let mut work = || {
+        HELD.with(|held| *held.0.lock() = permit.take());
         IS_CPU_BOUND.set(true);
         // Use a guard to reset the flag even after a panic, because the thread goes on to run other tasks.
         let _reset = ResetOnDrop;
@@ -86,7 +104,7 @@ fn compute<T>(permit: Option<OwnedSemaphorePermit>, work: impl FnOnce() -> T) ->
     match Handle::current().runtime_flavor() {
         // Run inline: there is no other thread to hand the runtime's tasks to.
         RuntimeFlavor::CurrentThread => work(),
-        _ => super::reserve::blocks(work),
+        _ => super::reserve::blocks(&mut work),
     }
 }
 

@@ -60,7 +60,7 @@ impl Errands {
 
     fn start(&self) {
         let errands = self.clone();
-        if_simulated!(process => drop(process.blocking(Box::new(move || errands.run()))));
+        if_simulated!(process => drop(super::spawn(process.blocking(Box::new(move || errands.run())))));
         let runtime = Handle::try_current().ok();
         let started = super::spawn_thread("errands", move || {
             // The clock of a test may be its runtime's.

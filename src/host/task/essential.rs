@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::{JoinHandle, sleep, spawn};
+use super::{BoxFuture, JoinHandle, sleep, spawn};
 
 /// Delay between a panic and the restart of the task.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -58,13 +58,17 @@ impl Essential {
     }
 
     /// Wraps a future so that a panic in it is fatal. The caller must spawn or await the result.
-    pub fn watch<F: Future<Output = ()>>(&self, name: &'static str, future: F) -> impl Future<Output = ()> + use<F> {
+    pub fn watch<'a>(&self, name: &'static str, future: impl Future<Output = ()> + Send + 'a) -> BoxFuture<'a, ()> {
+        self.watch_boxed(name, Box::pin(future))
+    }
+
+    fn watch_boxed<'a>(&self, name: &'static str, future: BoxFuture<'a, ()>) -> BoxFuture<'a, ()> {
         let failure = self.0.clone();
-        async move {
+        Box::pin(async move {
             if let Err(panic) = catch_future_panic(future).await {
                 failure.set(format!("the task \"{name}\" panicked: {panic}"));
             }
-        }
+        })
     }
 
     /// Waits for a panic of an essential task, and returns the reason.
@@ -76,11 +80,20 @@ impl Essential {
 /// Runs the future that `make` returns, and restarts it one second after a panic. Use it for work whose failure must
 /// not stop the node, such as work that concerns a single leader or partition. Returns once a run completes without a
 /// panic.
-pub async fn restart_on_panic<F: Future<Output = ()>>(name: &'static str, make: impl Fn() -> F) {
-    while let Err(panic) = catch_future_panic(make()).await {
-        tracing::error!(task = name, panic, "a task panicked and will be restarted");
-        sleep(RESTART_DELAY).await;
-    }
+pub fn restart_on_panic<'a, F>(name: &'static str, make: impl Fn() -> F + Send + 'a) -> BoxFuture<'a, ()>
+where
+    F: Future<Output = ()> + Send + 'a,
+{
+    restart_boxed(name, Box::new(move || Box::pin(make())))
+}
+
+fn restart_boxed<'a>(name: &'static str, make: Box<dyn Fn() -> BoxFuture<'a, ()> + Send + 'a>) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        while let Err(panic) = catch_future_panic(make()).await {
+            tracing::error!(task = name, panic, "a task panicked and will be restarted");
+            sleep(RESTART_DELAY).await;
+        }
+    })
 }
 
 /// Runs a future to completion. If it panics, returns the panic message as an error.
@@ -101,11 +114,14 @@ pub async fn catch_future_panic<F: Future>(future: F) -> Result<F::Output, Strin
 /// # Errors
 /// The call panicked.
 pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| {
-        #[cfg(feature = "simulation")]
-        crate::simulation::note_panic(&panic_message(&*panic));
-        panic_message(&*panic)
-    })
+    catch_unwind(AssertUnwindSafe(work)).map_err(caught)
+}
+
+fn caught(panic: Box<dyn Any + Send>) -> String {
+    let message = panic_message(&*panic);
+    #[cfg(feature = "simulation")]
+    crate::simulation::note_panic(&message);
+    message
 }
 
 pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {

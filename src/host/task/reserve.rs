@@ -173,13 +173,17 @@ pub fn may_block<T>(call: impl FnOnce() -> T) -> T {
 
 /// As [`may_block`], for a kind of call that is frequent.
 pub(crate) fn may_wait_for<T>(kind: Wait, call: impl FnOnce() -> T) -> T {
+    super::erased::call_within(|call| run_watched(kind, call), call)
+}
+
+fn run_watched(kind: Wait, call: &mut dyn FnMut()) {
     let Some(running) = Call::begin(kind) else { return call() };
     offer_tasks(running.is_likely_to_last, call)
 }
 
 /// Runs a call that is known to last, while another thread goes on with the other tasks. Needs a runtime with several
 /// threads.
-pub(super) fn blocks<T>(call: impl FnOnce() -> T) -> T {
+pub(super) fn blocks(call: &mut dyn FnMut()) {
     match with_member(|_| ()) {
         Some(()) => offer_tasks(true, call),
         None => block_in_place(call),
@@ -188,7 +192,7 @@ pub(super) fn blocks<T>(call: impl FnOnce() -> T) -> T {
 
 /// Runs a call while this thread's tasks are on offer. Without a stand-in, they wait for the call, unless other workers
 /// steal them.
-fn offer_tasks<T>(wakes_stand_in: bool, call: impl FnOnce() -> T) -> T {
+fn offer_tasks(wakes_stand_in: bool, call: &mut dyn FnMut()) {
     let Some(offer) = with_member(Member::begin_offer).flatten() else { return call() };
     let entered = offer.pool.enter();
     block_in_place(|| {
