@@ -39,7 +39,7 @@ pub(crate) use codec::api;
 pub use error::{DecodeError, EncodeError};
 #[doc(hidden)]
 pub use fields::{TagsWriter, read, read_tag, read_tags, write};
-pub use layout::{Field, Kind, Layout, Versions};
+pub use layout::{Field, Kind, Layout, Placement, Versions};
 pub use value::{Encoding, Nullable, Tags, Value, read_varint, write_varint};
 
 #[doc(inline)]
@@ -54,13 +54,13 @@ pub trait Message: Value + Default {
 
     /// Encodes the body at `version`.
     fn encode_body(&self, out: &mut BytesMut, version: i16) -> Result<(), EncodeError> {
-        self.encode(out, Encoding::version(&Self::LAYOUT, version).ok_or(EncodeError::Version(version))?)
+        self.encode(out, Encoding::version::<Self>(version).ok_or(EncodeError::Version(version))?)
     }
 
     /// Decodes the body at `version` from the front of `input`, and leaves any remaining bytes in `input`.
     ///
     /// Allocates at most a small multiple of the actual input size, whatever the length fields claim.
     fn decode_body(input: &mut Bytes, version: i16) -> Result<Self, DecodeError> {
-        Self::decode(input, Encoding::version(&Self::LAYOUT, version).ok_or(DecodeError::Version(version))?)
+        Self::decode(input, Encoding::version::<Self>(version).ok_or(DecodeError::Version(version))?)
     }
 }

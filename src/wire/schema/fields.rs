@@ -2,12 +2,12 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{DecodeError, EncodeError, Encoding, Field, Tags, Value, read_varint, write_varint};
+use super::{DecodeError, EncodeError, Encoding, Placement, Tags, Value, read_varint, write_varint};
 
 /// Encodes an untagged field; tagged fields are left to [`TagsWriter`]. A field that this version lacks is
 /// skipped if it is ignorable or has its default value; otherwise encoding fails.
 pub fn write<T: Value>(
-    field: &Field,
+    field: &Placement,
     value: &T,
     default: impl FnOnce() -> T,
     out: &mut BytesMut,
@@ -48,7 +48,7 @@ impl<'a> TagsWriter<'a> {
     /// Encodes `value` if it is a tagged field in this version and differs from its default.
     pub fn write<T: Value>(
         &mut self,
-        field: &Field,
+        field: &Placement,
         value: &T,
         default: impl FnOnce() -> T,
     ) -> Result<(), EncodeError> {
@@ -119,18 +119,27 @@ fn put_varint_at(out: &mut BytesMut, position: usize, value: u32) {
 }
 
 /// Decodes a field if it is untagged and exists in this version; otherwise leaves it at its default.
-pub fn read<T: Value>(field: &Field, value: &mut T, input: &mut Bytes, encoding: Encoding) -> Result<(), DecodeError> {
+pub fn read<T: Value>(
+    field: &Placement,
+    value: &mut T,
+    input: &mut Bytes,
+    encoding: Encoding,
+) -> Result<(), DecodeError> {
     if field.tag.is_none() && field.versions.contains(encoding.version) {
         *value = T::decode(input, encoding.of(field))?;
     }
     Ok(())
 }
 
-/// Reads the tagged fields at the end of a structure, and passes each to `take`.
+/// Decodes the tagged field with this tag from its bytes. Returns `None` if the tag is unknown.
+type TakeTag<'a> = dyn FnMut(u32, &mut Bytes) -> Option<Result<(), DecodeError>> + 'a;
+
+/// Reads the tagged fields at the end of a structure. Each goes to `take`, or else into `unknown`.
 pub fn read_tags(
     input: &mut Bytes,
     encoding: Encoding,
-    mut take: impl FnMut(u32, &mut Bytes) -> Result<(), DecodeError>,
+    unknown: &mut Tags,
+    take: &mut TakeTag<'_>,
 ) -> Result<(), DecodeError> {
     if !encoding.flexible {
         return Ok(());
@@ -141,14 +150,18 @@ pub fn read_tags(
         if size > input.len() {
             return Err(DecodeError::TooShort);
         }
-        take(tag, &mut input.split_to(size))?;
+        let mut bytes = input.split_to(size);
+        match take(tag, &mut bytes) {
+            Some(taken) => taken?,
+            None => drop(unknown.insert(tag, bytes)),
+        }
     }
     Ok(())
 }
 
 /// Decodes a tagged field from its bytes.
 pub fn read_tag<T: Value>(
-    field: &Field,
+    field: &Placement,
     value: &mut T,
     bytes: &mut Bytes,
     encoding: Encoding,

@@ -35,6 +35,34 @@ pub struct Layout {
     pub fields: &'static [Field],
 }
 
+impl Layout {
+    /// Returns the placement of the field with this name, for a constant.
+    ///
+    /// # Panics
+    /// There is no such field.
+    pub const fn placement(&self, name: &str) -> Placement {
+        let mut at = 0;
+        // `==` is not available in constants, and the names have no capitals.
+        while !self.fields[at].name.eq_ignore_ascii_case(name) {
+            at += 1;
+        }
+        let Field { name, versions, tag, nullable, ignorable, .. } = self.fields[at];
+        Placement { name, versions, tag, nullable, ignorable }
+    }
+}
+
+/// What the codec needs of a [`Field`]. Code that refers to the field itself also compiles its `default`, and that of
+/// each field below it.
+#[derive(Clone, Copy, Debug)]
+#[allow(missing_docs)] // As in `Field`.
+pub struct Placement {
+    pub name: &'static str,
+    pub versions: Versions,
+    pub tag: Option<u32>,
+    pub nullable: Versions,
+    pub ignorable: bool,
+}
+
 /// A field.
 #[derive(Clone, Copy, Debug)]
 pub struct Field {

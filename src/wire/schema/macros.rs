@@ -61,6 +61,7 @@ macro_rules! schema {
 
         /// Shows fields that differ from their default.
         impl std::fmt::Debug for $name {
+            #[inline] // So it is compiled only if it is used, as a derived one is.
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 let mut out = f.debug_struct(stringify!($name));
                 $( if self.$field != $crate::schema!(@default $type [$($default)?]) {
@@ -89,16 +90,14 @@ macro_rules! schema {
                 &self, out: &mut $crate::schema::BytesMut, encoding: $crate::schema::Encoding,
             ) -> Result<(), $crate::schema::EncodeError> {
                 $({
-                    const FIELD: $crate::schema::Field = $crate::schema!(
-                        @field $field: $type, $lo [$($hi)?] [$($tag)?] [$($from)?] [$($default)?] [$($ignorable)?]);
+                    const FIELD: $crate::schema::Placement = $name::SCHEMA.placement(stringify!($field));
                     $crate::schema::write(
                         &FIELD, &self.$field, || $crate::schema!(@default $type [$($default)?]), out, encoding)?;
                 })*
                 #[allow(unused_mut)]
                 let mut tags = $crate::schema::TagsWriter::new(out, encoding);
                 $($crate::schema!(@tagged [$($tag)?] {
-                    const FIELD: $crate::schema::Field = $crate::schema!(
-                        @field $field: $type, $lo [$($hi)?] [$($tag)?] [$($from)?] [$($default)?] [$($ignorable)?]);
+                    const FIELD: $crate::schema::Placement = $name::SCHEMA.placement(stringify!($field));
                     tags.write(&FIELD, &self.$field, || $crate::schema!(@default $type [$($default)?]))?;
                 });)*
                 tags.end(&self.unknown_tags)
@@ -109,31 +108,30 @@ macro_rules! schema {
             ) -> Result<Self, $crate::schema::DecodeError> {
                 let mut value = Self::default();
                 $({
-                    const FIELD: $crate::schema::Field = $crate::schema!(
-                        @field $field: $type, $lo [$($hi)?] [$($tag)?] [$($from)?] [$($default)?] [$($ignorable)?]);
+                    const FIELD: $crate::schema::Placement = $name::SCHEMA.placement(stringify!($field));
                     $crate::schema::read(&FIELD, &mut value.$field, input, encoding)?;
                 })*
-                $crate::schema::read_tags(input, encoding, |_tag, _bytes| {
-                    $({
-                        const FIELD: $crate::schema::Field = $crate::schema!(
-                            @field $field: $type, $lo [$($hi)?] [$($tag)?] [$($from)?] [$($default)?] [$($ignorable)?]);
+                $crate::schema::read_tags(input, encoding, &mut value.unknown_tags, &mut |_tag, _bytes| {
+                    $($crate::schema!(@tagged [$($tag)?] {
+                        const FIELD: $crate::schema::Placement = $name::SCHEMA.placement(stringify!($field));
                         if FIELD.tag == Some(_tag) && FIELD.versions.contains(encoding.version) {
-                            return $crate::schema::read_tag(&FIELD, &mut value.$field, _bytes, encoding);
+                            return Some($crate::schema::read_tag(&FIELD, &mut value.$field, _bytes, encoding));
                         }
-                    })*
-                    value.unknown_tags.insert(_tag, _bytes.clone());
-                    Ok(())
+                    });)*
+                    None
                 })?;
                 Ok(value)
             }
         }
 
         impl $crate::schema::Nullable for $name {
+            #[inline]
             fn encode_nullable(
                 value: Option<&Self>, out: &mut $crate::schema::BytesMut, encoding: $crate::schema::Encoding,
             ) -> Result<(), $crate::schema::EncodeError> {
                 $crate::schema::Encoding::write_struct(value, out, encoding)
             }
+            #[inline]
             fn decode_nullable(
                 input: &mut $crate::schema::Bytes, encoding: $crate::schema::Encoding,
             ) -> Result<Option<Self>, $crate::schema::DecodeError> {

@@ -9,7 +9,7 @@ use model::{
     Timestamp, Uuid,
 };
 
-use super::{DecodeError, EncodeError, Field, Kind, Layout};
+use super::{DecodeError, EncodeError, Kind, Message, Placement};
 
 /// Tagged fields by tag.
 pub type Tags = BTreeMap<u32, Bytes>;
@@ -29,13 +29,15 @@ pub struct Encoding {
 
 impl Encoding {
     /// Returns the encoding of a message at `version`; `None` if there is no such version.
-    pub fn version(layout: &Layout, version: i16) -> Option<Self> {
-        let flexible = layout.flexible.contains(version);
-        layout.versions.contains(version).then_some(Self { version, flexible, nullable: false, tagged: false })
+    pub fn version<M: Message>(version: i16) -> Option<Self> {
+        // These constants keep the rest of the layout out of the program.
+        let versions = const { M::LAYOUT.versions };
+        let flexible = const { M::LAYOUT.flexible }.contains(version);
+        versions.contains(version).then_some(Self { version, flexible, nullable: false, tagged: false })
     }
 
     /// Returns the encoding of a field.
-    pub(super) fn of(self, field: &Field) -> Self {
+    pub(super) fn of(self, field: &Placement) -> Self {
         Self { nullable: field.nullable.contains(self.version), tagged: field.tag.is_some(), ..self }
     }
 
