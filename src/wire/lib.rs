@@ -29,6 +29,7 @@ pub mod messages;
 pub mod own_fields;
 mod rejected_batches;
 pub mod request_shapes;
+mod response_encoder;
 pub mod response_shapes;
 pub mod schema;
 mod serve;
@@ -48,7 +49,8 @@ pub use listing::Listing;
 pub use messages::{broker_heartbeat, write_txn_markers as txn_markers};
 pub use rejected_batches::{RejectedBatches, SequenceRange};
 pub use serve::{
-    ApiRequestHandler, Chunk, EncodedResponse, Handle, HandlerResponse, InvalidRequest, ServeResult, Slice, Work, serve,
+    ApiRequestHandler, Chunk, EncodedResponse, Handle, HandlerResponse, InvalidRequest, Route, ServeResult, Slice,
+    Work, serve,
 };
 pub use session::{Session, decode_principal, encode_principal, java_address};
 pub use table::{Api, Header, HeaderError};

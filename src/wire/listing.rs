@@ -29,11 +29,15 @@ impl Listing {
     /// # Errors
     /// The header cannot be encoded.
     pub fn new<T: HeaderVersion>(context: &Context, count: usize) -> Result<Self, String> {
+        Self::with_header(context, T::header_version(context.version()), count)
+    }
+
+    fn with_header(context: &Context, header_version: i16, count: usize) -> Result<Self, String> {
         let (version, is_flexible) = (context.version(), context.shape().flexible <= context.version());
         let mut head = BytesMut::with_capacity(32);
         head.put_i32(0); // The length prefix, which `finish` fills in.
         let header = ResponseHeader::default().with_correlation_id(context.correlation_id());
-        header.encode(&mut head, T::header_version(version)).map_err(|error| error.to_string())?;
+        header.encode(&mut head, header_version).map_err(|error| error.to_string())?;
         if context.key() != ApiKey::DescribeGroups || version > 0 {
             head.put_i32(0); // The throttle time.
         }

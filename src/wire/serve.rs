@@ -6,12 +6,12 @@ use std::pin::{Pin, pin};
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::ResponseHeader;
-use kafka_protocol::protocol::{Encodable, HeaderVersion, Request};
+use bytes::Bytes;
+use kafka_protocol::protocol::Request;
 
 use crate::guard::{self, Malformed};
-use crate::throttling::{SetThrottleTime, encode_throttled};
+use crate::response_encoder::ResponseEncoder;
+use crate::throttling::SetThrottleTime;
 use crate::{ApiKey, Context, ThrottleTime};
 
 /// A range of a file that is sent without copying it into the process.
@@ -176,84 +176,95 @@ pub enum InvalidRequest {
     NotServed,
 }
 
-/// Decodes `body`, passes it to the handler, and encodes the response. `newest_layout` is the newest API version that
-/// `kafka_protocol` supports. Any later version has the same wire format, so it is decoded and encoded as that version.
-pub async fn serve<R, B>(
-    node: &B,
-    context: Context,
-    newest_layout: i16,
+/// How a node serves one API: a row of [`apis!`](crate::apis).
+pub struct Route<N: ApiRequestHandler> {
+    /// The newest API version that `kafka_protocol` supports. Any later version has the same wire format, so it is
+    /// decoded and encoded as that version.
+    pub newest_layout: i16,
+    /// Calls [`Incoming::decode`] with the API's types.
+    pub decode: for<'a> fn(Incoming<'a, N>) -> DecodeResult<'a, N::Slice>,
+}
+
+/// A request whose length fields have been checked.
+pub struct Incoming<'a, N> {
+    node: &'a N,
+    context: &'a Context,
     body: Bytes,
-    set_throttle_time: SetThrottleTime<R::Response>,
-) -> ServeResult<B::Slice>
-where
-    R: Request + Send,
-    R::Response: Default + Send + 'static,
-    B: Handle<R>,
-{
-    let layout = context.version().min(newest_layout);
-    let (api, is_unknown_version) = (context.key(), context.is_unknown_api_versions());
-    let size = context.header_size() + body.len();
-    // Validate the length fields, except in an unsupported version of ApiVersions, whose layout is unknown.
-    let entries = if is_unknown_version { 0 } else { guard::check(context.shape(), context.version(), &body)? };
-    let is_urgent = node.is_urgent(&context, entries);
-    let work = pin!(async move {
-        let request = if is_unknown_version {
-            // Ignore the body and decode an empty ApiVersions v0 request.
-            R::decode(&mut Bytes::new(), 0)
-        } else {
-            R::decode(&mut body.clone(), layout).or_else(|error| {
-                let valid_utf8 = guard::replace_invalid_utf8(context.shape(), context.version(), &body).ok_or(error)?;
-                R::decode(&mut Bytes::from(valid_utf8), layout)
-            })
-        };
-        drop(body);
-        let request = request.map_err(|error| InvalidRequest::Content(error.to_string()))?;
-        let throttle_time = node.throttle_time(&context, size);
-        let is_listing = node.has_long_response(&context, &request);
-        let respond = pin!(async {
-            let response = node.handle(&context, request).await;
-            Ok(encode_throttled(response, context.correlation_id(), layout, throttle_time, set_throttle_time))
+    /// The version as which the body is decoded.
+    body_layout: i16,
+    /// The version as which the response is encoded.
+    response_layout: i16,
+    /// The size of the request in bytes, as it was sent.
+    size: usize,
+}
+
+/// A request that is ready to be handled.
+pub struct Decoded<'a, S> {
+    has_long_response: bool,
+    /// Handles the request, and encodes the response.
+    respond: Pin<Box<dyn Future<Output = ServeResult<S>> + Send + 'a>>,
+}
+
+type DecodeResult<'a, S> = anyhow::Result<Decoded<'a, S>>;
+
+impl<'a, N: ApiRequestHandler> Incoming<'a, N> {
+    /// Decodes the request as an `R`. This is the only step of [`serve`] that is compiled for each API.
+    pub fn decode<R>(mut self, set_throttle_time: SetThrottleTime<R::Response>) -> DecodeResult<'a, N::Slice>
+    where
+        R: Request<Response: Default + Send + 'static> + Send + 'a,
+        N: Handle<R>,
+    {
+        let Self { node, context, .. } = self;
+        let request = R::decode(&mut self.body, self.body_layout)?;
+        let quota = node.throttle_time(context, self.size);
+        let encoder = ResponseEncoder::new(context.correlation_id(), self.response_layout, quota);
+        let has_long_response = node.has_long_response(context, &request);
+        let respond = Box::pin(async move {
+            let response = node.handle(context, request).await;
+            Ok(encoder.encode(response, set_throttle_time))
         });
-        if is_listing { node.run_listing(api, respond).await } else { respond.await }
+        Ok(Decoded { has_long_response, respond })
+    }
+}
+
+/// Decodes `body`, passes it to the handler, and encodes the response.
+pub async fn serve<N: ApiRequestHandler>(
+    node: &N,
+    route: Route<N>,
+    context: Context,
+    body: Bytes,
+) -> ServeResult<N::Slice> {
+    let api = context.key();
+    // Validate the length fields, except in an unsupported version of ApiVersions, whose layout is unknown.
+    let entries =
+        if context.is_unknown_api_versions() { 0 } else { guard::check(context.shape(), context.version(), &body)? };
+    let is_urgent = node.is_urgent(&context, entries);
+    let work = pin!(async {
+        let decoded = decode(node, &route, &context, body);
+        let Decoded { has_long_response, mut respond } =
+            decoded.map_err(|error| InvalidRequest::Content(error.to_string()))?;
+        if has_long_response { node.run_listing(api, respond.as_mut()).await } else { respond.await }
     });
     node.run(api, if is_urgent { 0 } else { entries }, work).await
 }
 
-pub(crate) fn encode_response<T, S>(
-    response: HandlerResponse<T, S>,
-    correlation_id: i32,
-    version: i16,
-) -> EncodedResponse<S>
-where
-    T: Encodable + HeaderVersion + Send + 'static,
-    S: Slice,
-{
-    match response {
-        HandlerResponse::Now(response) => match frame(&response, correlation_id, version) {
-            Ok(frame) => EncodedResponse::Ready(vec![Chunk::Bytes(frame)]),
-            Err(reason) => {
-                EncodedResponse::Unencodable(format!("{} version {version}: {reason}", std::any::type_name::<T>()))
-            }
-        },
-        HandlerResponse::Later(later) => {
-            EncodedResponse::Later(Box::pin(async move { encode_response(later.await, correlation_id, version) }))
-        }
-        HandlerResponse::Chunks(chunks) => EncodedResponse::Ready(chunks),
-        HandlerResponse::Throttled(response, _) => encode_response(*response, correlation_id, version),
-        HandlerResponse::Nothing => EncodedResponse::Nothing,
-        HandlerResponse::Close => EncodedResponse::Close,
+fn decode<'a, N: ApiRequestHandler>(
+    node: &'a N,
+    route: &Route<N>,
+    context: &'a Context,
+    body: Bytes,
+) -> DecodeResult<'a, N::Slice> {
+    let layout = context.version().min(route.newest_layout);
+    let size = context.header_size() + body.len();
+    let decode_as = |body, body_layout| {
+        (route.decode)(Incoming { node, context, body, body_layout, response_layout: layout, size })
+    };
+    if context.is_unknown_api_versions() {
+        // Ignore the body and decode an empty ApiVersions v0 request.
+        return decode_as(Bytes::new(), 0);
     }
-}
-
-/// Returns a complete response frame: length, header, body.
-fn frame<T: Encodable + HeaderVersion>(response: &T, correlation_id: i32, version: i16) -> Result<Bytes, String> {
-    let body_size = response.compute_size(version).map_err(|error| error.to_string())?;
-    let mut frame = BytesMut::with_capacity(body_size + 16);
-    frame.put_i32(0);
-    let header = ResponseHeader::default().with_correlation_id(correlation_id);
-    header.encode(&mut frame, T::header_version(version)).map_err(|error| error.to_string())?;
-    response.encode(&mut frame, version).map_err(|error| error.to_string())?;
-    let length = i32::try_from(frame.len() - 4).map_err(|error| error.to_string())?;
-    frame[..4].copy_from_slice(&length.to_be_bytes());
-    Ok(frame.freeze())
+    decode_as(body.clone(), layout).or_else(|error| {
+        let valid_utf8 = guard::replace_invalid_utf8(context.shape(), context.version(), &body).ok_or(error)?;
+        decode_as(Bytes::from(valid_utf8), layout)
+    })
 }

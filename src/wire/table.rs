@@ -163,14 +163,14 @@ macro_rules! apis {
             context: $crate::Context,
             body: ::bytes::Bytes,
         ) -> Result<$crate::EncodedResponse<<$broker as $crate::ApiRequestHandler>::Slice>, $crate::InvalidRequest> {
-            match context.key() {
-                $( $crate::ApiKey::$api => {
-                    let newest_layout = [$($layout,)? $max][0];
-                    let set_throttle_time = $crate::apis!(@throttle_time $request, $($set)?);
-                    $crate::serve::<$request, $broker>(broker, context, newest_layout, body, set_throttle_time).await
-                } )*
-                _ => Err($crate::InvalidRequest::NotServed),
-            }
+            let route: $crate::Route<$broker> = match context.key() {
+                $( $crate::ApiKey::$api => $crate::Route {
+                    newest_layout: [$($layout,)? $max][0],
+                    decode: |request| request.decode::<$request>($crate::apis!(@throttle_time $request, $($set)?)),
+                }, )*
+                _ => return Err($crate::InvalidRequest::NotServed),
+            };
+            $crate::serve(broker, route, context, body).await
         }
     };
 }

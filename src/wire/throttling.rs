@@ -2,11 +2,7 @@
 
 use std::time::Duration;
 
-use bytes::BytesMut;
-use kafka_protocol::protocol::{Encodable, HeaderVersion};
-
-use crate::serve::encode_response;
-use crate::{ApiKey, Chunk, Context, EncodedResponse, HandlerResponse, Slice};
+use crate::{ApiKey, Context};
 
 /// A callback that returns the throttle time of a request. Called once, when the response is ready. The argument is
 /// false if the client expects no response (`acks=0`).
@@ -14,49 +10,6 @@ pub type ThrottleTime = Box<dyn FnOnce(bool) -> Duration + Send>;
 
 /// Sets `throttle_time_ms` in a response. The codec omits the field in versions that lack it.
 pub(crate) type SetThrottleTime<T> = fn(&mut T, i32);
-
-/// Like [`encode_response`], but also throttles the client. Uses the time required by quotas (`throttle_time`) or the
-/// time set by the handler, whichever is longer.
-pub(crate) fn encode_throttled<T, S>(
-    response: HandlerResponse<T, S>,
-    correlation_id: i32,
-    version: i16,
-    throttle_time: Option<ThrottleTime>,
-    set: SetThrottleTime<T>,
-) -> EncodedResponse<S>
-where
-    T: Default + Encodable + HeaderVersion + Send + 'static,
-    S: Slice,
-{
-    let (mut response, handler_time) = match response {
-        HandlerResponse::Later(later) => {
-            return EncodedResponse::Later(Box::pin(async move {
-                encode_throttled(later.await, correlation_id, version, throttle_time, set)
-            }));
-        }
-        HandlerResponse::Throttled(response, time) => (*response, time),
-        response => (response, Duration::ZERO),
-    };
-    let expects_response = !matches!(response, HandlerResponse::Nothing);
-    let time = throttle_time.map_or(Duration::ZERO, |callback| callback(expects_response)).max(handler_time);
-    if time.is_zero() {
-        return encode_response(response, correlation_id, version);
-    }
-    let ms = i32::try_from(time.as_millis()).unwrap_or(i32::MAX);
-    match &mut response {
-        HandlerResponse::Now(response) => set(response, ms),
-        HandlerResponse::Chunks(chunks) => set_in_chunks(chunks, version, ms, set),
-        HandlerResponse::Later(_)
-        | HandlerResponse::Throttled(..)
-        | HandlerResponse::Nothing
-        | HandlerResponse::Close => {}
-    }
-    match encode_response(response, correlation_id, version) {
-        EncodedResponse::Ready(chunks) => EncodedResponse::Throttled(chunks, time),
-        EncodedResponse::Nothing => EncodedResponse::Throttled(Vec::new(), time),
-        encoded => encoded,
-    }
-}
 
 /// Returns the throttle time in a controller's response to a forwarded request. `response` must not include the length
 /// prefix. Returns zero unless the API creates or deletes partitions, because controllers throttle only those APIs.
@@ -72,46 +25,23 @@ pub fn forwarded_throttle_time(context: &Context, response: &[u8]) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
-/// Sets `throttle_time_ms` in a response that the handler encoded itself. The body of such a response either starts
-/// with that field or does not have it at all. To find out which, this function encodes a default response with two
-/// different throttle times and compares the first four bytes.
-fn set_in_chunks<T, S>(chunks: &mut [Chunk<S>], version: i16, ms: i32, set: SetThrottleTime<T>)
-where
-    T: Default + Encodable + HeaderVersion,
-{
-    let first_field = |ms| {
-        let (mut response, mut body) = (T::default(), BytesMut::new());
-        set(&mut response, ms);
-        response.encode(&mut body, version).ok()?;
-        body.first_chunk::<4>().copied()
-    };
-    if first_field(0) == first_field(-1) {
-        return;
-    }
-    // Skip the length, the correlation id and, in a flexible header, the tagged field count (always 0).
-    let start = 8 + usize::from(T::header_version(version) > 0);
-    if let Some(Chunk::Bytes(bytes)) = chunks.first_mut() {
-        let mut head = BytesMut::from(std::mem::take(bytes));
-        if let Some(field) = head.get_mut(start..start + 4) {
-            field.copy_from_slice(&ms.to_be_bytes());
-        }
-        *bytes = head.freeze();
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
     use std::sync::Arc;
     use std::task::{Context as Task, Poll, Waker};
 
-    use bytes::{Buf, Bytes};
+    use bytes::{Buf, Bytes, BytesMut};
     use kafka_protocol::messages::*;
-    use kafka_protocol::protocol::{Decodable, Request};
+    use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
     use model::SecurityProtocol;
 
     use super::*;
-    use crate::{ApiKey, ApiRequestHandler, Context, Handle, Header, ServeResult, Session, Work};
+    use crate::response_encoder::ResponseEncoder;
+    use crate::{
+        ApiKey, ApiRequestHandler, Chunk, EncodedResponse, Handle, HandlerResponse, Header, ServeResult, Session,
+        Slice, Work,
+    };
 
     const TIME: Duration = Duration::from_millis(700);
 
@@ -149,7 +79,7 @@ mod tests {
             if !self.encodes {
                 return HandlerResponse::Later(Box::pin(async { response }));
             }
-            match encode_response(response, context.correlation_id(), context.version()) {
+            match ResponseEncoder::new(context.correlation_id(), context.version(), None).encode(response, |_, _| {}) {
                 EncodedResponse::Ready(chunks) => HandlerResponse::Chunks(chunks),
                 _ => HandlerResponse::Close,
             }
@@ -225,7 +155,7 @@ mod tests {
             let response = HandlerResponse::<FetchResponse, NoFile>::Now(FetchResponse::default());
             let response = HandlerResponse::Throttled(Box::new(response), Duration::from_millis(handler_ms));
             let quota: Option<ThrottleTime> = Some(Box::new(move |_| Duration::from_millis(quota_ms)));
-            match encode_throttled(response, 7, 4, quota, |response, ms| response.throttle_time_ms = ms) {
+            match ResponseEncoder::new(7, 4, quota).encode(response, |response, ms| response.throttle_time_ms = ms) {
                 EncodedResponse::Throttled(_, time) => time.as_millis(),
                 _ => 0,
             }

@@ -84,7 +84,7 @@ mod tests {
 
     use super::*;
     use crate::messages::share_fetch::{AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, ShareFetchableTopicResponse};
-    use crate::serve::encode_response;
+    use crate::response_encoder::ResponseEncoder;
     use crate::{Api, ApiKey, EncodedResponse, HandlerResponse, Session};
 
     fn joined(chunks: Vec<Chunk<Bytes>>) -> Vec<u8> {
@@ -125,10 +125,9 @@ mod tests {
         for version in 1..=2 {
             let api = Api { key: ApiKey::ShareFetch, min: 1, max: version, shape: &crate::request_shapes::ShareFetch };
             let session = Session::new([127, 0, 0, 1].into(), "A".into(), SecurityProtocol::Plaintext);
-            let EncodedResponse::Ready(expected) = encode_response(HandlerResponse::Now(response.clone()), 0, version)
-            else {
-                panic!("the response should be encodable")
-            };
+            let encoded =
+                ResponseEncoder::new(0, version, None).encode(HandlerResponse::Now(response.clone()), |_, _| {});
+            let EncodedResponse::Ready(expected) = encoded else { panic!("the response should be encodable") };
             assert_eq!(joined(encode(&Context::own(api, Arc::new(session)), &response, records())), joined(expected));
         }
     }
