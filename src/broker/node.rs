@@ -98,7 +98,7 @@ impl ApiRequestHandler for Node {
     }
 }
 
-impl<R: ClientRequest<Response: Send> + Send + 'static> OwnHandler<R> for Node
+impl<R: ClientRequest + 'static> OwnHandler<R> for Node
 where
     Self: Handle<R>,
 {

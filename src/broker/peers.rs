@@ -10,7 +10,7 @@ use host::task::BoxFuture;
 use metadata::Image;
 use model::NodeId;
 use replicas::MetadataCache;
-use wire::client::ClientRequest;
+use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 /// This broker's handler of one API, called without a connection.
 pub trait OwnHandler<R: ClientRequest>: Send + Sync {
@@ -31,6 +31,28 @@ impl Connector {
     pub fn pool(&self, name: &str) -> Pool {
         Pool::new(format!("broker-{}-{name}", self.metadata.id()), self.channel.clone())
     }
+
+    /// Does the work of [`Peers::send`] for another broker.
+    async fn send(
+        &self,
+        pool: Arc<Pool>,
+        to: NodeId,
+        request: Box<dyn AnyRequest>,
+        timeout: Duration,
+    ) -> Result<AnyResponse, PeerError> {
+        let Self { metadata, controllers, .. } = self;
+        let is_fenced = |image: &Image| image.brokers.get(&to).is_none_or(|broker| broker.fenced);
+        let address = metadata.address_of(to, &metadata.config().listeners.inter_broker);
+        let (host, port) = address.filter(|_| !metadata.with_image(is_fenced)).ok_or(PeerError::Absent)?;
+        let mut calling =
+            Box::pin(async move { pool.call_any(&Address { node: to, host, port }, &*request, timeout).await });
+        tokio::select! {
+            biased;
+            response = &mut calling => return response.map_err(PeerError::Unreachable),
+            _ = controllers.until_applied(is_fenced) => {}
+        }
+        Err(PeerError::Fenced(Box::pin(async { drop(calling.await) })))
+    }
 }
 
 /// The reason why a request got no response.
@@ -50,7 +72,7 @@ pub struct Peers<R> {
     own: Weak<dyn OwnHandler<R>>,
 }
 
-impl<R: ClientRequest<Response: Send + 'static> + Send + Sync + 'static> Peers<R> {
+impl<R: ClientRequest + 'static> Peers<R> {
     /// `name` is as in [`Connector::pool`].
     pub fn new(connector: &Connector, name: &str, own: Weak<dyn OwnHandler<R>>) -> Self {
         Self { connector: connector.clone(), pool: Arc::new(connector.pool(name)), own }
@@ -59,24 +81,14 @@ impl<R: ClientRequest<Response: Send + 'static> + Send + Sync + 'static> Peers<R
     /// Sends a request once. Waits for `request.timeout.ms`, but stops as soon as the broker is fenced, because its
     /// partitions then get new leaders.
     pub async fn send(&self, to: NodeId, request: R) -> Result<R::Response, PeerError> {
-        let Connector { metadata, controllers, .. } = &self.connector;
+        let metadata = &self.connector.metadata;
         let config = metadata.config();
         let timeout = Duration::from_millis(config.server.request_timeout_ms.max(1).unsigned_abs().into());
         if to == metadata.id() {
             return self.handle_here(request, timeout).await;
         }
-        let is_fenced = |image: &Image| image.brokers.get(&to).is_none_or(|broker| broker.fenced);
-        let address = metadata.address_of(to, &config.listeners.inter_broker);
-        let (host, port) = address.filter(|_| !metadata.with_image(is_fenced)).ok_or(PeerError::Absent)?;
-        let pool = self.pool.clone();
-        let mut calling =
-            Box::pin(async move { pool.call(&Address { node: to, host, port }, &request, timeout).await });
-        tokio::select! {
-            biased;
-            response = &mut calling => return response.map_err(PeerError::Unreachable),
-            _ = controllers.until_applied(is_fenced) => {}
-        }
-        Err(PeerError::Fenced(Box::pin(async { drop(calling.await) })))
+        let response = self.connector.send(self.pool.clone(), to, Box::new(request), timeout).await?;
+        Ok(response.into_typed::<R>())
     }
 
     /// Calls this broker's handler in a task of its own. It may get stuck in a stalled disk, and the caller must then go

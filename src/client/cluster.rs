@@ -3,6 +3,9 @@
 //! A [`Cluster`] starts out strict: a query fails if a node that it needs does not respond, so that no change is based
 //! on half of the facts. After [`Cluster::accept_partial_results`], queries return what can be known within the
 //! timeout, and record the rest in [`Cluster::missing`].
+//!
+//! A method that is generic over the request only converts types. Its twin, whose name ends in `_any`, does the work, and
+//! is compiled once for all APIs.
 
 mod address;
 mod brokers;
@@ -17,14 +20,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use host::clock::{Instant, monotonic};
+use host::task::compiled_once;
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
-use wire::client::ClientRequest;
+use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use crate::error::{ClientError, Failure};
 use crate::{ChannelBuilder, Connection};
 pub use address::{Address, AddressError};
 pub use coordinator::CoordinatorType;
-pub use dialer::{Dialer, call};
+pub use dialer::{Dialer, call, call_any};
 use leader_cache::LeaderCache;
 pub use missing::{Missing, MissingList};
 pub use patience::{Patience, Retries};
@@ -33,6 +37,9 @@ pub use patience::{Patience, Retries};
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The retry backoff while the cluster elects a leader or a coordinator.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Reads a `T`, such as the error code, from a response.
+type OfResponse<'a, T> = dyn Fn(&AnyResponse) -> T + Sync + 'a;
 
 /// A client for a cluster. Requests are sent in the newest version that both sides support.
 #[derive(Debug)]
@@ -83,6 +90,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As for [`Cluster::open`].
+    #[compiled_once]
     pub async fn start(addresses: Vec<Address>, dialer: Dialer, timeout: Duration) -> Result<Self, ClientError> {
         let bootstrap = dialer.connect_to_any(&addresses, timeout).await?;
         Ok(Self {
@@ -169,12 +177,22 @@ impl Cluster {
         request: &R,
         needs_controller: fn(&R::Response) -> bool,
     ) -> Result<R::Response, ClientError> {
+        let needs_controller = |response: &AnyResponse| needs_controller(response.as_typed::<R>());
+        self.call_controller_any(request, &needs_controller).await.map(AnyResponse::into_typed::<R>)
+    }
+
+    #[compiled_once]
+    async fn call_controller_any(
+        &mut self,
+        request: &dyn AnyRequest,
+        needs_controller: &OfResponse<'_, bool>,
+    ) -> Result<AnyResponse, ClientError> {
         let mut response = self.call_bootstrap(request).await?;
         let retries = self.patience.start_retries();
         while needs_controller(&response) && self.patience.backs_off(retries).await {
             let controller = self.metadata(&without_topics()).await?.controller_id.0;
             if controller >= 0 {
-                response = self.call_broker(controller, request).await?;
+                response = self.call_broker_any(controller, request).await?;
             }
         }
         Ok(response)
@@ -182,11 +200,11 @@ impl Cluster {
 
     /// If the connection fails, reconnects to any broker. A request that timed out is sent again only if partial
     /// results are accepted, because a change may have been applied.
-    async fn call_bootstrap<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ClientError> {
+    async fn call_bootstrap(&mut self, request: &dyn AnyRequest) -> Result<AnyResponse, ClientError> {
         let mut is_first = true;
         loop {
             let (started, timeout) = (monotonic(), self.patience.for_response());
-            let reason = match call(&mut self.bootstrap.1, request, timeout).await {
+            let reason = match call_any(&mut self.bootstrap.1, request, timeout).await {
                 Err(ClientError::Connection(reason)) => format!("{}: {reason}", self.bootstrap.0),
                 response => return response,
             };
@@ -227,8 +245,9 @@ impl Cluster {
     ///
     /// # Errors
     /// As for [`Cluster::call`].
+    #[compiled_once]
     pub async fn metadata(&mut self, request: &MetadataRequest) -> Result<MetadataResponse, ClientError> {
-        let response = self.call_bootstrap(request).await?;
+        let response = self.call_bootstrap(request).await?.into_typed::<MetadataRequest>();
         for broker in &response.brokers {
             self.brokers.insert(broker.node_id.0, Address::advertised(&broker.host, broker.port)?);
         }

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::clock::{Instant, monotonic};
-use host::task::BoxFuture;
+use host::task::{BoxFuture, compiled_once};
 use kafka_protocol::messages::FetchResponse;
 use model::{ErrorCode, NodeId};
-use wire::client::{self, ClientRequest, Identity, PeerVersions};
+use wire::client::{self, AnyRequest, AnyResponse, ClientRequest, Identity, PeerVersions};
 
 use crate::frames::{RequestSender, ResponseReceiver, open};
 use crate::{ChannelBuilder, Login};
@@ -60,6 +60,7 @@ impl Connection {
     ///
     /// # Errors
     /// The connection is refused, the TLS handshake or SASL authentication fails, or the deadline passes.
+    #[compiled_once]
     pub async fn connect(
         host: &str,
         port: u16,
@@ -90,6 +91,7 @@ impl Connection {
     ///
     /// # Errors
     /// The connection broke, the response is invalid, or it does not arrive before the deadline.
+    #[compiled_once]
     pub async fn negotiate(&mut self, deadline: Instant) -> io::Result<()> {
         self.peer_versions(Limit::Deadline(deadline)).await.map(drop)
     }
@@ -99,6 +101,7 @@ impl Connection {
     ///
     /// # Errors
     /// The peer is another node, or as for [`Connection::negotiate`].
+    #[compiled_once]
     pub async fn expect_node(&mut self, node: NodeId, deadline: Instant) -> io::Result<()> {
         if !Identity::can_be_asked(self.peer_versions(Limit::Deadline(deadline)).await?) {
             return Ok(());
@@ -139,6 +142,11 @@ impl Connection {
     /// The connection broke, the response is invalid, or it does not arrive before the deadline. Also fails if the peer
     /// supports no version of the request.
     pub async fn call<R: ClientRequest>(&mut self, request: &R, deadline: Instant) -> io::Result<R::Response> {
+        self.call_within(request, Limit::Deadline(deadline)).await.map(AnyResponse::into_typed::<R>)
+    }
+
+    /// As [`Connection::call`], for code that is compiled once for all APIs.
+    pub(crate) async fn call_any(&mut self, request: &dyn AnyRequest, deadline: Instant) -> io::Result<AnyResponse> {
         self.call_within(request, Limit::Deadline(deadline)).await
     }
 
@@ -152,7 +160,7 @@ impl Connection {
         request: &R,
         idle_timeout: Duration,
     ) -> io::Result<R::Response> {
-        self.call_within(request, Limit::Idle(idle_timeout)).await
+        self.call_within(request, Limit::Idle(idle_timeout)).await.map(AnyResponse::into_typed::<R>)
     }
 
     /// Returns true if the peer is known to serve this version of an API.
@@ -176,19 +184,17 @@ impl Connection {
         !self.is_broken && self.expected == 0 && self.responses.is_quiet()
     }
 
-    async fn call_within<R: ClientRequest>(&mut self, request: &R, limit: Limit) -> io::Result<R::Response> {
+    #[compiled_once]
+    async fn call_within(&mut self, request: &dyn AnyRequest, limit: Limit) -> io::Result<AnyResponse> {
         let version = self.peer_versions(limit).await?.choose(request);
         let version = version.map_err(|error| io::Error::new(io::ErrorKind::Unsupported, error))?;
-        let version = self.pinned.filter(|(key, _)| *key == R::KEY).map_or(version, |(_, pinned)| pinned);
+        let version = self.pinned.filter(|(key, _)| *key == request.api_key()).map_or(version, |(_, pinned)| pinned);
         let id = self.next_correlation_id();
-        let downgraded = request.downgraded(version);
-        let sent = downgraded.as_ref().unwrap_or(request);
-        let frame = client::encode_request(sent, version, id, &self.client_id).map_err(|error| {
-            if version < request.version() { too_old(version, &error) } else { invalid_request(error) }
+        let frame = request.frame(version, id, &self.client_id).map_err(|error| {
+            if version < *request.versions().end() { too_old(version, &error) } else { invalid_request(error) }
         })?;
         let response = self.exchange_within(&frame, limit).await?;
-        let response = client::decode_response::<R>(response, version, id);
-        Ok(request.upgraded(response.map_err(|error| self.invalid_response(error))?, version))
+        request.read_response(response, version, id).map_err(|error| self.invalid_response(error))
     }
 
     /// Returns the versions that the peer supports, and asks for them once.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes, BytesMut};
 use host::clock::{Instant, monotonic};
 use host::net::{SocketOptions, Stream, names};
+use host::task::compiled_once;
 use telemetry::ChannelMetrics;
 
 use crate::ChannelBuilder;
@@ -64,6 +65,7 @@ pub async fn connect(
 ///
 /// # Errors
 /// The same as for [`connect`].
+#[compiled_once]
 pub async fn open(
     host: &str,
     port: u16,

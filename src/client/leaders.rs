@@ -1,14 +1,16 @@
 //! The metadata of topics, and requests to the leaders of their partitions.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 
 use host::clock::monotonic;
+use host::task::compiled_once;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, MetadataRequest};
 use model::{ErrorCode, TopicName, TopicPartition};
-use wire::client::ClientRequest;
+use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use crate::cluster::Cluster;
 use crate::error::{self, ClientError};
@@ -23,6 +25,7 @@ pub const EARLIEST: i64 = -2;
 ///
 /// # Errors
 /// A topic does not exist, or the client may not see it.
+#[compiled_once]
 pub async fn topics(cluster: &mut Cluster, names: &[String]) -> Result<Vec<MetadataResponseTopic>, ClientError> {
     let topic = |name: &String| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     let requested = (!names.is_empty()).then(|| names.iter().map(topic).collect());
@@ -64,13 +67,39 @@ pub type Results<T> = BTreeMap<TopicPartition, Result<T, ClientError>>;
 /// # Errors
 /// A Metadata request fails before any partition has succeeded. An unreachable leader is reported in the results of its
 /// partitions instead.
-pub async fn call_leaders<R: ClientRequest, T>(
+pub async fn call_leaders<R: ClientRequest + 'static, T: Send + 'static>(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
-    request: impl Fn(BTreeMap<TopicName, Vec<i32>>) -> R,
-    results: impl Fn(R::Response) -> Vec<(TopicPartition, i16, T)>,
+    request: impl Fn(BTreeMap<TopicName, Vec<i32>>) -> R + Sync,
+    results: impl Fn(R::Response) -> Vec<(TopicPartition, i16, T)> + Sync,
 ) -> Result<Results<T>, ClientError> {
-    let mut pending: BTreeSet<TopicPartition> = partitions.into_iter().collect();
+    let results = |response: AnyResponse| {
+        let mut found = Found::new();
+        for (partition, code, result) in results(response.into_typed::<R>()) {
+            found.insert(partition, (code, Box::new(result)));
+        }
+        found
+    };
+    let pending = partitions.into_iter().collect();
+    let done = call_leaders_any(cluster, pending, &|topics| Box::new(request(topics)), &results).await?;
+    let typed = |result: AnyResult| *result.downcast().expect("`results` has made it");
+    Ok(done.into_iter().map(|(partition, result)| (partition, result.map(typed))).collect())
+}
+
+/// The result for one partition, of any type.
+type AnyResult = Box<dyn Any + Send>;
+/// The error code and the result of each partition in a response.
+type Found = BTreeMap<TopicPartition, (i16, AnyResult)>;
+/// Builds the request for one leader's partitions.
+type MakeRequest<'a> = dyn Fn(BTreeMap<TopicName, Vec<i32>>) -> Box<dyn AnyRequest> + Sync + 'a;
+
+#[compiled_once]
+async fn call_leaders_any(
+    cluster: &mut Cluster,
+    mut pending: BTreeSet<TopicPartition>,
+    request: &MakeRequest<'_>,
+    results: &(dyn Fn(AnyResponse) -> Found + Sync),
+) -> Result<Results<AnyResult>, ClientError> {
     let (now, retries) = (monotonic(), cluster.patience.start_retries());
     if !pending.iter().all(|partition| cluster.leaders.is_fresh(partition, now)) {
         refresh_leaders(cluster, &pending).await?;
@@ -88,16 +117,16 @@ pub async fn call_leaders<R: ClientRequest, T>(
                 }
             }
         }
-        let requests: Vec<R> = by_leader.values().map(|partitions| request(by_topic(partitions))).collect();
-        let responses = cluster.call_brokers(by_leader.keys().copied().zip(&requests).collect()).await;
+        let requests: Vec<_> = by_leader.values().map(|partitions| request(by_topic(partitions))).collect();
+        let calls = by_leader.keys().copied().zip(requests.iter().map(Box::as_ref)).collect();
+        let responses = cluster.call_brokers_any(calls).await;
         // The partitions that a retry may help, each with the leader that was asked.
         let (mut failed, mut unreachable) = (Vec::new(), Vec::new());
         for ((leader, response), partitions) in responses.into_iter().zip(by_leader.into_values()) {
             if let Err(error @ ClientError::Connection(_)) = &response {
                 unreachable.push((leader, error.clone()));
             }
-            let entry = |(partition, code, result)| (partition, (code, result));
-            let mut found = response.map(|it| results(it).into_iter().map(entry).collect::<BTreeMap<_, _>>());
+            let mut found = response.map(results);
             for partition in partitions {
                 let (may_retry, result) = match found.as_mut().map(|found| found.remove(&partition)) {
                     Ok(Some((code, result))) => (error::is_transient(code), error::check(code, None).map(|()| result)),
@@ -180,6 +209,7 @@ async fn refresh_leaders(cluster: &mut Cluster, partitions: &BTreeSet<TopicParti
 ///
 /// # Errors
 /// A Metadata request fails. An unreachable leader is reported in the results of its partitions instead.
+#[compiled_once]
 pub async fn list_offsets(
     cluster: &mut Cluster,
     timestamps: &BTreeMap<TopicPartition, i64>,

@@ -4,9 +4,10 @@ use std::io;
 use std::time::Duration;
 
 use host::clock::{Instant, monotonic};
+use host::task::compiled_once;
 use model::NodeId;
 use parking_lot::Mutex;
-use wire::client::ClientRequest;
+use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use crate::{ChannelBuilder, Connection};
 
@@ -60,12 +61,21 @@ impl Pool {
         request: &R,
         timeout: Duration,
     ) -> io::Result<R::Response> {
+        self.call_any(to, request, timeout).await.map(AnyResponse::into_typed::<R>)
+    }
+
+    /// As [`Pool::call`], for code that is compiled once for all APIs.
+    ///
+    /// # Errors
+    /// As for [`Pool::call`].
+    #[compiled_once]
+    pub async fn call_any(&self, to: &Address, request: &dyn AnyRequest, timeout: Duration) -> io::Result<AnyResponse> {
         let deadline = monotonic().plus(timeout);
         let mut connection = match self.take(to, monotonic()) {
             Some(connection) => connection,
             None => self.connect(to, deadline).await?,
         };
-        let response = connection.call(request, deadline).await;
+        let response = connection.call_any(request, deadline).await;
         if response.is_ok() {
             self.put_back(to, connection);
         } else {
@@ -79,6 +89,7 @@ impl Pool {
     ///
     /// # Errors
     /// The node does not respond before the deadline, or another one does.
+    #[compiled_once]
     pub async fn connect(&self, to: &Address, deadline: Instant) -> io::Result<Connection> {
         let client_id = self.client_id.clone();
         let mut connection = Connection::connect(&to.host, to.port, &self.channel, -1, client_id, deadline).await?;

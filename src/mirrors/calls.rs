@@ -6,9 +6,10 @@ use client::ClientError;
 use client::cluster::{Address, Cluster, CoordinatorType, Dialer};
 use client::protocol::string;
 use futures_util::future::join_all;
+use host::task::compiled_once;
 use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest};
 use kafka_protocol::protocol::Request;
-use wire::client::ClientRequest;
+use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use crate::{Result, TIMEOUT};
 
@@ -25,9 +26,16 @@ pub async fn call_all<R: ClientRequest>(
     cluster: &mut Cluster,
     requests: &[(i32, R)],
 ) -> Result<Vec<Result<R::Response>>> {
-    let mut by_broker = BTreeMap::<i32, Vec<(usize, &R)>>::new();
+    let requests = Vec::from_iter(requests.iter().map(|(broker, request)| (*broker, request as &dyn AnyRequest)));
+    let responses = call_all_any(cluster, &requests).await?;
+    Ok(responses.into_iter().map(|response| response.map(AnyResponse::into_typed::<R>)).collect())
+}
+
+#[compiled_once]
+async fn call_all_any(cluster: &mut Cluster, requests: &[(i32, &dyn AnyRequest)]) -> Result<Vec<Result<AnyResponse>>> {
+    let mut by_broker = BTreeMap::<i32, Vec<(usize, &dyn AnyRequest)>>::new();
     for (at, (broker, request)) in requests.iter().enumerate() {
-        by_broker.entry(*broker).or_default().push((at, request));
+        by_broker.entry(*broker).or_default().push((at, *request));
     }
     let longest = by_broker.values().map(Vec::len).max().unwrap_or(0);
     let mut responses = BTreeMap::new();
@@ -37,7 +45,7 @@ pub async fn call_all<R: ClientRequest>(
                 .iter()
                 .filter_map(|(broker, all)| all.get(turn).map(|(at, request)| (*at, (*broker, *request))))
                 .unzip();
-            let answered = cluster.call_brokers(calls).await;
+            let answered = cluster.call_brokers_any(calls).await;
             responses.extend(places.into_iter().zip(answered.into_iter().map(|(_, response)| response)));
         }
         return Ok(responses.into_values().collect());
@@ -58,17 +66,17 @@ pub async fn call_all<R: ClientRequest>(
 }
 
 /// Sends requests on a connection of their own. After an error the others are not sent: each would wait as long.
-async fn call_in_turn<R: ClientRequest>(
+async fn call_in_turn(
     dialer: &Dialer,
     broker: i32,
     address: Address,
-    requests: &[(usize, &R)],
-) -> Vec<(usize, Result<R::Response>)> {
+    requests: &[(usize, &dyn AnyRequest)],
+) -> Vec<(usize, Result<AnyResponse>)> {
     let mut connection = dialer.connect_to_broker(broker, &address, TIMEOUT).await;
     let mut responses = Vec::new();
     for (at, request) in requests {
         let response = match &mut connection {
-            Ok(connection) => client::cluster::call(connection, *request, TIMEOUT).await,
+            Ok(connection) => client::cluster::call_any(connection, *request, TIMEOUT).await,
             Err(error) => Err(error.clone()),
         };
         if let Err(error) = &response {

@@ -4,6 +4,7 @@
 //! version that [`PeerVersions::choose`] returns. Requests that are forwarded to the active controller (KIP-590) keep
 //! the client's version: see [`encode_forwarded_request`] and [`decode_forwarded_response`].
 
+mod any_request;
 mod generated;
 mod identity;
 mod older_peers;
@@ -18,11 +19,12 @@ use crate::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::guard::{self, Malformed, Shape};
 use crate::txn_markers::WriteTxnMarkersRequest;
 use crate::{response_shapes, tool_response_shapes};
+pub use any_request::{AnyRequest, AnyResponse};
 pub use identity::Identity;
 pub use peer_versions::{NoCommonVersion, PeerVersions};
 
 /// A request that this node can send. Its default version is the newest that all Apache Kafka 4.x releases support.
-pub trait ClientRequest: Request {
+pub trait ClientRequest: Request<Response: Send + 'static> + Send + Sync {
     /// The default version.
     const VERSION: i16;
     /// The layout of the response, which is checked before the response is decoded.
@@ -206,19 +208,48 @@ pub fn encode_request<R: Request>(
     correlation_id: i32,
     client_id: &str,
 ) -> Result<Bytes, String> {
-    let error_text = |error: anyhow::Error| error.to_string();
+    frame(message, version, correlation_id, client_id).map_err(|error| error.to_string())
+}
+
+fn frame(message: &dyn RequestBody, version: i16, correlation_id: i32, client_id: &str) -> anyhow::Result<Bytes> {
     let header = RequestHeader::default()
-        .with_request_api_key(R::KEY)
+        .with_request_api_key(message.key())
         .with_request_api_version(version)
         .with_correlation_id(correlation_id)
         .with_client_id(Some(StrBytes::from_string(client_id.to_owned())));
-    let mut frame = BytesMut::with_capacity(message.compute_size(version).map_err(error_text)? + 64);
+    let mut frame = BytesMut::with_capacity(message.size(version)? + 64);
     frame.put_i32(0);
-    header.encode(&mut frame, R::header_version(version)).map_err(error_text)?;
-    message.encode(&mut frame, version).map_err(error_text)?;
-    let length = i32::try_from(frame.len() - 4).map_err(|error| error.to_string())?;
+    header.encode(&mut frame, message.request_header_version(version))?;
+    message.write(&mut frame, version)?;
+    let length = i32::try_from(frame.len() - 4)?;
     frame[..4].copy_from_slice(&length.to_be_bytes());
     Ok(frame.freeze())
+}
+
+/// A request of any API, so that [`frame`] is compiled once.
+trait RequestBody {
+    fn key(&self) -> i16;
+    fn request_header_version(&self, version: i16) -> i16;
+    fn size(&self, version: i16) -> anyhow::Result<usize>;
+    fn write(&self, out: &mut BytesMut, version: i16) -> anyhow::Result<()>;
+}
+
+impl<R: Request> RequestBody for R {
+    fn key(&self) -> i16 {
+        R::KEY
+    }
+
+    fn request_header_version(&self, version: i16) -> i16 {
+        R::header_version(version)
+    }
+
+    fn size(&self, version: i16) -> anyhow::Result<usize> {
+        self.compute_size(version)
+    }
+
+    fn write(&self, out: &mut BytesMut, version: i16) -> anyhow::Result<()> {
+        self.encode(out, version)
+    }
 }
 
 /// Re-encodes a request as the client sent it, without a length prefix, for forwarding (KIP-590).
@@ -226,17 +257,8 @@ pub fn encode_request<R: Request>(
 /// # Errors
 /// The request sets a field that does not exist in this API version.
 pub fn encode_forwarded_request<R: Request>(context: &Context, message: &R) -> Result<Bytes, String> {
-    let error_text = |error: anyhow::Error| error.to_string();
-    let (key, version) = (context.key(), context.version());
-    let header = RequestHeader::default()
-        .with_request_api_key(key as i16)
-        .with_request_api_version(version)
-        .with_correlation_id(context.correlation_id())
-        .with_client_id(Some(StrBytes::from_string(context.client_id().to_owned())));
-    let mut bytes = BytesMut::with_capacity(message.compute_size(version).map_err(error_text)? + 64);
-    header.encode(&mut bytes, key.request_header_version(version)).map_err(error_text)?;
-    message.encode(&mut bytes, version).map_err(error_text)?;
-    Ok(bytes.freeze())
+    let frame = encode_request(message, context.version(), context.correlation_id(), context.client_id())?;
+    Ok(frame.slice(4..))
 }
 
 /// Decodes the response to a forwarded request.
@@ -260,17 +282,24 @@ pub fn decode_response<R: ClientRequest>(
     version: i16,
     correlation_id: i32,
 ) -> Result<R::Response, InvalidResponse> {
-    let content_error = |error: anyhow::Error| InvalidResponse::Content(error.to_string());
+    skip_header(&mut frame, R::Response::header_version(version), correlation_id)?;
+    guard::check_response(R::RESPONSE_SHAPE, version, &frame)?;
+    R::Response::decode(&mut frame, version).map_err(content_error)
+}
+
+fn skip_header(frame: &mut Bytes, header_version: i16, correlation_id: i32) -> Result<(), InvalidResponse> {
     if frame.remaining() < 4 {
         return Err(Malformed::Truncated.into());
     }
-    let header_version = R::Response::header_version(version);
-    let header = ResponseHeader::decode(&mut frame, header_version).map_err(content_error)?;
+    let header = ResponseHeader::decode(frame, header_version).map_err(content_error)?;
     if header.correlation_id != correlation_id {
         return Err(InvalidResponse::Correlation { expected: correlation_id, found: header.correlation_id });
     }
-    guard::check_response(R::RESPONSE_SHAPE, version, &frame)?;
-    R::Response::decode(&mut frame, version).map_err(content_error)
+    Ok(())
+}
+
+fn content_error(error: anyhow::Error) -> InvalidResponse {
+    InvalidResponse::Content(error.to_string())
 }
 
 #[cfg(test)]

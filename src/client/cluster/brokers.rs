@@ -2,9 +2,11 @@
 
 use futures_util::future::join_all;
 use host::clock::monotonic;
-use wire::client::ClientRequest;
+use host::task::compiled_once;
+use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
-use super::{Address, Cluster, call};
+use super::dialer::call_any;
+use super::{Address, Cluster, OfResponse};
 use crate::Connection;
 use crate::error::{self, ClientError};
 
@@ -17,12 +19,31 @@ impl Cluster {
     /// # Errors
     /// The cluster has no such broker, or the request fails for a reason listed in [`Cluster::call`].
     pub async fn call_broker<R: ClientRequest>(&mut self, id: i32, request: &R) -> Result<R::Response, ClientError> {
-        let response = self.call_brokers(vec![(id, request)]).await.pop();
+        self.call_broker_any(id, request).await.map(AnyResponse::into_typed::<R>)
+    }
+
+    #[compiled_once]
+    pub(super) async fn call_broker_any(
+        &mut self,
+        id: i32,
+        request: &dyn AnyRequest,
+    ) -> Result<AnyResponse, ClientError> {
+        let response = self.call_brokers_any(vec![(id, request)]).await.pop();
         response.map_or_else(|| Err(unavailable(id)), |(_, response)| response)
     }
 
     /// Sends requests as [`Cluster::call_broker`] does, all at once. The responses are in the order of the requests.
     pub async fn call_brokers<R: ClientRequest>(&mut self, requests: Vec<(i32, &R)>) -> Responses<R::Response> {
+        let mut erased: Vec<(i32, &dyn AnyRequest)> = Vec::new();
+        for (id, request) in requests {
+            erased.push((id, request));
+        }
+        typed::<R>(self.call_brokers_any(erased).await)
+    }
+
+    /// As [`Cluster::call_brokers`], for code that is compiled once for all APIs.
+    #[compiled_once]
+    pub async fn call_brokers_any(&mut self, requests: Vec<(i32, &dyn AnyRequest)>) -> Responses<AnyResponse> {
         let ids: Vec<i32> = requests.iter().map(|(id, _)| *id).collect();
         let addresses = self.addresses_of(&ids).await;
         let (started, timeout, dialer) = (monotonic(), self.patience.for_response(), &self.dialer);
@@ -31,14 +52,14 @@ impl Cluster {
             let cached = self.connections.remove(&id);
             calls.push(async move {
                 if let Some(mut connection) = cached {
-                    let response = call(&mut connection, request, timeout).await;
+                    let response = call_any(&mut connection, request, timeout).await;
                     if !connection.is_broken() || monotonic() >= started.plus(timeout) {
                         return Ok((connection, response));
                     }
                 }
                 let mut connection = dialer.connect_to_broker(id, &address?, timeout).await?;
                 let left = started.plus(timeout).duration_since(monotonic());
-                let response = call(&mut connection, request, left).await;
+                let response = call_any(&mut connection, request, left).await;
                 Ok((connection, response))
             });
         }
@@ -90,14 +111,24 @@ impl Cluster {
     /// becomes the error of its broker.
     pub async fn call_each<R: ClientRequest>(
         &mut self,
-        mut ids: Vec<i32>,
+        ids: Vec<i32>,
         request: &R,
         code: fn(&R::Response) -> i16,
     ) -> Responses<R::Response> {
+        typed::<R>(self.call_each_any(ids, request, &|response| code(response.as_typed::<R>())).await)
+    }
+
+    #[compiled_once]
+    async fn call_each_any(
+        &mut self,
+        mut ids: Vec<i32>,
+        request: &dyn AnyRequest,
+        code: &OfResponse<'_, i16>,
+    ) -> Responses<AnyResponse> {
         let (retries, mut done) = (self.patience.start_retries(), Vec::new());
         loop {
             let mut loading = Vec::new();
-            for (id, response) in self.call_brokers(ids.iter().map(|id| (*id, request)).collect()).await {
+            for (id, response) in self.call_brokers_any(ids.iter().map(|id| (*id, request)).collect()).await {
                 let code = response.as_ref().map_or(0, code);
                 let response = error::check(code, Some(&format!("broker {id}"))).and(response);
                 if error::is_transient(code) { &mut loading } else { &mut done }.push((id, response));
@@ -115,6 +146,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The cluster has no such broker, or it cannot be reached.
+    #[compiled_once]
     pub async fn connect_to(&mut self, id: i32) -> Result<Connection, ClientError> {
         self.start_connecting(id).await.await
     }
@@ -123,6 +155,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As for [`Cluster::connect_to`].
+    #[compiled_once]
     pub async fn through(&mut self, id: i32) -> Result<Self, ClientError> {
         let addresses = self.addresses_of(&[id]).await.into_iter().collect::<Result<_, _>>()?;
         Self::start(addresses, self.dialer.clone(), self.patience.timeout()).await
@@ -151,6 +184,14 @@ impl Cluster {
         };
         ids.iter().map(address).collect()
     }
+}
+
+fn typed<R: ClientRequest>(responses: Responses<AnyResponse>) -> Responses<R::Response> {
+    let mut typed = Vec::new();
+    for (id, response) in responses {
+        typed.push((id, response.map(AnyResponse::into_typed::<R>)));
+    }
+    typed
 }
 
 fn unavailable(id: i32) -> ClientError {

@@ -1,11 +1,12 @@
 //! Requests to the coordinators of groups and transactions.
 
+use host::task::compiled_once;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
 use model::ErrorCode;
-use wire::client::ClientRequest;
+use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
-use super::{Address, Cluster};
+use super::{Address, Cluster, OfResponse};
 use crate::error::{self, ClientError};
 use crate::protocol::{string, topic_name};
 
@@ -46,7 +47,7 @@ impl Cluster {
         kind: CoordinatorType,
         key: &str,
         request: &R,
-        code: impl Fn(&R::Response) -> i16,
+        code: impl Fn(&R::Response) -> i16 + Sync,
     ) -> Result<R::Response, ClientError> {
         self.call_coordinator_resending(true, kind, key, request, code).await.map(|(_, response)| response)
     }
@@ -59,15 +60,29 @@ impl Cluster {
         kind: CoordinatorType,
         key: &str,
         request: &R,
-        code: impl Fn(&R::Response) -> i16,
+        code: impl Fn(&R::Response) -> i16 + Sync,
     ) -> Result<(i32, R::Response), ClientError> {
+        let code = |response: &AnyResponse| code(response.as_typed::<R>());
+        let (id, response) = self.call_coordinator_any(may_resend, kind, key, request, &code).await?;
+        Ok((id, response.into_typed::<R>()))
+    }
+
+    #[compiled_once]
+    async fn call_coordinator_any(
+        &mut self,
+        may_resend: bool,
+        kind: CoordinatorType,
+        key: &str,
+        request: &dyn AnyRequest,
+        code: &OfResponse<'_, i16>,
+    ) -> Result<(i32, AnyResponse), ClientError> {
         let retries = self.patience.start_retries();
         let mut has_extra_attempt = true;
         loop {
             let id = self.coordinator(kind, key).await?;
             let was_given_up = self.patience.given_up(id).is_some();
-            let response = self.call_broker(id, request).await;
-            if error::is_transient(response.as_ref().map_or(0, &code)) && self.patience.backs_off(retries).await {
+            let response = self.call_broker_any(id, request).await;
+            if error::is_transient(response.as_ref().map_or(0, code)) && self.patience.backs_off(retries).await {
                 continue;
             }
             if let Err(error @ ClientError::Connection(_)) = &response
@@ -91,6 +106,7 @@ impl Cluster {
     ///
     /// # Errors
     /// No coordinator is available before the timeout, or the client is not authorized.
+    #[compiled_once]
     pub async fn coordinator(&mut self, kind: CoordinatorType, key: &str) -> Result<i32, ClientError> {
         let request =
             FindCoordinatorRequest::default().with_key_type(kind as i8).with_coordinator_keys(vec![string(key)]);
@@ -148,6 +164,7 @@ impl Cluster {
         Ok(!topics.iter().any(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()))
     }
 
+    #[compiled_once]
     async fn coordinator_metadata(&mut self, kind: CoordinatorType) -> Result<MetadataResponse, ClientError> {
         let topic = MetadataRequestTopic::default().with_name(Some(topic_name(kind.topic())));
         self.metadata(&MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(false))

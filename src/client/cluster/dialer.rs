@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use host::clock::monotonic;
+use host::task::compiled_once;
 use kafka_protocol::messages::SaslHandshakeRequest;
 use model::{ErrorCode, NodeId};
 use wire::ApiKey;
-use wire::client::ClientRequest;
+use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use super::Address;
 use crate::error::ClientError;
@@ -44,6 +45,7 @@ impl Dialer {
     ///
     /// # Errors
     /// No broker responds in time, or one rejects the login.
+    #[compiled_once]
     pub async fn connect_to_any(
         &self,
         addresses: &[Address],
@@ -71,6 +73,7 @@ impl Dialer {
     ///
     /// # Errors
     /// The broker does not respond in time, or rejects the login.
+    #[compiled_once]
     pub async fn connect(&self, address: &Address, timeout: Duration) -> Result<Connection, ClientError> {
         let (Address { host, port }, deadline) = (address, monotonic().plus(timeout));
         let connected = async {
@@ -85,6 +88,7 @@ impl Dialer {
     ///
     /// # Errors
     /// Also if the address leads to another broker.
+    #[compiled_once]
     pub async fn connect_to_broker(
         &self,
         id: i32,
@@ -144,7 +148,21 @@ pub async fn call<R: ClientRequest>(
     request: &R,
     timeout: Duration,
 ) -> Result<R::Response, ClientError> {
-    connection.call(request, monotonic().plus(timeout)).await.map_err(|error| call_error(R::KEY, &error, timeout))
+    call_any(connection, request, timeout).await.map(AnyResponse::into_typed::<R>)
+}
+
+/// As [`call`], for code that is compiled once for all APIs.
+///
+/// # Errors
+/// As for [`call`].
+#[compiled_once]
+pub async fn call_any(
+    connection: &mut Connection,
+    request: &dyn AnyRequest,
+    timeout: Duration,
+) -> Result<AnyResponse, ClientError> {
+    let response = connection.call_any(request, monotonic().plus(timeout)).await;
+    response.map_err(|error| call_error(request.api_key(), &error, timeout))
 }
 
 fn call_error(key: i16, error: &io::Error, timeout: Duration) -> ClientError {

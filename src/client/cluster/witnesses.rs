@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use host::clock::{Instant, monotonic};
+use host::task::compiled_once;
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 
 use super::{Address, Cluster, Patience, call, without_topics};
@@ -35,6 +36,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As for [`Cluster::call`].
+    #[compiled_once]
     pub async fn current_metadata(&mut self, request: &MetadataRequest) -> Result<MetadataResponse, ClientError> {
         let response = self.metadata(request).await?;
         if self.checked_at.is_some_and(|at| at.elapsed_ms() < INTERVAL_MS) {
@@ -63,6 +65,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As for [`Cluster::call`].
+    #[compiled_once]
     pub async fn doubt_of_metadata(&mut self, since: Instant) -> Result<Option<String>, ClientError> {
         let response = self.metadata(&without_topics()).await?;
         if self.changed_at > Some(since) {

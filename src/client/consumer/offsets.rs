@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use host::task::compiled_once;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
@@ -20,6 +21,7 @@ use crate::protocol::{string, topic_name};
 ///
 /// # Errors
 /// The coordinator cannot be reached, or the client may not see the group.
+#[compiled_once]
 pub async fn committed(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     fetch(cluster, group, None).await
 }
@@ -28,6 +30,7 @@ pub async fn committed(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<To
 ///
 /// # Errors
 /// As for [`committed`], or a transactional offset commit is still pending after the timeout.
+#[compiled_once]
 pub async fn stable(
     cluster: &mut Cluster,
     group: &str,
@@ -81,6 +84,7 @@ pub fn offsets_of(group: OffsetFetchResponseGroup) -> Result<BTreeMap<TopicParti
 ///
 /// # Errors
 /// The coordinator cannot be reached.
+#[compiled_once]
 pub async fn commit(
     cluster: &mut Cluster,
     group: &str,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host::clock::now;
+use host::task::compiled_once;
 use model::TopicPartition;
 
 use crate::cluster::Cluster;
@@ -32,6 +33,7 @@ impl Position {
     /// # Errors
     /// The client may not read a partition, or it has no leader. If the cluster accepts partial results, a partition
     /// without a leader is left out instead.
+    #[compiled_once]
     pub async fn resolve(
         self,
         cluster: &mut Cluster,

@@ -1,6 +1,7 @@
 //! Writes a single record.
 
 use host::clock::{monotonic, now};
+use host::task::compiled_once;
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use model::ErrorCode;
@@ -20,6 +21,7 @@ const TIMEOUT_MS: i32 = 10_000;
 ///
 /// # Errors
 /// The topic or partition does not exist, the leader does not respond, or it rejects the record.
+#[compiled_once]
 pub async fn produce(cluster: &mut Cluster, topic: &str, record: &NewRecord<'_>) -> Result<(i32, i64), ClientError> {
     let mut batch = BatchBuilder::new(BatchSettings::default());
     batch.append(record.key, record.value, &record.headers, record.timestamp.unwrap_or_else(now));

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::ApiVersionsRequest;
-use kafka_protocol::protocol::{Message, Request};
 use model::ErrorCode;
 
-use super::{ClientRequest, InvalidResponse, encode_request};
+use super::{AnyRequest, InvalidResponse, encode_request};
 use crate::guard::Malformed;
 
 /// The ApiVersions version to send. Every Apache Kafka broker supports v0, and even a v0 response lists all APIs.
@@ -73,12 +72,13 @@ impl PeerVersions {
     ///
     /// # Errors
     /// The two sides have no version in common.
-    pub fn choose<R: ClientRequest>(&self, request: &R) -> Result<i16, NoCommonVersion> {
-        let (min, max) = (<R as Message>::VERSIONS.min, request.version());
-        let common = self.ranges.get(&<R as Request>::KEY).map(|(oldest, newest)| (min.max(*oldest), max.min(*newest)));
+    pub fn choose(&self, request: &dyn AnyRequest) -> Result<i16, NoCommonVersion> {
+        let key = request.api_key();
+        let (min, max) = request.versions().into_inner();
+        let common = self.ranges.get(&key).map(|(oldest, newest)| (min.max(*oldest), max.min(*newest)));
         match common {
             Some((oldest, newest)) if oldest <= newest => Ok(newest),
-            _ => Err(NoCommonVersion { key: R::KEY, min, max }),
+            _ => Err(NoCommonVersion { key, min, max }),
         }
     }
 }
@@ -87,6 +87,7 @@ impl PeerVersions {
 mod tests {
     use bytes::{BufMut, BytesMut};
     use kafka_protocol::messages::{DescribeQuorumRequest, EnvelopeRequest};
+    use kafka_protocol::protocol::Request;
 
     use super::*;
 
