@@ -21,9 +21,6 @@ pub enum Key {
 type OfRow<'a, T, V> = Box<dyn Fn(&T) -> V + 'a>;
 
 struct Column<'a, T> {
-    title: &'static str,
-    is_number: bool,
-    is_wide: bool,
     cell: OfRow<'a, T, Markup>,
     key: Option<OfRow<'a, T, Key>>,
 }
@@ -31,25 +28,22 @@ struct Column<'a, T> {
 /// The columns of a table with rows of type `T`.
 pub struct Table<'a, T> {
     columns: Vec<Column<'a, T>>,
-    /// What is shown in place of a table without rows.
-    if_empty: &'a str,
-    is_stacked: bool,
+    frame: Frame<'a>,
 }
 
 impl<'a, T> Table<'a, T> {
     pub fn new(if_empty: &'a str) -> Self {
-        Self { columns: Vec::new(), if_empty, is_stacked: false }
+        Self { columns: Vec::new(), frame: Frame { headings: Vec::new(), if_empty, is_stacked: false } }
     }
 
     /// Adds a column.
-    pub fn text(mut self, title: &'static str, cell: impl Fn(&T) -> Markup + 'a) -> Self {
-        self.columns.push(Column { title, is_number: false, is_wide: false, cell: Box::new(cell), key: None });
-        self
+    pub fn text(self, title: &'static str, cell: impl Fn(&T) -> Markup + 'a) -> Self {
+        self.with_column(Heading { title, ..Heading::default() }, Box::new(cell))
     }
 
     /// Adds a right-aligned column.
     pub fn right(self, title: &'static str, cell: impl Fn(&T) -> Markup + 'a) -> Self {
-        self.text(title, cell).change_last(|column| column.is_number = true)
+        self.with_column(Heading { title, is_number: true, ..Heading::default() }, Box::new(cell))
     }
 
     /// Adds a sortable column of numbers, which may be unknown.
@@ -64,72 +58,114 @@ impl<'a, T> Table<'a, T> {
 
     /// Makes the last column sortable by a number.
     pub fn by_number(self, key: impl Fn(&T) -> Option<i64> + 'a) -> Self {
-        self.change_last(|column| column.key = Some(Box::new(move |row| Key::Number(key(row)))))
+        self.with_key(Box::new(move |row| Key::Number(key(row))))
     }
 
     /// Makes the last column sortable by a text.
     pub fn by_text(self, key: impl Fn(&T) -> &str + 'a) -> Self {
-        self.change_last(|column| column.key = Some(Box::new(move |row| Key::Text(key(row).to_owned()))))
+        self.with_key(Box::new(move |row| Key::Text(key(row).to_owned())))
     }
 
     /// Leaves the last column out on a phone.
-    pub fn wide(self) -> Self {
-        self.change_last(|column| column.is_wide = true)
+    pub fn wide(mut self) -> Self {
+        if let Some(heading) = self.frame.headings.last_mut() {
+            heading.is_wide = true;
+        }
+        self
     }
 
     /// On a phone, lets the cells of a row wrap, without titles. For cells that explain themselves.
-    pub fn stacked(self) -> Self {
-        Self { is_stacked: true, ..self }
+    pub fn stacked(mut self) -> Self {
+        self.frame.is_stacked = true;
+        self
     }
 
-    fn change_last(mut self, change: impl FnOnce(&mut Column<'a, T>)) -> Self {
-        self.columns.last_mut().map(change);
+    fn with_column(mut self, heading: Heading, cell: OfRow<'a, T, Markup>) -> Self {
+        self.frame.headings.push(heading);
+        self.columns.push(Column { cell, key: None });
+        self
+    }
+
+    fn with_key(mut self, key: OfRow<'a, T, Key>) -> Self {
+        if let (Some(heading), Some(column)) = (self.frame.headings.last_mut(), self.columns.last_mut()) {
+            heading.is_sortable = true;
+            column.key = Some(key);
+        }
         self
     }
 
     /// Renders all rows in their order.
     pub fn all(&self, rows: &[T]) -> Markup {
-        self.render(rows, |column| html! { th class=[column.class()] { (column.title) } })
+        self.frame.all(rows.len(), &|row, column| (self.columns[column].cell)(&rows[row]))
     }
 
     /// Renders the requested page in the requested order. A page can have only one such table.
-    pub fn paged(&self, request: &Request, mut rows: Vec<T>) -> Markup {
+    pub fn paged(&self, request: &Request, rows: Vec<T>) -> Markup {
+        let cell = |row: usize, column: usize| (self.columns[column].cell)(&rows[row]);
+        let key = |row: usize, column: usize| self.columns[column].key.as_ref().map(|key| key(&rows[row]));
+        self.frame.paged(request, rows.len(), &cell, &key)
+    }
+}
+
+/// The part of a table that does not depend on the type of its rows, and so is compiled once.
+struct Frame<'a> {
+    headings: Vec<Heading>,
+    /// What is shown in place of a table without rows.
+    if_empty: &'a str,
+    is_stacked: bool,
+}
+
+/// Makes a `V` from the indexes of a row and a column.
+type OfCell<'a, V> = &'a dyn Fn(usize, usize) -> V;
+
+impl Frame<'_> {
+    fn all(&self, count: usize, cell: OfCell<'_, Markup>) -> Markup {
+        let head = |heading: &Heading| html! { th class=[heading.class()] { (heading.title) } };
+        self.render(&Vec::from_iter(0..count), &head, cell)
+    }
+
+    fn paged(&self, request: &Request, count: usize, cell: OfCell<'_, Markup>, key: OfCell<'_, Option<Key>>) -> Markup {
         let sort = request.parameter("sort").unwrap_or_default();
         let (name, is_descending) = sort.strip_prefix('-').map_or((sort, false), |name| (name, true));
-        if let Some(key) = self.columns.iter().find(|column| column.name() == name).and_then(|it| it.key.as_ref()) {
+        let mut rows = Vec::from_iter(0..count);
+        if let Some(column) = self.headings.iter().position(|heading| heading.name() == name) {
             match is_descending {
-                true => rows.sort_by_cached_key(|row| std::cmp::Reverse(key(row))),
-                false => rows.sort_by_cached_key(key),
+                true => rows.sort_by_cached_key(|row| std::cmp::Reverse(key(*row, column))),
+                false => rows.sort_by_cached_key(|row| key(*row, column)),
             }
         }
-        let head = |column: &Column<'a, T>| {
-            let is_sorted = column.name() == name && column.key.is_some();
+        let head = |heading: &Heading| {
+            let is_sorted = heading.name() == name && heading.is_sortable;
             // The first click shows the largest numbers, or the first names.
-            let descends_next = if is_sorted { !is_descending } else { column.is_number };
-            let next = format!("{}{}", if descends_next { "-" } else { "" }, column.name());
+            let descends_next = if is_sorted { !is_descending } else { heading.is_number };
+            let next = format!("{}{}", if descends_next { "-" } else { "" }, heading.name());
             let order = is_sorted.then_some(if is_descending { "descending" } else { "ascending" });
             html! {
-                th class=[column.class()] aria-sort=[order] {
-                    @if column.key.is_some() { a href=(with(request, "sort", &next)) { (column.title) } }
-                    @else { (column.title) }
+                th class=[heading.class()] aria-sort=[order] {
+                    @if heading.is_sortable { a href=(with(request, "sort", &next)) { (heading.title) } }
+                    @else { (heading.title) }
                 }
             }
         };
-        let shown = page(request, rows.len());
-        html! { div #listing { (self.render(&rows[shown.clone()], head)) (pager(request, &shown, rows.len())) } }
+        let shown = page(request, count);
+        html! { div #listing { (self.render(&rows[shown.clone()], &head, cell)) (pager(request, &shown, count)) } }
     }
 
-    fn render(&self, rows: &[T], head: impl Fn(&Column<'a, T>) -> Markup) -> Markup {
+    fn render(&self, rows: &[usize], head: &dyn Fn(&Heading) -> Markup, cell: OfCell<'_, Markup>) -> Markup {
         if rows.is_empty() {
             return empty(self.if_empty);
         }
         html! {
             div.scroll {
                 table.stacked[self.is_stacked] {
-                    thead { tr { @for column in &self.columns { (head(column)) } } }
+                    thead { tr { @for heading in &self.headings { (head(heading)) } } }
                     tbody {
                         @for row in rows {
-                            tr { @for column in &self.columns { td class=[column.class()] { ((column.cell)(row)) } } }
+                            tr {
+                                @for (column, heading) in self.headings.iter().enumerate() {
+                                    td class=[heading.class()] { (cell(*row, column)) }
+                                }
+                            }
                         }
                     }
                 }
@@ -138,7 +174,15 @@ impl<'a, T> Table<'a, T> {
     }
 }
 
-impl<T> Column<'_, T> {
+#[derive(Default)]
+struct Heading {
+    title: &'static str,
+    is_number: bool,
+    is_wide: bool,
+    is_sortable: bool,
+}
+
+impl Heading {
     /// Returns the value of `sort` that selects this column.
     fn name(&self) -> String {
         self.title.to_lowercase().replace(' ', "_")
@@ -195,6 +239,10 @@ pub fn filter<T>(request: &Request, parameter: &str, rows: &mut Vec<T>, text: im
         let wanted = wanted.to_lowercase();
         rows.retain(|row| text(row).to_lowercase().contains(&wanted));
     }
+    filter_form(request, parameter, wanted)
+}
+
+fn filter_form(request: &Request, parameter: &str, wanted: &str) -> Markup {
     html! {
         form.filter role="search" {
             (forms::hidden(&parameters(request, &[parameter, "page"])))
