@@ -10,7 +10,6 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, ResourceType};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
@@ -56,13 +55,15 @@ impl ClusterCommand for Command {
 }
 
 /// The output of `ottla acl list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AclList {
     acls: Vec<ListedAcl>,
 }
 
 /// An ACL. Types and operations are spelled as in Kafka.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedAcl {
     /// The type of the resource, such as `TOPIC`.
     pub resource_type: &'static str,

@@ -9,7 +9,6 @@ use client::cluster::Cluster;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeLogDirsRequest, DescribeLogDirsResponse};
 use kafka_protocol::protocol::Request as _;
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields::{self, RemoteLog};
 
@@ -51,13 +50,15 @@ impl ClusterCommand for Command {
 }
 
 /// The output of `ottla broker list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BrokerList {
     brokers: Vec<ListedBroker>,
 }
 
 /// A broker.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedBroker {
     /// The node id.
     pub id: i32,

@@ -1,6 +1,5 @@
 //! The output of commands that change several resources: one result per resource.
 
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::consequences::{Forecast, Removal};
@@ -9,7 +8,8 @@ use crate::interruption;
 use crate::report::{Report, lines};
 
 /// The outcome of a command for each resource that it changes.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Changes {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
@@ -23,7 +23,8 @@ pub struct Changes {
 }
 
 /// The result for one resource.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Change {
     /// The resource name, such as a topic name.
     name: String,

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use config::{Finding, FindingKind, Settings};
 use host::environment::ProcessEnvironment;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::ToolError;
@@ -18,7 +17,8 @@ pub struct CheckConfigArgs {
 }
 
 /// The output of `ottla check-config`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConfigCheck {
     /// True if a node would start with this file.
     is_valid: bool,
@@ -26,7 +26,8 @@ pub struct ConfigCheck {
 }
 
 /// A problem found in the file.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct FindingReport {
     /// `invalid`, `warning`, `unknown`, `deprecated` or `no effect`.
     kind: &'static str,

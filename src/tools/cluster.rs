@@ -7,7 +7,6 @@ mod unregister;
 
 use client::cluster::Cluster;
 use kafka_protocol::messages::MetadataRequest;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::ToolError;
@@ -51,7 +50,8 @@ impl ClusterCommand for Command {
 }
 
 /// The output of `ottla cluster id`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClusterId {
     cluster_id: String,
 }

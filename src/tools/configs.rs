@@ -10,7 +10,6 @@ use client::cluster::Cluster;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::messages::{ListConfigResourcesRequest, MetadataRequest};
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
@@ -143,13 +142,15 @@ impl ClusterCommand for Command {
 }
 
 /// The output of `ottla config get` and `list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConfigList {
     configs: Vec<Config>,
 }
 
 /// A configuration entry.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Config {
     /// The resource, such as `topic orders`.
     resource: String,

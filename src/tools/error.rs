@@ -7,7 +7,6 @@ use std::path::Path;
 use client::ClientError;
 use client::error::{Failure, name, text};
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::report;
@@ -42,7 +41,8 @@ pub enum ToolError {
 }
 
 /// The JSON form of an error.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ErrorReport {
     /// Kafka's name for the error, or one of `INVALID_USAGE`, `CONNECTION_FAILED`, `LOGIN_FAILED`, `OUTPUT_FAILED` and
     /// `INTERRUPTED`.
@@ -52,7 +52,8 @@ pub struct ErrorReport {
 }
 
 /// The JSON object that a command prints when it fails.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FailedCommand {
     error: ErrorReport,
 }

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use client::cluster::Cluster;
 use config::{ConfigSource, FindingKind, Settings};
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::broker;
@@ -43,7 +42,8 @@ pub struct CheckArgs {
 pub struct Migrate(pub Command, pub StartupCheck);
 
 /// The output of `ottla migrate check`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MigrationCheck {
     /// True if no finding is an obstacle.
     is_ready: bool,

@@ -19,7 +19,6 @@ pub mod verify;
 
 use client::cluster::Cluster;
 use client::protocol::joined;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::ToolError;
@@ -124,7 +123,8 @@ pub struct ListArgs {
 }
 
 /// The output of `ottla partition list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PartitionList {
     partitions: Vec<PartitionState>,
 }

@@ -13,7 +13,6 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use client::producer::{Accumulator, Sender, Written};
 use model::batch::Compression;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::completion;
@@ -78,7 +77,8 @@ pub struct ProduceArgs {
 }
 
 /// The output of `ottla produce`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Produced {
     topic: String,
     /// The number of records that were written.
@@ -90,7 +90,8 @@ pub struct Produced {
 }
 
 /// The records that were written to a partition.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProducedPartition {
     partition: i32,
     records: u64,

@@ -7,7 +7,6 @@ use client::protocol::string;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
@@ -110,13 +109,15 @@ impl ClusterCommand for Command {
 }
 
 /// The output of `ottla quota list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct QuotaList {
     quotas: Vec<ListedQuota>,
 }
 
 /// A quota.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ListedQuota {
     /// The entity to which the quota applies.
     entity: Vec<EntityPart>,
@@ -128,7 +129,8 @@ struct ListedQuota {
 pub type Entity = Vec<EntityPart>;
 
 /// A component of a quota entity.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct EntityPart {
     /// `user`, `client-id` or `ip`.
     #[serde(rename = "type")]

@@ -4,7 +4,6 @@ use std::fmt::Display;
 use std::io::{ErrorKind, Write as _};
 
 use client::cluster::Missing;
-use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -13,6 +12,14 @@ use crate::printable::{printable, printable_lines};
 
 /// The last line of a preview that looks like the output of the change itself.
 pub const DRY_RUN: &str = "nothing was changed (dry run)\n";
+
+/// A type that the JSON schemas of the commands can describe. A test writes those, so only tests compile and demand them.
+pub trait HasSchema {}
+
+#[cfg(test)]
+impl<T: schemars::JsonSchema> HasSchema for T {}
+#[cfg(not(test))]
+impl<T> HasSchema for T {}
 
 /// The output of a command.
 #[derive(Debug)]
@@ -28,8 +35,9 @@ pub struct Report {
 }
 
 /// A part of a result that could not be found out.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "Missing")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "Missing"))]
 pub struct MissingPart {
     /// The part, such as `the groups of broker 2`.
     what: String,
@@ -50,11 +58,15 @@ impl Report {
     ///
     /// Control characters in `text` are escaped, except line breaks and tabs. Build it with [`Table`] or [`lines`],
     /// which escape those too.
-    pub fn new<T: Serialize + JsonSchema>(text: impl Into<String>, json: &T) -> Self {
+    pub fn new<T: Serialize + HasSchema>(text: impl Into<String>, json: &T) -> Self {
+        Self::of(&text.into(), serde_json::to_value(json))
+    }
+
+    fn of(text: &str, json: serde_json::Result<Value>) -> Self {
         // Ignore the error: serialization fails only for maps with non-string keys.
-        let json = serde_json::to_value(json).unwrap_or_default();
+        let json = json.unwrap_or_default();
         Self {
-            text: printable_lines(text.into().as_bytes()),
+            text: printable_lines(text.as_bytes()),
             json,
             has_failures: false,
             missing: Vec::new(),

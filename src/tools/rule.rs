@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use client::cluster::Cluster;
 use config::topic_rule::{Allowed, RULE_PREFIX, TopicRule, check_rule_name, stored_rules};
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
@@ -85,13 +84,15 @@ impl RuleArgs {
 }
 
 /// The output of `ottla rule list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RuleList {
     rules: Vec<ListedRule>,
 }
 
 /// A rule for topics.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ListedRule {
     name: String,
     /// Names and patterns.
@@ -110,7 +111,8 @@ struct ListedRule {
 }
 
 /// The output of `ottla rule set`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RuleSet {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,

@@ -11,7 +11,6 @@ use kafka_protocol::messages::{
     RenewDelegationTokenRequest,
 };
 use model::{ErrorCode, KafkaPrincipal};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::{self, ToolError};
@@ -111,7 +110,8 @@ impl ClusterCommand for Command {
 }
 
 /// The output of `ottla token renew` and `expire`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Expiry {
     /// When the token expires, in milliseconds since the Unix epoch.
     expires_at: i64,
@@ -134,13 +134,15 @@ async fn preview(cluster: &mut Cluster, hmac: &str, done: &str, must_be_valid: b
 }
 
 /// The output of `ottla token create` and `list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TokenList {
     tokens: Vec<ListedToken>,
 }
 
 /// A token. Times are in milliseconds since the Unix epoch.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ListedToken {
     id: String,
     hmac: String,

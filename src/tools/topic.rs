@@ -11,7 +11,6 @@ use client::protocol::{string, topic_name};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest};
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
@@ -96,13 +95,15 @@ impl ClusterCommand for Command {
 }
 
 /// The output of `ottla topic list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TopicList {
     topics: Vec<ListedTopic>,
 }
 
 /// A topic.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedTopic {
     /// The name.
     pub name: String,

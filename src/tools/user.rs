@@ -9,7 +9,6 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::{
 };
 use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
-use schemars::JsonSchema;
 use security::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism};
 use serde::Serialize;
 
@@ -81,13 +80,15 @@ impl ClusterCommand for Command {
 }
 
 /// The output of `ottla user list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UserList {
     users: Vec<ListedUser>,
 }
 
 /// A user's credential for one SCRAM mechanism.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ListedUser {
     name: String,
     mechanism: &'static str,

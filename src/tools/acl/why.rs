@@ -5,7 +5,6 @@ use metadata::records::AccessControlEntryRecord;
 use metadata::{Acls, Image, Record};
 use model::KafkaPrincipal;
 use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, CLUSTER, PatternType, ResourceType, WILDCARD};
-use schemars::JsonSchema;
 use security::{Authorizer, Client, Rule};
 use serde::Serialize;
 
@@ -53,7 +52,8 @@ fn resource(text: &str) -> Result<(ResourceType, String), String> {
 }
 
 /// The output of `ottla acl why`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Decision {
     is_allowed: bool,
     reason: String,

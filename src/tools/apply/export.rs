@@ -6,7 +6,6 @@ use client::cluster::Cluster;
 use kafka_protocol::messages::ListConfigResourcesRequest;
 use model::acl::{Acl, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
 use model::{ErrorCode, InternalTopic};
-use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -42,7 +41,8 @@ enum Section {
 }
 
 /// The output of `ottla export`, which `ottla apply` reads.
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Exported {
     /// Only with `--with-cluster-id`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -57,7 +57,8 @@ pub struct Exported {
     rules: Vec<ExportedRule>,
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ExportedTopic {
     name: String,
     partitions: usize,
@@ -66,14 +67,16 @@ struct ExportedTopic {
     configs: Configs,
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ExportedGroup {
     name: String,
     configs: Configs,
 }
 
 /// The ACLs that differ only in their operation. One field names the resource, and one lists the operations.
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ExportedAcls {
     principal: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -101,7 +104,8 @@ struct ExportedAcls {
 }
 
 /// The quotas of an entity.
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ExportedQuotas {
     #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<String>,

@@ -1,7 +1,6 @@
 //! The output of `ottla apply`.
 
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::file::Place;
@@ -25,7 +24,8 @@ pub struct Outcome {
 }
 
 /// The output of `ottla apply`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Applied {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
@@ -40,7 +40,8 @@ pub struct Applied {
 }
 
 /// A difference between the file and the cluster.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct AppliedChange {
     action: ChangeAction,
     /// What is changed, such as `topic orders`.
@@ -55,7 +56,8 @@ struct AppliedChange {
     error: Option<ErrorReport>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 enum ChangeAction {
     Create,
@@ -64,7 +66,8 @@ enum ChangeAction {
 }
 
 /// A change is `unconfirmed` if it was sent, and no result came.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 enum ChangeState {
     Planned,

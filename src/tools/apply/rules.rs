@@ -5,7 +5,6 @@ use std::str::FromStr;
 
 use client::cluster::Cluster;
 use config::topic_rule::{TopicRule, check_rule_name};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::file::File;
@@ -85,7 +84,8 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
 }
 
 /// A rule for topics.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ExportedRule {
     name: String,
     /// Names and patterns.

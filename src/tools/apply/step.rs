@@ -4,7 +4,6 @@ use client::cluster::Cluster;
 use config::topic_rule::TopicRule;
 use model::ErrorCode;
 use model::acl::Acl;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::configs::{self, Resource};
@@ -14,7 +13,8 @@ use crate::topic::{self, Outcomes};
 use crate::{acl, rights, rule};
 
 /// The change of one value.
-#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Difference<T = String> {
     pub key: String,
     /// Null if the key was not set.

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use client::cluster::Cluster;
 use client::protocol::joined;
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::ToolError;
@@ -27,7 +26,8 @@ pub struct CanStopArgs {
 }
 
 /// The output of `ottla broker can-stop`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StopCheck {
     nodes: Vec<i32>,
     /// True if there are no obstacles.
@@ -36,8 +36,9 @@ pub struct StopCheck {
 }
 
 /// A reason not to stop.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "StopObstacle")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "StopObstacle"))]
 struct Obstacle {
     /// What would suffer: `quorum`, or a topic or broker such as `topic orders`.
     subject: String,

@@ -8,7 +8,6 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, UpdateFeaturesRequest};
 use metadata::MetadataVersion;
 use metadata::features::{KRAFT_VERSION, SUPPORTED};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::changes::Changes;
@@ -76,13 +75,15 @@ impl Command {
 }
 
 /// The output of `ottla cluster features list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FeatureList {
     features: Vec<ListedFeature>,
 }
 
 /// A feature.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ListedFeature {
     name: String,
     /// The finalized, cluster-wide level; 0 if the feature is disabled.

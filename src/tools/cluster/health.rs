@@ -14,7 +14,6 @@ mod troubles;
 
 use client::cluster::Cluster;
 use model::{ErrorCode, TopicPartition};
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields;
 
@@ -47,7 +46,8 @@ pub struct HealthArgs {
 }
 
 /// The output of `ottla cluster health`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Health {
     /// True if there are no problems.
     pub is_healthy: bool,

@@ -8,7 +8,6 @@ use kafka_protocol::messages::DescribeQuorumRequest;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{self, Node, ReplicaState};
 use model::{CLUSTER_METADATA, DirectoryId};
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields::{self, NodeTroubles};
 
@@ -16,7 +15,8 @@ use crate::error::{self, ToolError};
 use crate::report::{Report, Table};
 
 /// The metadata quorum.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Quorum {
     /// The node id of the active controller; -1 if there is none.
     pub leader: i32,
@@ -35,7 +35,8 @@ pub struct Quorum {
 }
 
 /// A node that replicates the metadata log.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct QuorumNode {
     /// The node id.
     pub id: i32,
@@ -52,7 +53,8 @@ pub struct QuorumNode {
 }
 
 /// The role of a node in the quorum.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     /// The active controller.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use client::cluster::Cluster;
 use config::{Default, Scope};
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{DEFAULT_CONFIG, Resource, ResourceType, describe_all, source, text};
@@ -13,7 +12,8 @@ use crate::error::ToolError;
 use crate::report::{Report, Table};
 
 /// The output of `ottla config diff`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConfigDiff {
     /// The two sides of the comparison: two resources, or one resource and `default`.
     sides: [String; 2],
@@ -21,7 +21,8 @@ pub struct ConfigDiff {
 }
 
 /// A key with different values.
-#[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Difference {
     key: String,
     /// The two values, in the same order as `sides`. A value is null if it is secret or not set.

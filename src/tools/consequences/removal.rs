@@ -1,13 +1,13 @@
 //! What a change removes from a topic, as JSON and in words.
 
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::report::{counted, first_few};
 use crate::units::format_size;
 
 /// The records that a change removes from a topic.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Removal {
     pub topic: String,
     pub cause: Cause,
@@ -22,9 +22,10 @@ pub struct Removal {
 }
 
 /// Why records are removed. For `compaction`, the numbers are upper limits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
-#[schemars(rename = "RemovalCause")]
+#[cfg_attr(test, schemars(rename = "RemovalCause"))]
 pub enum Cause {
     Deletion,
     Trim,
@@ -33,7 +34,8 @@ pub enum Cause {
 }
 
 /// The removed records that a group has not read.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UnreadRecords {
     pub group: String,
     pub records: i64,

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use client::consumer::ConsumedRecord;
 use decoding::{Decoded, SchemaId};
 use model::batch::Header;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::search::{FoundHeader, FoundRecord};
@@ -54,7 +53,8 @@ pub enum Part {
 }
 
 /// A record in JSON.
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct JsonRecord<'a> {
     topic: &'a str,
     partition: i32,
@@ -91,7 +91,8 @@ pub struct JsonRecord<'a> {
 }
 
 /// The name of a schema in a record: an id, or a guid.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 enum JsonSchemaId {
     Number(i32),
@@ -108,7 +109,8 @@ impl From<SchemaId> for JsonSchemaId {
 }
 
 /// A header in JSON.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct JsonHeader {
     name: String,
     /// The bytes of the name, if they are not UTF-8.
@@ -118,7 +120,8 @@ struct JsonHeader {
 }
 
 /// Bytes in JSON: a string if they are valid UTF-8, otherwise an object with a `base64` field.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum JsonBytes {
     Text(String),

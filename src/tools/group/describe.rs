@@ -11,7 +11,6 @@ use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribeGroupsRequest, DescribeGroupsResponse, GroupId,
 };
 use model::{ErrorCode, TopicPartition};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::events::{self, GroupEvent};
@@ -39,13 +38,15 @@ pub struct DescribeArgs {
 }
 
 /// The output of `ottla group describe`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedGroups {
     groups: Vec<DescribedGroup>,
 }
 
 /// A group.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedGroup {
     /// The name, type and state.
     #[serde(flatten)]
@@ -80,7 +81,8 @@ impl DescribedGroup {
 }
 
 /// A member of a group.
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Member {
     /// The member id.
     pub id: String,
@@ -99,7 +101,8 @@ pub struct Member {
 }
 
 /// The progress of a group on a partition.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PartitionOffset {
     /// The topic.
     pub topic: String,

@@ -4,7 +4,6 @@ use client::cluster::Cluster;
 use client::protocol::string;
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId};
 use kafka_protocol::protocol::StrBytes;
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::messages::share_group_describe::ShareGroupDescribeRequest;
 use wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
@@ -17,7 +16,8 @@ use crate::report::Table;
 use crate::time::format_datetime;
 
 /// An event in a group's rebalance history.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GroupEvent {
     /// The time, in milliseconds since the Unix epoch.
     pub time_ms: i64,

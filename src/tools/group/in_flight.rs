@@ -6,7 +6,6 @@ use client::cluster::Cluster;
 use client::leaders;
 use kafka_protocol::messages::DescribeClusterRequest;
 use model::TopicPartition;
-use schemars::JsonSchema;
 use serde::Serialize;
 use share_state::in_flight::{InFlightQuery, InFlightRange, InFlightReport};
 use wire::own_fields;
@@ -16,7 +15,8 @@ use crate::error::ToolError;
 use crate::report::Table;
 
 /// The unfinished deliveries of a share group.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct InFlight {
     /// The number of records that were delivered and are not finished.
     pub records: i64,
@@ -29,7 +29,8 @@ pub struct InFlight {
 }
 
 /// Consecutive records in the same state.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordsInFlight {
     /// The topic.
     pub topic: String,
@@ -48,7 +49,8 @@ pub struct RecordsInFlight {
 }
 
 /// The state of a record in flight.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum DeliveryState {
     /// A member has it.

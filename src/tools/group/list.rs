@@ -8,7 +8,6 @@ use kafka_protocol::messages::{
     DescribeGroupsRequest, DescribeGroupsResponse, GroupId, ListGroupsRequest, ListGroupsResponse,
 };
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::{self, ToolError};
@@ -30,7 +29,8 @@ pub struct ListArgs {
 }
 
 /// The output of `ottla group list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GroupList {
     groups: Vec<ListedGroup>,
     /// The total lag of each group that has offsets, by name; null if it is not known. Only with `--lag`.
@@ -39,7 +39,8 @@ pub struct GroupList {
 }
 
 /// A group.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedGroup {
     /// The name.
     pub name: String,

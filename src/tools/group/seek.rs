@@ -10,7 +10,6 @@ use client::consumer::offsets;
 use client::leaders;
 use model::TopicPartition;
 use model::acl::AclOperation;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::list::{self, ListedGroup};
@@ -45,7 +44,8 @@ pub struct SeekArgs {
 }
 
 /// The output of `ottla group seek`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NewOffsets {
     group: String,
     /// True if nothing was changed, because of `--dry-run` or `--export`.
@@ -54,7 +54,8 @@ pub struct NewOffsets {
 }
 
 /// The new committed offset of a partition.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct NewOffset {
     topic: String,
     partition: i32,

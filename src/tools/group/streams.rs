@@ -8,7 +8,6 @@ use client::protocol::topic_name;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use model::{TopicName, TopicPartition};
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::messages::streams_group_describe::{
     self as described, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse, TaskIds, TopicInfo,
@@ -19,7 +18,8 @@ use crate::error::{self, ToolError};
 use crate::report::Table;
 
 /// The tasks of a member of a streams group, each as `SUBTOPOLOGY_PARTITION`.
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Tasks {
     /// The id of the application's instance. Its threads are members with the same process id.
     pub process_id: String,
@@ -32,7 +32,8 @@ pub struct Tasks {
 }
 
 /// A part of a streams group's topology. It has one task for each partition of its sources.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Subtopology {
     /// The id, with which the names of its tasks start.
     pub id: String,

@@ -5,14 +5,14 @@ use std::fmt::{self, Display, Formatter};
 use model::batch::{Batch, Record};
 use model::{Offset, Timestamp};
 use replication::producers::ActiveProducer;
-use schemars::JsonSchema;
 use serde::Serialize;
 use storage::log::AbortedTxn;
 
 use crate::consume::format::JsonBytes;
 
 /// One line of output: a batch, a record, an index entry, or a producer from a producer snapshot.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Line {
     Batch(BatchLine),
@@ -37,7 +37,8 @@ impl Display for Line {
 }
 
 /// A batch.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BatchLine {
     base_offset: i64,
     last_offset: i64,
@@ -98,7 +99,8 @@ impl Display for BatchLine {
 }
 
 /// A record.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordLine {
     pub offset: i64,
     timestamp: i64,
@@ -148,7 +150,8 @@ impl Display for OrNull<'_> {
 }
 
 /// An entry of an offset index.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PositionLine {
     offset: i64,
     position: u64,
@@ -161,7 +164,8 @@ impl From<(Offset, u64)> for Line {
 }
 
 /// An entry of a time index.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TimeLine {
     timestamp: i64,
     offset: i64,
@@ -174,7 +178,8 @@ impl From<(Timestamp, Offset)> for Line {
 }
 
 /// An entry of a transaction index.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AbortedTransactionLine {
     producer_id: i64,
     first_offset: i64,
@@ -202,7 +207,8 @@ impl Display for AbortedTransactionLine {
 }
 
 /// A producer in a snapshot.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProducerLine {
     producer_id: i64,
     producer_epoch: i16,

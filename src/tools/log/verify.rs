@@ -5,7 +5,6 @@ use std::path::Path;
 
 use host::fs::File;
 use model::CLUSTER_METADATA;
-use schemars::JsonSchema;
 use serde::Serialize;
 use storage::dirs::LOCK_FILE;
 use storage::verify::{LogCheck, LogDirCheck, Problem};
@@ -14,7 +13,8 @@ use crate::error::ToolError;
 use crate::report::{Report, lines, progress};
 
 /// The output of `ottla log verify`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Verification {
     /// The number of checked logs.
     logs: usize,
@@ -24,7 +24,8 @@ pub struct Verification {
 }
 
 /// A problem with a file or directory.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct FileProblem {
     path: String,
     message: String,

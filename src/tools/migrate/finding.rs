@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use schemars::JsonSchema;
 use serde::Serialize;
 
 /// Whether a finding stands in the way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
-#[schemars(rename = "MigrationSeverity")]
+#[cfg_attr(test, schemars(rename = "MigrationSeverity"))]
 pub enum Severity {
     /// An Ottla node would not start or not serve some records, or the check could not find out.
     Obstacle,
@@ -17,8 +17,9 @@ pub enum Severity {
 }
 
 /// Something that matters to a migration.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "MigrationFinding")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "MigrationFinding"))]
 pub struct Finding {
     pub severity: Severity,
     /// What it concerns, such as `feature metadata.version`, `brokers 1, 2`, `topic orders` or the name of a file.

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use client::cluster::Address;
 use client::protocol::joined;
 use mirroring::{Answer, Order, Plan, Refusal, Selection, Settings};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{Target, orders, status};
@@ -69,7 +68,8 @@ pub struct CreateArgs {
 }
 
 /// The output of `ottla mirror create`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MirrorPlan {
     name: String,
     /// True if `--dry-run` was given, so nothing was changed.
@@ -86,7 +86,8 @@ pub struct MirrorPlan {
 }
 
 /// A topic at the source of a mirror.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct SourceTopic {
     name: String,
     partitions: usize,

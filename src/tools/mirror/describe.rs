@@ -6,7 +6,6 @@ use client::cluster::Cluster;
 use client::protocol::joined;
 use mirroring::{MirrorStatus, State, Uncopied};
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::status::{DescribedMirror, MirroredTopic, NO_LEADER, mirrors};
@@ -38,7 +37,8 @@ pub struct DescribeArgs {
 }
 
 /// The output of `ottla mirror list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MirrorList {
     mirrors: Vec<DescribedMirror>,
 }

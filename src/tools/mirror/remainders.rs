@@ -1,13 +1,13 @@
 //! The records that are only at the source after a stop, and the commands that save them.
 
 use mirroring::{MirrorStatus, Remainder};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::escapes::shell_word;
 
 /// Offsets that the source has taken beyond the end of a copy.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SourceRecords {
     topic: String,
     partition: i32,

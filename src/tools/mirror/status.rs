@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use client::cluster::Cluster;
 use client::protocol::joined;
 use mirroring::{MirrorStatus, PartitionStatus, TopicStatus};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::remainders::{self, SourceRecords};
@@ -14,7 +13,8 @@ use crate::error::ToolError;
 pub const NO_LEADER: &str = "no leader has answered";
 
 /// A mirror.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedMirror {
     /// The name.
     pub name: String,
@@ -43,7 +43,8 @@ pub struct DescribedMirror {
 }
 
 /// A topic of a mirror.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MirroredTopic {
     /// The name.
     pub name: String,
@@ -60,7 +61,8 @@ pub struct MirroredTopic {
 }
 
 /// A partition of a mirror.
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MirroredPartition {
     /// The index.
     pub partition: usize,

@@ -2,7 +2,6 @@
 
 use client::cluster::{Cluster, Patience};
 use mirroring::{Answer, MirrorStatus, Order, PartitionStatus, State, TopicStatus, Verdict};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::describe::{offsets_line, seconds};
@@ -43,7 +42,8 @@ pub struct FailoverArgs {
 }
 
 /// The output of `ottla mirror promote`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Promotion {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
@@ -55,7 +55,8 @@ pub struct Promotion {
 }
 
 /// The output of `ottla mirror failover`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Failover {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
@@ -71,7 +72,8 @@ pub struct Failover {
 }
 
 /// What a partition may lack after a failover. Null stands for unknown.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct PossibleLoss {
     topic: String,
     partition: usize,

@@ -16,11 +16,10 @@ use host::clock::monotonic;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{DescribeLogDirsRequest, ElectLeadersRequest};
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::execute::{ExecuteArgs, METADATA_DELAY, POLL_INTERVAL, execute};
-use super::outcome::{Key, Moves};
+use super::outcome::Key;
 use super::plan::{Brokers, Move};
 use super::state::{self, PartitionState};
 use crate::error::{self, ToolError};
@@ -54,7 +53,8 @@ pub struct BalancePlan {
 }
 
 /// A broker before and after balancing.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BalancedBroker {
     /// The node id.
     pub id: i32,
@@ -69,7 +69,8 @@ pub struct BalancedBroker {
 }
 
 /// What a broker holds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BrokerLoad {
     /// The number of its replicas.
     pub replicas: usize,
@@ -80,7 +81,8 @@ pub struct BrokerLoad {
 }
 
 /// The output of `ottla cluster balance`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Balanced {
     brokers: Vec<BalancedBroker>,
     /// The number of bytes that the new replicas have to copy.
@@ -90,7 +92,7 @@ pub struct Balanced {
     /// The partitions whose preferred leader could not be elected, each with the reason.
     failed_elections: Vec<String>,
     #[serde(flatten)]
-    #[schemars(with = "Moves")]
+    #[cfg_attr(test, schemars(with = "super::outcome::Moves"))]
     moves: serde_json::Value,
 }
 

@@ -2,7 +2,6 @@
 
 use client::protocol::joined;
 use model::{ErrorCode, LogSummary, NodeId};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::replicas::{Offsets, Reports};
@@ -11,7 +10,8 @@ use crate::error::ErrorReport;
 use crate::report::Table;
 
 /// A replica of a partition without a leader.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Candidate {
     topic: String,
     partition: i32,

@@ -7,7 +7,6 @@ use client::protocol::topic_name;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Selection;
@@ -33,7 +32,8 @@ pub struct ElectArgs {
 }
 
 /// The output of `ottla partition elect`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Elections {
     #[serde(flatten)]
     changes: Changes,

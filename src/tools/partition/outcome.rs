@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use client::protocol::joined;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::log_dirs::DirMove;
@@ -13,7 +12,8 @@ use crate::error::{ErrorReport, ToolError};
 use crate::report::{DRY_RUN, Report, Table};
 
 /// The output of a move.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Moves {
     /// True if nothing was moved, because of `--dry-run`.
     is_dry_run: bool,
@@ -26,7 +26,8 @@ pub struct Moves {
 }
 
 /// The move of a partition, with its state.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct MoveReport {
     topic: String,
     partition: i32,
@@ -38,7 +39,8 @@ struct MoveReport {
 }
 
 /// The move of a replica to another log directory, with its state.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct DirMoveReport {
     topic: String,
     partition: i32,
@@ -50,7 +52,8 @@ struct DirMoveReport {
 }
 
 /// The state of a move.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum MoveState {
     Planned,

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::log_dirs::DirMove;
@@ -12,12 +11,13 @@ use super::state::PartitionState;
 use crate::error::ToolError;
 
 /// The replicas of partitions, in the format of `--reassignment-json-file`.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ReassignmentFile {
     // Input files may omit the version. The generated JSON schema still requires it, because the tool's output always
     // includes it.
     #[serde(default = "default_version")]
-    #[schemars(!default)]
+    #[cfg_attr(test, schemars(!default))]
     version: i32,
     partitions: Vec<Assignment>,
 }
@@ -27,7 +27,8 @@ fn default_version() -> i32 {
 }
 
 /// The replicas of a partition.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct Assignment {
     topic: String,
     partition: i32,

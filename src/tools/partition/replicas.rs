@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::cluster::Cluster;
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 use model::{ErrorCode, PartitionIndex, TopicId};
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields::{self, MissingOffsets, PartitionId, ReplicaOrders, ReplicaQuery, ReplicaReport, ReplicaReports};
 
@@ -13,7 +12,8 @@ use super::state::PartitionState;
 use crate::error::{self, ToolError};
 
 /// A range of offsets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Offsets {
     /// The first offset.
     pub first: i64,

@@ -6,13 +6,13 @@ use client::cluster::Cluster;
 use client::protocol::{node_ids, topic_name};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ListPartitionReassignmentsRequest, MetadataRequest};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::{self, ToolError};
 
 /// A partition.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PartitionState {
     /// The topic.
     pub topic: String,

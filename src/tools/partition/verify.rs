@@ -8,7 +8,6 @@ use client::cluster::Cluster;
 use client::protocol::joined;
 use host::clock::monotonic;
 use model::{ErrorCode, Offset};
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields::{DIGESTS, ReplicaOrder, ReplicaOrders, ReplicaReport};
 
@@ -26,7 +25,8 @@ const POLL: Duration = Duration::from_millis(250);
 const REPAIR_PATIENCE_MS: u64 = 60_000;
 
 /// The output of `ottla partition verify`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Verified {
     /// True if no replica is damaged now, none differs, and only those that cannot be checked were left out.
     is_whole: bool,
@@ -34,7 +34,8 @@ pub struct Verified {
 }
 
 /// The result for one partition.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct VerifiedPartition {
     topic: String,
     partition: i32,
@@ -46,7 +47,8 @@ struct VerifiedPartition {
 }
 
 /// The result for one replica.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct VerifiedReplica {
     broker: i32,
     state: ReplicaState,
@@ -60,7 +62,8 @@ struct VerifiedReplica {
 }
 
 /// What a check has found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 enum ReplicaState {
     /// No damage.

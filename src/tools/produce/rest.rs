@@ -1,12 +1,12 @@
 //! What is left to write after `ottla produce` has failed or was interrupted.
 
 use client::producer::Delivery;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 /// The lines that are not known to be written; all others are. A range is its first and its last line.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "UnwrittenLines")]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "UnwrittenLines"))]
 pub struct Rest {
     /// No line from this one on is written.
     from_line: u64,

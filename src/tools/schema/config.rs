@@ -1,6 +1,5 @@
 //! `ottla schema config`.
 
-use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -30,7 +29,8 @@ pub struct ConfigArgs {
 }
 
 /// The output of `ottla schema config`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SchemaConfig {
     /// The subject or the context; null for the default context.
     subject: Option<String>,

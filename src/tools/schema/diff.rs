@@ -1,6 +1,5 @@
 //! `ottla schema diff`.
 
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::client::RegistryClient;
@@ -27,7 +26,8 @@ pub struct DiffArgs {
 }
 
 /// The differences between two versions: in the schema, its references, its metadata and its rules.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SchemaDiff {
     subject: String,
     from: i32,
@@ -37,14 +37,16 @@ pub struct SchemaDiff {
 }
 
 /// A line of either version.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DiffLine {
     pub change: LineChange,
     text: String,
 }
 
 /// Which versions have a line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LineChange {
     /// Both.

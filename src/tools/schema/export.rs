@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::client::{RegistryClient, if_exists};
@@ -13,7 +12,8 @@ use crate::printable::printable_json;
 use crate::report::{Report, note};
 
 /// The content of a registry.
-#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ExportedSchemas {
     /// All versions, with the soft-deleted ones.
     pub versions: Vec<SchemaVersion>,

@@ -7,7 +7,6 @@ use client::protocol::{joined, topic_name};
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::client::{RegistryClient, if_exists};
@@ -25,13 +24,15 @@ pub struct ListArgs {
 }
 
 /// The output of `ottla schema list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SubjectList {
     subjects: Vec<ListedSubject>,
 }
 
 /// A subject.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedSubject {
     /// Its name, with its context.
     pub name: String,

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use decoding::subject::referred;
 use model::ErrorCode;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -64,7 +63,8 @@ enum SchemaType {
 }
 
 /// The output of `ottla schema register`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RegisteredSchema {
     subject: String,
     /// Null for a new schema in a dry run, as is the id.
@@ -77,7 +77,8 @@ pub struct RegisteredSchema {
 }
 
 /// The output of `ottla schema check`.
-#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SchemaCheck {
     is_compatible: bool,
     /// Why it is not.

@@ -1,7 +1,6 @@
 //! The config and the mode of a scope: a subject, a context such as `:.east:`, or [`DEFAULT_CONTEXT`].
 
 use decoding::subject::escaped;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -15,9 +14,10 @@ pub const GLOBAL_CONTEXT: &str = ":.__GLOBAL:";
 const LEVEL: &str = "compatibilityLevel";
 
 /// What is set for a subject or a context.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "SchemaSettings", !deny_unknown_fields)]
+#[cfg_attr(test, schemars(rename = "SchemaSettings", !deny_unknown_fields))]
 pub struct Settings {
     /// The config, as in the registry's API.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,6 @@
 //! The versions of a subject, and `ottla schema get`.
 
 use decoding::subject::{escaped, referred};
-use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 
@@ -28,7 +27,8 @@ pub struct GetArgs {
 }
 
 /// A version of a subject.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SchemaVersion {
     /// The subject, with its context.
     pub subject: String,
@@ -56,7 +56,8 @@ pub struct SchemaVersion {
 }
 
 /// A version that a schema uses.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SchemaReference {
     /// The name of the Avro type, the path of the Protobuf import, or the URI in a `$ref`.
     pub name: String,

@@ -10,7 +10,6 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use kafka_protocol::messages::{BrokerId, DescribeConfigsRequest};
 use model::{ErrorCode, TopicPartition, Uuid};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::producers::{self, TopicProducer};
@@ -39,13 +38,15 @@ pub struct DescribeArgs {
 }
 
 /// The output of `ottla topic describe`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedTopics {
     topics: Vec<DescribedTopic>,
 }
 
 /// A topic.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedTopic {
     /// The name.
     pub name: String,
@@ -61,7 +62,8 @@ pub struct DescribedTopic {
 }
 
 /// A partition.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedPartition {
     /// The partition index.
     pub partition: i32,

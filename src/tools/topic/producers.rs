@@ -8,7 +8,6 @@ use client::protocol::topic_name;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse};
 use model::{TopicName, TopicPartition};
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields::{self, TopicProducers};
 
@@ -18,7 +17,8 @@ use crate::report::Table;
 use crate::time::format_datetime;
 
 /// A client that writes to a topic.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TopicProducer {
     /// The `client.id`.
     pub client_id: String,

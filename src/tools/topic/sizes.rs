@@ -9,7 +9,6 @@ use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsPartition;
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use model::{TopicName, TopicPartition};
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields::{self, RemoteLog};
 
@@ -25,7 +24,8 @@ pub struct Size {
 }
 
 /// The part of a partition that is in remote storage. The latest remote segments may also be on the leader's disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RemotePart {
     /// The size of the remote segments, before any compression; null until the leader has read their metadata.
     pub size_bytes: Option<i64>,

@@ -6,7 +6,6 @@ use client::ClientError;
 use client::cluster::Cluster;
 use client::leaders::{self, LATEST};
 use model::TopicPartition;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::hanging::MIN_AGE_MS;
@@ -26,7 +25,8 @@ pub struct BlockingArgs {
 }
 
 /// The output of `ottla txn blocking`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BlockingTransactions {
     /// The open transactions, sorted by how many offsets they block, in descending order.
     pub transactions: Vec<BlockingTransaction>,
@@ -36,7 +36,8 @@ pub struct BlockingTransactions {
 
 /// An open transaction on a partition. Consumers with `isolation.level=read_committed` cannot read past its first
 /// offset until it ends.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BlockingTransaction {
     /// The producer, with the partition and the offset at which the transaction starts.
     #[serde(flatten)]

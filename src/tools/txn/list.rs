@@ -8,7 +8,6 @@ use kafka_protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest, TransactionalId,
 };
 use model::TopicPartition;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::{self, ToolError};
@@ -36,13 +35,15 @@ pub struct DescribeArgs {
 }
 
 /// The output of `ottla txn list`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TransactionList {
     transactions: Vec<ListedTransaction>,
 }
 
 /// The last transaction of a transactional id.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedTransaction {
     /// The transactional id.
     pub transactional_id: String,
@@ -55,13 +56,15 @@ pub struct ListedTransaction {
 }
 
 /// The output of `ottla txn describe`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedTransactions {
     transactions: Vec<DescribedTransaction>,
 }
 
 /// The last transaction of a transactional id, in detail.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedTransaction {
     #[serde(flatten)]
     listed: ListedTransaction,

@@ -9,7 +9,6 @@ use client::protocol::topic_name;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ListTransactionsRequest};
 use model::{ErrorCode, TopicName, TopicPartition};
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::list;
@@ -28,13 +27,15 @@ pub struct ProducersArgs {
 }
 
 /// The output of `ottla txn producers` and `ottla txn hanging`.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProducerList {
     pub producers: Vec<Producer>,
 }
 
 /// An idempotent or transactional producer on a partition.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Producer {
     /// The topic.
     pub topic: String,

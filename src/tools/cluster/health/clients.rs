@@ -2,14 +2,14 @@
 
 use client::cluster::Cluster;
 use kafka_protocol::messages::DescribeClusterRequest;
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields::{self, BusiestClients, GroupWarnings, OwnField};
 
 use super::problem::{Problem, Severity, problem};
 
 /// A group that needs attention.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GroupWarning {
     /// The group.
     pub group: String,

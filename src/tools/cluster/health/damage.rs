@@ -4,7 +4,6 @@ use std::fmt;
 
 use client::protocol::joined;
 use kafka_protocol::messages::DescribeLogDirsResponse;
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields::{self, ReplicaReports};
 
@@ -16,7 +15,8 @@ use crate::time::format_datetime;
 const NAMED: usize = 10;
 
 /// The repairs on a broker since it started. They are no problem, but many point to a failing disk.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Repairs {
     broker: i32,
     /// The number of repairs.

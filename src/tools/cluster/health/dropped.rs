@@ -3,7 +3,6 @@
 //! They are warnings, not problems: nothing in the cluster is left to fix, and scripts wait for it to be healthy.
 
 use kafka_protocol::messages::DescribeLogDirsResponse;
-use schemars::JsonSchema;
 use serde::Serialize;
 use wire::own_fields;
 
@@ -11,7 +10,8 @@ use super::problem::{Problem, Severity, problem};
 use crate::time::format_datetime;
 
 /// Committed records that were dropped in the last 24 hours.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DroppedRecords {
     topic: String,
     partition: i32,
