@@ -12,7 +12,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use config::NodeConfig;
 use host::clock::{Instant, monotonic};
-use host::task::{StopSignal, Worker};
+use host::task::{StopSignal, Worker, compiled_once};
 use host::troubles::Trouble;
 use parking_lot::Mutex;
 use security::bearer_token::{Claims, TokenRejection};
@@ -91,6 +91,7 @@ impl JsonWebKeys {
     }
 
     /// Fetches the keys if the cache lacks the token's key. A `file:` URL is reread even if the cache has the key.
+    #[compiled_once]
     pub async fn prepare(&self, source: &KeySource, token: &str) {
         let Ok(token) = SignedToken::parse(token) else { return };
         let set = self.set(source);
@@ -153,6 +154,7 @@ impl KeySet {
     }
 
     /// Replaces the keys. If that fails, keeps the old ones and returns false.
+    #[compiled_once]
     async fn refresh(&self) -> bool {
         let (url, fetched) = (&self.source.endpoint.url, self.fetch().await);
         match &fetched {

@@ -19,20 +19,20 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use client::{Address, Pool};
 use host::clock::Instant;
-use host::task::BoxFuture;
+use host::task::{BoxFuture, compiled_once};
 use kafka_protocol::messages::EnvelopeRequest;
 use kafka_protocol::protocol::Request;
 use metadata::Image;
 use model::{BrokerEpoch, ErrorCode, NodeId, Offset};
 use quorum::{AppliedImage, Status};
 use requests::FileSlice;
-use requests::own_requests::{api_of, handle_with};
+use requests::own_requests::{api_of, final_response};
 use tokio::sync::{Semaphore, watch};
 use wire::client::{ClientRequest, decode_forwarded_response, encode_forwarded_request};
-use wire::{Chunk, Context, Handle, HandlerResponse, forwarded_throttle_time};
+use wire::{Chunk, Context, HandlerResponse, forwarded_throttle_time};
 
 use crate::liveness::pings::Pinger;
-use crate::server::{APPLIED, ControllerNode};
+use crate::server::{APPLIED, ControllerNode, HandleLocally};
 pub use addresses::Addresses;
 pub use metadata_fetcher::MetadataFetcher;
 pub use voter_transport::VoterTransport;
@@ -90,8 +90,8 @@ pub trait ControllerChannel<R: ClientRequest>: Send + Sync {
 
 impl<R> ControllerChannel<R> for Controllers
 where
-    R: ClientRequest<Response: Send> + Send + Sync,
-    ControllerNode: Handle<R>,
+    R: ClientRequest,
+    ControllerNode: HandleLocally<R>,
 {
     async fn call(&self, request: R) -> Result<R::Response, ControllerError> {
         Controllers::call(self, request).await
@@ -147,6 +147,7 @@ impl Controllers {
     }
 
     /// Pings all controllers for this incarnation of the broker, until the future is dropped.
+    #[compiled_once]
     pub async fn ping(&self, epoch: BrokerEpoch) {
         Pinger::new(self.local.clone()).run(epoch).await;
     }
@@ -158,7 +159,7 @@ impl Controllers {
     /// executed.
     pub async fn call<R: ClientRequest>(&self, request: R) -> Result<R::Response, ControllerError>
     where
-        ControllerNode: Handle<R>,
+        ControllerNode: HandleLocally<R>,
     {
         match self.route() {
             Route::Local => self.local.handle_own(request).await.ok_or(ControllerError::Unknown),
@@ -174,11 +175,11 @@ impl Controllers {
     /// As [`Controllers::call`], but the ACLs and quotas of `client` apply. Returns `None` if there is no response.
     pub async fn call_for<R: ClientRequest>(&self, client: &Context, request: R) -> Option<R::Response>
     where
-        ControllerNode: Handle<R>,
+        ControllerNode: HandleLocally<R>,
     {
         let context = client.with_api(api_of::<R>()?);
         let forwarded = match self.route() {
-            Route::Local => return handle_with(&*self.local, &context, request).await,
+            Route::Local => return final_response(self.local.handle_locally(&context, request).await).await,
             Route::Remote(address) => self.send_envelope(&context, envelope(&context, &request), &address).await,
             Route::Unknown => return None,
         };
@@ -228,6 +229,7 @@ impl Controllers {
 
     /// Waits until this broker has published all metadata that the local controller has applied, so that a client can
     /// read its own change.
+    #[compiled_once]
     async fn until_caught_up(&self) {
         let applied_end = self.images.borrow().end;
         self.until_published(|end| end >= applied_end).await;
@@ -257,12 +259,12 @@ impl Controllers {
         request: R,
     ) -> HandlerResponse<R::Response, FileSlice>
     where
-        ControllerNode: Handle<R>,
+        ControllerNode: HandleLocally<R>,
     {
         let forwarded = self.forward_to_remote(context, &|| envelope(context, &request)).await;
         match forwarded {
             ForwardResult::Local(context) => {
-                let response = self.local.handle(&context, request).await;
+                let response = self.local.handle_locally(&context, request).await;
                 self.until_caught_up().await;
                 response
             }
@@ -277,13 +279,13 @@ impl Controllers {
     }
 
     /// As [`Controllers::forward`], with the response decoded; `None` if there is no response or it cannot be decoded.
-    pub async fn forward_typed<R: ClientRequest + Sync>(&self, context: &Context, request: R) -> Option<R::Response>
+    pub async fn forward_typed<R: ClientRequest>(&self, context: &Context, request: R) -> Option<R::Response>
     where
-        ControllerNode: Handle<R>,
+        ControllerNode: HandleLocally<R>,
     {
         let forwarded = self.forward_to_remote(context, &|| envelope(context, &request)).await;
         match forwarded {
-            ForwardResult::Local(context) => match self.local.handle(&context, request).await {
+            ForwardResult::Local(context) => match self.local.handle_locally(&context, request).await {
                 HandlerResponse::Now(response) => {
                     self.until_caught_up().await;
                     Some(response)
@@ -335,6 +337,7 @@ impl Controllers {
     /// Sends a request in an Envelope, and waits until this broker has published the resulting metadata change. Returns
     /// `None` if the node at `address` is not the active controller, and [`ForwardResult::Local`] after a permanent
     /// error.
+    #[compiled_once]
     async fn send_envelope(
         &self,
         context: &Context,
@@ -394,6 +397,7 @@ impl Controllers {
     }
 
     /// Waits until the node at `address` is no longer the active controller.
+    #[compiled_once]
     async fn resigned(&self, address: &Address) {
         let mut status = self.status.clone();
         if status.wait_for(|status| status.leader != Some(address.node)).await.is_err() {
@@ -412,13 +416,17 @@ impl Controllers {
 
 /// Wraps a client's request in an Envelope, with the client's principal and address.
 pub fn envelope<R: Request>(context: &Context, request: &R) -> Result<EnvelopeRequest, String> {
+    envelope_around(context, encode_forwarded_request(context, request)?)
+}
+
+fn envelope_around(context: &Context, request: Bytes) -> Result<EnvelopeRequest, String> {
     let session = context.session();
     let peer = match session.peer {
         IpAddr::V4(ip) => Bytes::copy_from_slice(&ip.octets()),
         IpAddr::V6(ip) => Bytes::copy_from_slice(&ip.octets()),
     };
     Ok(EnvelopeRequest::default()
-        .with_request_data(encode_forwarded_request(context, request)?)
+        .with_request_data(request)
         .with_request_principal(Some(wire::encode_principal(session)?))
         .with_client_host_address(peer))
 }

@@ -20,16 +20,16 @@ use model::acl::AclOperation;
 use model::{ClusterId, NodeId};
 use parking_lot::Mutex;
 use quorum::{AppliedImage, Quorum, Status, SubmitError};
-use requests::own_requests::{handle_own, own_session};
+use requests::own_requests::{api_of, final_response, own_session};
 use requests::{Admission, Authorization, DelegationTokens, FileSlice, authorizer};
 use security::Authorizer;
 use tokio::sync::watch;
 use wire::client::ClientRequest;
-use wire::{ApiKey, Context, Handle, ServeResult, Session, Work};
+use wire::{ApiKey, Context, ServeResult, Session, Work};
 
 use crate::channel::Addresses;
 use crate::liveness::witness::Witness;
-pub use apis::is_forwardable;
+pub use apis::{HandleLocally, is_forwardable};
 pub use handlers::{APPLIED, METADATA_TOPIC};
 use observers::Observers;
 pub use service::ControllerService;
@@ -100,9 +100,10 @@ impl ControllerNode {
     /// Handles a request from the node's own broker. Returns `None` if there is no response.
     pub async fn handle_own<R: ClientRequest>(&self, request: R) -> Option<R::Response>
     where
-        Self: Handle<R>,
+        Self: HandleLocally<R>,
     {
-        handle_own(self, &self.own_session, request).await
+        let context = Context::own(api_of::<R>()?, self.own_session.clone());
+        final_response(self.handle_locally(&context, request).await).await
     }
 
     /// Returns true if this node has the controller role: it is a voter, or can become one.

@@ -11,6 +11,7 @@ use host::clock::monotonic;
 use host::fs::File;
 use host::net::Shutdown;
 use host::system::PerProcess;
+use host::task::compiled_once;
 use telemetry::RequestMetrics;
 use tokio::sync::Semaphore;
 
@@ -38,6 +39,7 @@ impl Writer {
     }
 
     /// Writes until the connection ends, then makes sure that the reader ends too.
+    #[compiled_once]
     pub(crate) async fn run(mut self) {
         let mut batch = Batch::default();
         loop {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::ensure;
-use host::task;
+use host::task::{self, compiled_once};
 use host::troubles::Trouble;
 use model::{LeaderEpoch, NodeId};
 use tokio::sync::watch;
@@ -64,6 +64,7 @@ impl Lookahead {
     }
 
     /// Keeps both up to date. `source` is used only while the disk is slow, and must not be an observer's own.
+    #[compiled_once]
     pub async fn run(&self, source: &dyn MetadataSource, static_voters: usize) -> Infallible {
         tokio::select! {
             biased;

@@ -14,7 +14,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use host::sync::Mutex;
-use host::task;
+use host::task::{self, compiled_once};
 use metadata::Image;
 use model::{LeaderEpoch, NodeId, Offset};
 use storage::dirs::DirLock;
@@ -28,7 +28,7 @@ use crate::lookahead::Lookahead;
 use crate::settings::MetadataLogConfig;
 use crate::state::change_history::ChangeHistory;
 use crate::state::metadata_state_machine::AppliedImage;
-use crate::state::publisher::ImagePublisher;
+use crate::state::publisher::{ImagePublisher, OnApplied};
 use crate::status::Status;
 use crate::voter::describe::Description;
 
@@ -127,6 +127,16 @@ impl Observer {
         source: Arc<dyn MetadataSource>,
         on_applied: impl FnMut(&AppliedImage) + Send + 'static,
     ) -> Result<(Self, Arc<Image>), StartError> {
+        Self::start_boxed(config, lock, source, Box::new(on_applied)).await
+    }
+
+    #[compiled_once]
+    async fn start_boxed(
+        config: ObserverConfig,
+        lock: Option<DirLock>,
+        source: Arc<dyn MetadataSource>,
+        on_applied: OnApplied,
+    ) -> Result<(Self, Arc<Image>), StartError> {
         let opened = task::blocking(move || {
             let lock = match lock {
                 Some(lock) => lock,
@@ -154,7 +164,7 @@ impl Observer {
         let publisher = Arc::new(ImagePublisher::new(applied, status.clone()));
         let history = state_machine.history();
         let state_machine = Arc::new(Mutex::new(state_machine));
-        let image = publisher.subscribe(&state_machine, Box::new(on_applied)).image;
+        let image = publisher.subscribe(&state_machine, on_applied).image;
         let replica =
             LogReplica::new(state_machine, publisher.clone(), (state, committed), config.static_voters.clone());
         let (stop, stopped) = oneshot::channel();
@@ -205,6 +215,7 @@ impl Observer {
     }
 
     /// Stops fetching, closes the log, and unlocks the directory.
+    #[compiled_once]
     pub async fn shutdown(&self) {
         if let Some(stop) = self.stop.lock().take() {
             let _ = stop.send(());

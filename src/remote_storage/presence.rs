@@ -1,6 +1,7 @@
 //! Asks the store itself, past the cache, whether it has a segment or a cluster's mark.
 
 use bytes::Bytes;
+use host::task::compiled_once;
 
 use crate::keys::MANIFEST;
 use crate::{ErrorKind, RemoteSegment, RemoteStore, StoreError};
@@ -27,6 +28,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// The store failed.
+    #[compiled_once]
     pub async fn has(&self, segment: &RemoteSegment) -> Result<bool, StoreError> {
         self.has_key(&self.key(segment, MANIFEST)?).await
     }
@@ -35,6 +37,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// The store failed.
+    #[compiled_once]
     pub async fn has_mark(&self, id: &str) -> Result<bool, StoreError> {
         self.has_key(&self.mark_key(id)).await
     }
@@ -43,6 +46,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// The store failed.
+    #[compiled_once]
     pub async fn mark(&self, id: &str) -> Result<(), StoreError> {
         self.0.backend.put(&self.mark_key(id), &mut Bytes::from(MARK_TEXT)).await.map_err(|error| self.masked(error))
     }
@@ -51,6 +55,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// The store failed.
+    #[compiled_once]
     pub async fn unmark(&self, id: &str) -> Result<(), StoreError> {
         self.0.backend.delete(vec![self.mark_key(id)]).await.map_err(|error| self.masked(error))
     }

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use host::task::compiled_once;
 
 use crate::cache::{Content, Download, Piece};
 use crate::keys::{INDEXES, LOG, MANIFEST};
@@ -24,6 +25,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// The store failed, or an object is missing, short or invalid.
+    #[compiled_once]
     pub async fn read(&self, segment: &RemoteSegment, range: Range<u64>) -> Result<Bytes, StoreError> {
         let manifest = self.manifest(segment).await?;
         let (start, end) = (range.start, range.end.min(manifest.size));
@@ -55,6 +57,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// As for [`Self::read`].
+    #[compiled_once]
     pub async fn index(&self, segment: &RemoteSegment, kind: IndexKind) -> Result<Bytes, StoreError> {
         let range = self.manifest(segment).await?.index(kind);
         if range.is_empty() {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use config::{NodeConfig, REMOTE_STORAGE_URL, RemoteStoreConfig, StoreLocation};
 use host::fs;
 use host::sync::Mutex;
+use host::task::compiled_once;
 
 use crate::backend::Backend;
 use crate::bucket::BucketStore;
@@ -81,6 +82,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// The store failed, or the segment cannot be read.
+    #[compiled_once]
     pub async fn copy(&self, segment: &RemoteSegment, data: SegmentData) -> Result<Option<Bytes>, StoreError> {
         Box::pin(self.upload(segment, &data)).await.map_err(|error| self.masked(error))
     }
@@ -114,6 +116,7 @@ impl RemoteStore {
     ///
     /// # Errors
     /// The store failed; some objects may remain.
+    #[compiled_once]
     pub async fn delete(&self, segment: &RemoteSegment) -> Result<(), StoreError> {
         let keys = [LOG, INDEXES, MANIFEST].iter().map(|suffix| self.key(segment, suffix)).collect::<Result<_, _>>()?;
         let deleted = self.0.backend.delete(keys).await;

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use client::ChannelBuilder;
 use host::sync::Mutex;
+use host::task::compiled_once;
 use model::{PartitionIndex, TopicId};
 use storage::manager::LogManager;
 
@@ -140,6 +141,7 @@ impl ReplicaManager {
     }
 
     /// Stops the fetchers and the moves, and waits for their tasks, and for the logs that are being created or deleted.
+    #[compiled_once]
     pub async fn stop(&self) {
         self.fetchers.stop().await;
         self.moves.stop().await;

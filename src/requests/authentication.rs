@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes, BytesMut};
 use channels::SaslListener;
 use host::clock::{Instant, monotonic};
+use host::task::compiled_once;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
@@ -140,6 +141,7 @@ impl Authenticator {
         }
     }
 
+    #[compiled_once]
     async fn handle_request(&self, frame: &Bytes, session: &Arc<Session>) -> RequestOutcome {
         let mut body = frame.clone();
         let Ok(header) = Header::decode(APIS, &mut body) else { return RequestOutcome::Close };
@@ -152,6 +154,7 @@ impl Authenticator {
     }
 
     /// Evaluates a token without a request header. The response is the next token, also without a header.
+    #[compiled_once]
     async fn handle_raw_token(&self, token: &[u8], session: &Session) -> RequestOutcome {
         match self.evaluate(token).await {
             Ok((token, _)) => {

@@ -22,7 +22,7 @@ where
     R: ClientRequest,
 {
     let context = Context::own(api_of::<R>()?, session.clone());
-    handle_with(node, &context, request).await
+    final_response(node.handle(&context, request).await).await
 }
 
 /// Returns the API of request type `R`, limited to the version that this node sends.
@@ -31,13 +31,8 @@ pub fn api_of<R: ClientRequest>() -> Option<Api> {
     Some(Api { key, min: R::VERSION, max: R::VERSION, shape: R::RESPONSE_SHAPE })
 }
 
-/// As [`handle_own`], for a request that already has a context.
-pub async fn handle_with<N, R>(node: &N, context: &Context, request: R) -> Option<R::Response>
-where
-    N: Handle<R>,
-    R: ClientRequest,
-{
-    let mut response = node.handle(context, request).await;
+/// Waits for the response of a handler, and returns it as [`handle_own`] does.
+pub async fn final_response<T, S>(mut response: HandlerResponse<T, S>) -> Option<T> {
     loop {
         match response {
             HandlerResponse::Now(response) => return Some(response),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use host::net::Stream;
+use host::task::compiled_once;
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::sign::CertifiedKey;
@@ -34,6 +35,7 @@ impl ClientTls {
     ///
     /// # Errors
     /// The handshake failed, or the certificate is not trusted.
+    #[compiled_once]
     pub async fn connect(&self, stream: Stream, host: &str) -> io::Result<TlsStream> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let config = self.0.current().await.client.clone().ok_or(io::ErrorKind::Unsupported)?;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use host::task::compiled_once;
 use percent_encoding::percent_decode_str;
 use tracing::warn;
 use ureq::config::ConfigBuilder;
@@ -74,6 +75,7 @@ impl Endpoint {
     ///
     /// # Errors
     /// The last attempt has failed, or the document is larger than 1 MiB.
+    #[compiled_once]
     pub async fn get(&self) -> Result<String, String> {
         self.with_retries(JavaProperties::of_process(), get).await
     }
@@ -82,6 +84,7 @@ impl Endpoint {
     ///
     /// # Errors
     /// As for [`Self::get`].
+    #[compiled_once]
     pub async fn post(&self, authorization: String, form: String) -> Result<String, String> {
         let post = move |agent: &Agent, url: &str| {
             let request = agent.post(url).header("Accept", "application/json").header("Cache-Control", "no-cache");

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use config::NodeConfig;
 use host::net::Stream;
+use host::task::compiled_once;
 use rustls::pki_types::UnixTime;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{ServerConfig, ServerConnection};
@@ -37,6 +38,7 @@ impl ServerTls {
     ///
     /// # Errors
     /// The handshake failed, or the client has disconnected.
+    #[compiled_once]
     pub async fn accept(&self, stream: Stream) -> io::Result<TlsStream> {
         let connection = ServerConnection::new(self.current().await?).map_err(io::Error::other)?;
         stream::handshake(stream, connection.into()).await

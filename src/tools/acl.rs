@@ -6,6 +6,7 @@ pub mod why;
 
 use client::cluster::Cluster;
 use client::protocol::string;
+use host::task::compiled_once;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
@@ -99,6 +100,7 @@ impl From<&Acl> for ListedAcl {
 ///
 /// # Errors
 /// The cluster has no authorizer, or the client may not describe ACLs.
+#[compiled_once]
 pub async fn acls(cluster: &mut Cluster) -> Result<Vec<ListedAcl>, ToolError> {
     Ok(all(cluster).await?.iter().map(ListedAcl::from).collect())
 }

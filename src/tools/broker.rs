@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::ClientError;
 use client::cluster::Cluster;
+use host::task::compiled_once;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeLogDirsRequest, DescribeLogDirsResponse};
 use kafka_protocol::protocol::Request as _;
@@ -104,6 +105,7 @@ impl ListedBroker {
 ///
 /// # Errors
 /// The cluster does not respond, or the client may not describe the cluster.
+#[compiled_once]
 pub async fn brokers(cluster: &mut Cluster) -> Result<Vec<ListedBroker>, ToolError> {
     let partitions = state::read_metadata(cluster, None).await?;
     let registered = registered(cluster, &partitions).await?;

@@ -5,6 +5,7 @@ mod settings;
 
 use client::cluster::{Cluster, DEFAULT_TIMEOUT};
 use client::protocol::joined;
+use host::task::compiled_once;
 
 use crate::error::ToolError;
 use crate::escapes::shell_word;
@@ -15,6 +16,7 @@ pub use settings::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE};
 ///
 /// # Errors
 /// No broker is reachable, or an address or a setting is invalid.
+#[compiled_once]
 pub async fn connect(options: &Options) -> Result<Cluster, ToolError> {
     let mut target = settings::read(options, &|name| std::env::var(name).ok())?;
     if let Some(timeout) = options.timeout {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use client::cluster::Cluster;
 use client::leaders::{self, EARLIEST, LATEST, Results};
 use client::protocol::{node_ids, string, topic_name};
+use host::task::compiled_once;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use kafka_protocol::messages::{
@@ -71,6 +72,7 @@ impl Extent {
 ///
 /// # Errors
 /// The broker does not respond.
+#[compiled_once]
 pub async fn cluster_rights(cluster: &mut Cluster) -> Result<Rights, ToolError> {
     let request =
         DescribeClusterRequest::default().with_endpoint_type(1).with_include_cluster_authorized_operations(true);
@@ -81,6 +83,7 @@ pub async fn cluster_rights(cluster: &mut Cluster) -> Result<Rights, ToolError> 
 ///
 /// # Errors
 /// The coordinator does not respond.
+#[compiled_once]
 pub async fn group_rights(cluster: &mut Cluster, group: &DescribedGroup) -> Result<Rights, ToolError> {
     let (name, coordinator) = (&group.group.name, group.coordinator);
     let (ids, group_ids) = (vec![GroupId(string(name))], vec![name.clone()]);
@@ -112,6 +115,7 @@ pub async fn group_rights(cluster: &mut Cluster, group: &DescribedGroup) -> Resu
 ///
 /// # Errors
 /// The topic does not exist, or the user may not describe it.
+#[compiled_once]
 pub async fn topic_outline(cluster: &mut Cluster, name: &str) -> Result<TopicOutline, ToolError> {
     let request = MetadataRequest::default()
         .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic_name(name)))]))
@@ -147,6 +151,7 @@ pub async fn topic_outline(cluster: &mut Cluster, name: &str) -> Result<TopicOut
 ///
 /// # Errors
 /// The metadata cannot be read. What a leader does not report is `None` instead.
+#[compiled_once]
 pub async fn extents(
     cluster: &mut Cluster,
     partitions: &[TopicPartition],

@@ -8,6 +8,7 @@ mod trim;
 
 use client::cluster::Cluster;
 use client::protocol::{string, topic_name};
+use host::task::compiled_once;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest};
 use model::ErrorCode;
@@ -124,6 +125,7 @@ pub fn is_internal(name: &str) -> bool {
 ///
 /// # Errors
 /// The broker does not respond.
+#[compiled_once]
 pub async fn topics(cluster: &mut Cluster) -> Result<Vec<ListedTopic>, ToolError> {
     let metadata = cluster.call(&MetadataRequest::default().with_topics(None)).await?;
     let listed = metadata.topics.into_iter().map(|topic| ListedTopic {

@@ -22,6 +22,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use host::limits::Reserved;
 use host::net::{Listener, Stream};
+use host::task::compiled_once;
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{
@@ -203,6 +204,7 @@ fn credentials(header: &str) -> Option<Credentials> {
 }
 
 /// Accepts connections and answers their requests, until the future is dropped.
+#[compiled_once]
 pub async fn serve(listener: Arc<Listener>, pages: Arc<dyn Pages>) {
     let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let mut connections = host::task::JoinSet::new();

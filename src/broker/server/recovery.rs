@@ -7,6 +7,7 @@ use anyhow::Context;
 use arc_swap::ArcSwap;
 use config::NodeConfig;
 use controller_server::{Addresses, MetadataFetcher};
+use host::task::compiled_once;
 use model::{DirectoryId, NodeId};
 use quorum::recovery::{self, Outcome, StoppedNode};
 use storage::meta_properties::MetaProperties;
@@ -19,6 +20,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// The node is not formatted, or no active controller responds.
+#[compiled_once]
 pub async fn back_up_metadata(config: NodeConfig) -> anyhow::Result<Outcome> {
     let dir = absolute(&config.metadata_log_dir)?;
     let meta = MetaProperties::read(&dir)?;

@@ -1,5 +1,6 @@
 //! The APIs and versions that controller listeners serve (`ApiKeys` with the listener `controller`).
 
+use host::task::BoxFuture;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
     AlterPartitionRequest, AlterUserScramCredentialsRequest, AssignReplicasToDirsRequest, BrokerRegistrationRequest,
@@ -10,17 +11,40 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, RenewDelegationTokenRequest,
     SaslAuthenticateRequest, SaslHandshakeRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
-use wire::ApiKey;
+use kafka_protocol::protocol::Request;
+use requests::FileSlice;
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
 use wire::messages::add_raft_voter::AddRaftVoterRequest;
 use wire::messages::api_versions::ApiVersionsRequest;
 use wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 use wire::messages::unregister_controller::UnregisterControllerRequest;
 use wire::messages::update_raft_voter::UpdateRaftVoterRequest;
+use wire::{ApiKey, Context, Handle, HandlerResponse};
 
 use super::ControllerNode;
 
-wire::apis!(ControllerNode {
+/// [`Handle`] for the node's own broker. The future is boxed here, so that `broker` does not compile the handler again.
+pub trait HandleLocally<R: Request> {
+    /// As [`Handle::handle`].
+    fn handle_locally<'a>(&'a self, context: &'a Context, request: R) -> Handling<'a, R>;
+}
+
+type Handling<'a, R> = BoxFuture<'a, HandlerResponse<<R as Request>::Response, FileSlice>>;
+
+/// Passes its rows on to [`wire::apis!`], and implements [`HandleLocally`] for each.
+macro_rules! controller_apis {
+    ($( $api:ident($request:ty) $min:literal ..= $max:literal $(, throttle time $set:expr)?; )*) => {
+        wire::apis!(ControllerNode { $( $api($request) $min..=$max $(, throttle time $set)?; )* });
+
+        $( impl HandleLocally<$request> for ControllerNode {
+            fn handle_locally<'a>(&'a self, context: &'a Context, request: $request) -> Handling<'a, $request> {
+                Box::pin(self.handle(context, request))
+            }
+        } )*
+    };
+}
+
+controller_apis! {
     Fetch(FetchRequest) 13..=18;
     SaslHandshake(SaslHandshakeRequest) 0..=1, throttle time |_, _| {};
     ApiVersions(ApiVersionsRequest) 0..=5;
@@ -60,7 +84,7 @@ wire::apis!(ControllerNode {
     AllocateProducerIds(AllocateProducerIdsRequest) 0..=0;
     ControllerRegistration(ControllerRegistrationRequest) 0..=0;
     AssignReplicasToDirs(AssignReplicasToDirsRequest) 0..=0;
-});
+}
 
 /// Returns true if a broker may forward a client's request of this API in an Envelope (`ApiKeys.forwardable`).
 pub fn is_forwardable(key: ApiKey) -> bool {

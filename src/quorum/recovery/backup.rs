@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use host::task::compiled_once;
 use host::{clock, task};
 use model::ClusterId;
 use model::batch::Batches;
@@ -19,6 +20,7 @@ const PATIENCE_MS: u64 = 30_000;
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Returns a copy with everything that was committed before the call.
+#[compiled_once]
 pub async fn backup(source: &dyn MetadataSource, cluster: &ClusterId) -> anyhow::Result<Outcome> {
     let copy = fetch_all(source).await?;
     Ok(Outcome { archive: copy.to_archive(cluster)?, notes: vec![copy.describe(clock::now())] })

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use host::task;
+use host::task::{self, compiled_once};
 use model::{LeaderEpoch, NodeId, Offset};
 
 use super::backup::fetch_all;
@@ -41,6 +41,7 @@ struct Remains {
 ///
 /// # Errors
 /// The copy may be needed, or the disk has failed.
+#[compiled_once]
 pub async fn set_damaged_copy_aside(
     log_dir: &Path,
     controller: Option<NodeId>,

@@ -1,5 +1,6 @@
 //! The quorum's state for DescribeQuorum: the log end offset and fetch times of each voter (KIP-595, KIP-836).
 
+use host::task::compiled_once;
 use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
 
 use super::handle::Quorum;
@@ -76,6 +77,7 @@ impl Quorum {
 
     /// As [`Self::describe`], with a high watermark above all that any leader had committed before the call. A leader
     /// that is cut off takes seconds to notice that it was replaced, and a new one may not have applied its log yet.
+    #[compiled_once]
     pub async fn describe_confirmed(&self) -> Option<Description> {
         let (epoch, peers, running) = (self.describe()?.epoch, &self.parts.peers, self.parts.running());
         let confirmed = async {

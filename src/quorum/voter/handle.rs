@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use controller::{Controller, Event, Reply};
 use host::sync::{Mutex, RwLock};
-use host::task::{self, BoxFuture};
+use host::task::{self, BoxFuture, compiled_once};
 use metadata::Image;
 use model::{NodeId, Offset};
 use storage::dirs::DirLock;
@@ -320,6 +320,7 @@ impl Quorum {
     }
 
     /// Processes the queued events, transfers the leadership, closes the log, and unlocks the directory.
+    #[compiled_once]
     pub async fn shutdown(&self) {
         if let Some(stop) = self.stop.lock().take() {
             let _ = stop.send(());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::sync::Mutex;
+use host::task::compiled_once;
 use host::{clock, task};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -32,6 +33,7 @@ pub struct Reconfiguration {
 
 impl Reconfiguration {
     /// Makes a running controller a voter. Waits up to `timeout` for it to catch up.
+    #[compiled_once]
     pub async fn add(
         &self,
         key: ReplicaKey,
@@ -57,6 +59,7 @@ impl Reconfiguration {
 
     /// Removes a voter. If that is this node, it hands over the leadership instead, and fails with
     /// [`SubmitError::NotController`]: the next leader must be asked.
+    #[compiled_once]
     pub async fn remove(&self, key: ReplicaKey) -> Result<(), VoterChangeError> {
         self.require_active()?;
         // Wait for fresh responses: a voter that responded a moment ago may have been stopped since.
@@ -71,6 +74,7 @@ impl Reconfiguration {
     }
 
     /// Records a voter's new endpoints. A static quorum records nothing: its upgrade asks each voter.
+    #[compiled_once]
     pub async fn update(&self, key: ReplicaKey, endpoints: Vec<Endpoint>) -> Result<(), VoterChangeError> {
         self.require_active()?;
         let voters = self.peers.roster.voters();
@@ -83,6 +87,7 @@ impl Reconfiguration {
 
     /// Raises `kraft.version` to 1, which makes a static quorum dynamic. Every voter must respond, both at its
     /// configured address and at the one that it advertises.
+    #[compiled_once]
     pub async fn upgrade(&self, validate_only: bool) -> Result<(), VoterChangeError> {
         self.require_active()?;
         if !self.peers.roster.voters().is_static() {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use host::sync::Mutex;
+use host::task::compiled_once;
 use model::{ErrorCode, Offset};
 use replication::follower::TopicIdPartition;
 use storage::log::{CheckStep, CheckedBatch, CleanError, StorageError};
@@ -22,6 +23,7 @@ pub(super) struct Queue {
 
 impl Healing {
     /// Queues the verifications, carries out the skips, and returns the orders with their outcomes.
+    #[compiled_once]
     pub async fn obey(&self, mut orders: ReplicaOrders) -> ReplicaOrders {
         for order in &mut orders.verify {
             order.error_code = code_of(self.queue_verification(orders.id, order));

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::sync::Mutex;
+use host::task::compiled_once;
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::throttle::Throttle;
 use storage::log::{AbortedTxn, Beginning, ReadError, TimestampAndOffset};
@@ -190,6 +191,7 @@ impl RemoteReads {
     }
 
     /// Finds the first record with a timestamp of at least `timestamp`, in both tiers.
+    #[compiled_once]
     pub async fn offset_for_timestamp(
         &self,
         partition: &Partition,

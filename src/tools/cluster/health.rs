@@ -13,6 +13,7 @@ mod transactions;
 mod troubles;
 
 use client::cluster::Cluster;
+use host::task::compiled_once;
 use model::{ErrorCode, TopicPartition};
 use serde::Serialize;
 use wire::own_fields;
@@ -91,6 +92,7 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
 ///
 /// # Errors
 /// The broker does not respond, or the client may not describe the cluster.
+#[compiled_once]
 pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, ToolError> {
     examine(cluster, &HealthArgs { max_disk_usage, max_transaction_age: MIN_AGE_MS, fail_on_warnings: false }).await
 }

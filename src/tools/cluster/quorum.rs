@@ -4,6 +4,7 @@ pub mod voters;
 
 use client::cluster::Cluster;
 use client::protocol::topic_name;
+use host::task::compiled_once;
 use kafka_protocol::messages::DescribeQuorumRequest;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{self, Node, ReplicaState};
@@ -91,6 +92,7 @@ pub async fn describe(cluster: &mut Cluster) -> Result<Report, ToolError> {
 ///
 /// # Errors
 /// No controller is active, or the client may not describe the cluster.
+#[compiled_once]
 pub async fn read(cluster: &mut Cluster) -> Result<Quorum, ToolError> {
     let (partition, controllers) = request(cluster).await?;
     let leader = partition.current_voters.iter().find(|voter| voter.replica_id == partition.leader_id);

@@ -7,6 +7,7 @@ use client::consumer::offsets;
 use client::leaders::{self, LATEST, Results};
 use client::protocol::string;
 use groups::protocol::ConsumerProtocolAssignment;
+use host::task::compiled_once;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribeGroupsRequest, DescribeGroupsResponse, GroupId,
 };
@@ -147,6 +148,7 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
 /// # Errors
 /// A group does not exist, or the client is not authorized to describe it. Even if partial results are accepted,
 /// fails if none of the named groups has a coordinator.
+#[compiled_once]
 pub async fn groups(cluster: &mut Cluster, names: &[String]) -> Result<Vec<DescribedGroup>, ToolError> {
     let mut results = Vec::new();
     if names.is_empty() {

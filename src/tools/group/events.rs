@@ -2,6 +2,7 @@
 
 use client::cluster::Cluster;
 use client::protocol::string;
+use host::task::compiled_once;
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId};
 use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
@@ -35,6 +36,7 @@ pub struct GroupEvent {
 ///
 /// # Errors
 /// The coordinator cannot be reached or has moved.
+#[compiled_once]
 pub async fn events(cluster: &mut Cluster, group: &DescribedGroup) -> Result<Vec<GroupEvent>, ToolError> {
     let (id, fields) = (GroupId(string(&group.group.name)), own_fields::request::<GroupHistory>());
     let described = match group.group.r#type.as_str() {

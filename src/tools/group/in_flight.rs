@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use client::cluster::Cluster;
 use client::leaders;
+use host::task::compiled_once;
 use kafka_protocol::messages::DescribeClusterRequest;
 use model::TopicPartition;
 use serde::Serialize;
@@ -77,6 +78,7 @@ impl From<InFlightRange> for RecordsInFlight {
 ///
 /// # Errors
 /// The leaders cannot be looked up.
+#[compiled_once]
 pub async fn in_flight(cluster: &mut Cluster, group: &DescribedGroup) -> Result<Option<InFlight>, ToolError> {
     if !group.group.is_share() {
         return Ok(None);

@@ -9,6 +9,7 @@ use client::consumer::offsets::{committed, offsets_of};
 use client::consumer::{ConsumedRecord, Fetcher, Progress};
 use client::leaders::{self, LATEST};
 use client::protocol::string;
+use host::task::compiled_once;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
@@ -28,6 +29,7 @@ const FIRST_RECORD_BYTES: i32 = 16 << 10;
 ///
 /// # Errors
 /// A broker cannot be reached.
+#[compiled_once]
 pub async fn lags(
     cluster: &mut Cluster,
     groups: &[ListedGroup],
@@ -118,6 +120,7 @@ pub async fn committed_offsets<'a>(
 /// Returns the timestamp of each partition's first record at or after the committed offset, in milliseconds
 /// since the Unix epoch. Partitions without such a record are omitted. Fetching stops at the timeout or at the first
 /// error, such as an authorization failure. The timestamps found so far are then returned.
+#[compiled_once]
 pub async fn first_unread_timestamps(
     cluster: Cluster,
     offsets: &[PartitionOffset],

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use client::cluster::{Cluster, CoordinatorType};
 use client::protocol::string;
+use host::task::compiled_once;
 use kafka_protocol::messages::{
     DescribeGroupsRequest, DescribeGroupsResponse, GroupId, ListGroupsRequest, ListGroupsResponse,
 };
@@ -100,6 +101,7 @@ pub async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, Tool
 ///
 /// # Errors
 /// A broker cannot be reached, or has not loaded its groups yet.
+#[compiled_once]
 pub async fn groups(cluster: &mut Cluster) -> Result<Vec<ListedGroup>, ToolError> {
     let request = ListGroupsRequest::default();
     let responses = cluster.call_coordinators(CoordinatorType::Group, "groups", &request, |it| it.error_code).await?;

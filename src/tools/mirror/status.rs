@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
 use client::protocol::joined;
+use host::task::compiled_once;
 use mirroring::{MirrorStatus, PartitionStatus, TopicStatus};
 use serde::Serialize;
 
@@ -88,6 +89,7 @@ pub struct MirroredPartition {
 ///
 /// # Errors
 /// The client may not describe the cluster, or the broker runs no mirrors (UNSUPPORTED_VERSION).
+#[compiled_once]
 pub async fn mirrors(cluster: &mut Cluster) -> Result<Vec<DescribedMirror>, ToolError> {
     Ok(super::orders::statuses(cluster, None, false).await?.iter().map(DescribedMirror::new).collect())
 }

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::cluster::Cluster;
 use client::protocol::{joined, topic_name};
 use host::clock::monotonic;
+use host::task::compiled_once;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{DescribeLogDirsRequest, ElectLeadersRequest};
 use model::ErrorCode;
@@ -101,6 +102,7 @@ pub struct Balanced {
 ///
 /// # Errors
 /// A reassignment is in progress, a broker with replicas is down, or the client may not describe the cluster.
+#[compiled_once]
 pub async fn balance_plan(cluster: &mut Cluster) -> Result<BalancePlan, ToolError> {
     cluster.require_complete_results();
     read_plan(cluster, &[], Tolerance::DEFAULT).await

@@ -5,6 +5,7 @@ use std::io::{IsTerminal as _, stderr};
 
 use client::cluster::Cluster;
 use client::protocol::topic_name;
+use host::task::compiled_once;
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 
@@ -51,6 +52,7 @@ pub(crate) fn bar(percent: i64) -> String {
 
 /// Returns the percentage of each partition's data that has been copied to its new replicas. An entry is `None` if
 /// there is nothing to copy, or if the brokers do not respond.
+#[compiled_once]
 pub async fn percent_copied(cluster: &mut Cluster, partitions: &[&PartitionState]) -> Vec<Option<i64>> {
     let moves: Vec<Move> = partitions.iter().map(|partition| Move::new(partition, partition.target())).collect();
     let sizes = sizes(cluster, &moves).await;

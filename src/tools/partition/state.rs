@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
 use client::protocol::{node_ids, topic_name};
+use host::task::compiled_once;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ListPartitionReassignmentsRequest, MetadataRequest};
 use serde::Serialize;
@@ -79,6 +80,7 @@ pub async fn read(cluster: &mut Cluster, topics: Option<&[String]>) -> Result<Ve
 ///
 /// # Errors
 /// A topic does not exist, or the client is not authorized to describe the topic or the cluster.
+#[compiled_once]
 pub async fn read_for_display(
     cluster: &mut Cluster,
     topics: Option<&[String]>,
@@ -109,6 +111,7 @@ pub async fn add_known_reassignments(
 ///
 /// # Errors
 /// A topic does not exist, or the client is not authorized to describe it.
+#[compiled_once]
 pub async fn read_metadata(cluster: &mut Cluster, topics: Option<&[String]>) -> Result<Vec<PartitionState>, ToolError> {
     let named = |name: &String| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     let request = MetadataRequest::default()
@@ -160,6 +163,7 @@ pub async fn add_reassignments(cluster: &mut Cluster, partitions: &mut [Partitio
 ///
 /// # Errors
 /// No controller is active, or the client is not authorized to describe the cluster.
+#[compiled_once]
 pub async fn reassignments(cluster: &mut Cluster) -> Result<BTreeMap<(String, i32), [Vec<i32>; 2]>, ToolError> {
     let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(cluster.timeout_ms()).with_topics(None);
     let response = cluster.call(&request).await?;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use client::cluster::Cluster;
 use client::protocol::{joined, topic_name};
+use host::task::compiled_once;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use model::ErrorCode;
@@ -75,6 +76,7 @@ impl RegistryClient {
 ///
 /// # Errors
 /// The broker does not respond.
+#[compiled_once]
 pub async fn describable_subjects(cluster: &mut Cluster, mut subjects: Vec<String>) -> Result<Vec<String>, ToolError> {
     fn topic(subject: &str) -> &str {
         subject.strip_suffix("-key").or(subject.strip_suffix("-value")).unwrap_or(subject)

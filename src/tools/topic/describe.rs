@@ -6,6 +6,7 @@ use std::ops::Range;
 use client::cluster::Cluster;
 use client::leaders::{self, EARLIEST, LATEST, Results};
 use client::protocol::string;
+use host::task::compiled_once;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use kafka_protocol::messages::{BrokerId, DescribeConfigsRequest};
@@ -108,6 +109,7 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
 ///
 /// # Errors
 /// The topic does not exist, or the client may not see it.
+#[compiled_once]
 pub async fn topic(cluster: &mut Cluster, name: &str, detailed: Range<i32>) -> Result<DescribedTopic, ToolError> {
     let topics = leaders::topics(cluster, &[name.to_owned()]).await?;
     let described = describe_all(cluster, topics, detailed).await?.pop();

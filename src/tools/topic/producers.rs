@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use client::cluster::Cluster;
 use client::leaders;
 use client::protocol::topic_name;
+use host::task::compiled_once;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse};
 use model::{TopicName, TopicPartition};
@@ -38,6 +39,7 @@ pub struct TopicProducer {
 ///
 /// # Errors
 /// The caller is not authorized to read the topic.
+#[compiled_once]
 pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<Vec<TopicProducer>, ToolError> {
     // Ask each leader about just one partition: its response covers all partitions of the topic on that broker.
     let leaders = topic.partitions.iter().filter_map(|it| Some((it.leader?, it.partition)));

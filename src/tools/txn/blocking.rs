@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::ClientError;
 use client::cluster::Cluster;
 use client::leaders::{self, LATEST};
+use host::task::compiled_once;
 use model::TopicPartition;
 use serde::Serialize;
 
@@ -86,6 +87,7 @@ pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, 
 ///
 /// # Errors
 /// A broker cannot be reached, or a coordinator has not loaded its transactions yet.
+#[compiled_once]
 pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> Result<BlockingTransactions, ToolError> {
     let selected: BTreeSet<TopicPartition> = match arguments {
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),

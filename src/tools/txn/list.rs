@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use client::cluster::{Cluster, CoordinatorType};
 use client::protocol::string;
+use host::task::compiled_once;
 use kafka_protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest, TransactionalId,
 };
@@ -92,6 +93,7 @@ pub async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, Tool
 ///
 /// # Errors
 /// As for [`transactions`].
+#[compiled_once]
 pub async fn all(cluster: &mut Cluster) -> Result<Vec<ListedTransaction>, ToolError> {
     transactions(cluster, &ListTransactionsRequest::default().with_duration_filter(-1)).await
 }
