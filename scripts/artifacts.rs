@@ -1,5 +1,6 @@
 //! Builds the programs that the checks run, and finds them.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Stdio;
 
@@ -24,9 +25,19 @@ pub struct TestBinary {
 
 impl Build {
     /// Builds everything in the dev profile: the Rust tests, `ottla` and `judge`. It is one call of cargo, so that all
-    /// share the same features of their dependencies, and nothing is compiled twice.
+    /// share the same features of their dependencies, and nothing is compiled twice. Incremental compilation would make
+    /// the first build slower and twice as large, so it is off unless CARGO_INCREMENTAL is 1.
     pub fn dev() -> Result<Self> {
-        Self::default().and(&["--workspace", "--all-targets"])
+        Self::default().and(&["--workspace", "--all-targets", "--config", "profile.dev.incremental=false"])
+    }
+
+    /// Builds the Rust tests of these packages, as `cargo test --package` does.
+    pub fn tests_of(packages: &BTreeSet<String>) -> Result<Self> {
+        let mut args = vec!["--tests"];
+        for package in packages {
+            args.extend(["--package", package]);
+        }
+        Self::default().and(&args)
     }
 
     /// Builds the release binary of `ottla`, as `cargo build --release` does.

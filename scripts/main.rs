@@ -24,8 +24,6 @@ use checks::options::Suite;
 use checks::{Need, need};
 use clap::{Parser, ValueEnum};
 
-use crate::artifacts::Build;
-
 /// The development commands of Ottla. OTTLA_SEED sets the seed of all random tests, and OTTLA_CACHE the folder for
 /// downloads (~/.cache/ottla).
 #[derive(Parser)]
@@ -37,7 +35,8 @@ enum Command {
     Ci,
     /// Runs the Rust tests only
     Unit {
-        /// Only the test with this name, or else those whose names contain it, such as storage::log
+        /// Only the test with this name, or else those whose names contain it. If it starts with a crate, as
+        /// storage::log does, only that crate is built
         names: Vec<String>,
     },
     /// Formats, and lets clippy fix what it can
@@ -108,7 +107,7 @@ fn run(command: Command) -> Result<bool> {
         Command::Test(options) if options.all => all::all(&options)?,
         Command::Test(_) => tiers::test(),
         Command::Ci => tiers::ci(),
-        Command::Unit { names } => rust_tests::run(&Build::dev()?, &names, None)?.is_green(),
+        Command::Unit { names } => rust_tests::run(&rust_tests::build_for(&names)?, &names, None)?.is_green(),
         Command::Fix => lints::fix()?,
         Command::Tidy => tidy::tidy()?.is_green(),
         Command::Schemas { check: true } => schemas::check()?.is_green(),

@@ -1,5 +1,7 @@
 //! Runs the Rust tests, each in a process of its own. So each has a time limit, and tests of all crates share the cores.
 
+mod packages;
+
 use std::io::Read;
 use std::time::Duration;
 
@@ -13,6 +15,14 @@ use crate::artifacts::{Build, TestBinary};
 const LIMIT_SECONDS: u64 = 300;
 /// The tests that run a second time, as `portable::NAME`, with the calls that macOS uses (`host/os.rs`).
 const PORTABLE: [&str; 3] = ["host::", "net::", "cli::run::a_test_kills"];
+
+/// Builds the tests that `names` select: only those of the crates that they start with, if all of them do.
+pub fn build_for(names: &[String]) -> Result<Build> {
+    match packages::named_in(names, &packages::by_folder()?) {
+        Some(packages) => Build::tests_of(&packages),
+        None => Build::dev(),
+    }
+}
 
 /// Runs the tests that `names` select, or all. A test's name is its crate and its path: `storage::log::tests::NAME`.
 pub fn run(build: &Build, names: &[String], journal: Option<&Journal>) -> Result<Tally> {
