@@ -1,4 +1,4 @@
-# Runs `cargo x test` on each pull request and each change of the main branch, and for the release workflow.
+# Runs both tiers of the gate on each pull request and each change of the main branch, and for the release workflow.
 name: test
 on:
   pull_request:
@@ -37,3 +37,17 @@ jobs:
         run: ulimit -n 10240 && cargo x test
       - name: Leave only the dependencies for the cache
         run: cargo clean --quiet --workspace
+  ci:
+    name: clippy and real clients
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    env:
+      CARGO_INCREMENTAL: "0"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+      - run: rustup toolchain install
+      # Installing the clients, and power cuts, need root.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo x ci
