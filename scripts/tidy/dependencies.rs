@@ -7,8 +7,9 @@ use anyhow::{Context, Result};
 use checks::shell;
 use serde_json::Value;
 
-/// Each workspace crate, with the workspace crates that it and its tests may depend on.
+/// Each workspace crate, with the workspace crates that it and its tests may depend on. Any crate may use `sorting`.
 const ALLOWED: &[(&str, &[&str])] = &[
+    ("sorting", &[]),
     ("model", &[]),
     ("wire", &["model"]),
     ("machine", &["model"]),
@@ -237,6 +238,7 @@ pub const PURE: &[&str] = &[
     "share",
     "security",
     "share_state",
+    "sorting",
     "tiering",
     "transactions",
 ];
@@ -261,7 +263,8 @@ pub fn violations() -> Result<Vec<String>> {
             let is_runtime = graph.runtime.get(name).is_some_and(|it| it.contains(dependency));
             let is_allowed_in_tests = dependency == "seed"
                 || ALLOWED_IN_TESTS.iter().any(|(it, more)| it == name && more.contains(&dependency.as_str()));
-            if !allowed.contains(&dependency.as_str()) && (is_runtime || !is_allowed_in_tests) {
+            let is_allowed = dependency == "sorting" || allowed.contains(&dependency.as_str());
+            if !is_allowed && (is_runtime || !is_allowed_in_tests) {
                 violations.push(format!("`{name}` must not depend on `{dependency}`"));
             }
         }

@@ -21,6 +21,7 @@ use model::acl::{AclOperation, ResourceType};
 use model::{NodeId, Timestamp, TopicName};
 use replicas::ReplicaManager;
 use requests::Authorization;
+use sorting::Collect as _;
 use wire::own_fields::{self, GroupWarning, GroupWarnings, UnreadAnswer, UnreadPosition, UnreadQuery, UnreadReport};
 
 use crate::groups::GroupCoordinators;
@@ -188,7 +189,7 @@ impl GroupWatch {
     async fn publish(&self, findings: Vec<Finding>) {
         let omitted = i32::try_from(findings.len().saturating_sub(MAX_WARNINGS)).unwrap_or(i32::MAX);
         let before = self.warnings();
-        let known = BTreeSet::from_iter(before.warnings.iter().map(|it| (&it.group, &it.kind)));
+        let known = before.warnings.iter().map(|it| (&it.group, &it.kind)).collect_set();
         let mut warnings = Vec::new();
         let mut logged = 0;
         for mut finding in findings.into_iter().take(MAX_WARNINGS) {

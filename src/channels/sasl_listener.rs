@@ -7,6 +7,7 @@ use config::{NodeConfig, Value};
 use security::bearer_token::{SignedTokenRules, UnsecuredTokenRules};
 use security::jaas::{self, LoginModule};
 use security::{KerberosLogin, KerberosShortNamer, Mechanism};
+use sorting::Collect as _;
 use tls::https::{Endpoint, LoginOptions};
 
 use crate::json_web_keys::KeySource;
@@ -101,7 +102,7 @@ impl SaslListener {
             (*mechanism, ms.or_else(of_listener).unwrap_or(0))
         };
         Ok(Self {
-            max_reauth_ms: mechanisms.iter().map(max_reauth_ms).collect(),
+            max_reauth_ms: mechanisms.iter().map(max_reauth_ms).collect_map(),
             mechanisms,
             plain,
             token_rules,

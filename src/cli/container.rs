@@ -15,6 +15,7 @@ use broker::FormatOptions;
 use config::NodeConfig;
 use model::NodeId;
 use quorum::FormatError;
+use sorting::Collect as _;
 
 use crate::args::Container;
 use crate::{Failure, serve};
@@ -34,7 +35,7 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     // Skip variables that are not UTF-8: they cannot be settings.
     let variables: Variables = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect();
+        .collect_map();
     let mounts = Mounts(Path::new("/"));
     let Inputs { mut settings, cluster_id, warnings } = mounts.read(args, &variables).map_err(Failure::InvalidUsage)?;
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));

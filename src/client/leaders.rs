@@ -10,6 +10,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, MetadataRequest};
 use model::{ErrorCode, TopicName, TopicPartition};
+use sorting::{Collect as _, Order as _};
 use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use crate::cluster::Cluster;
@@ -34,7 +35,7 @@ pub async fn topics(cluster: &mut Cluster, names: &[String]) -> Result<Vec<Metad
     for topic in &topics {
         error::check(topic.error_code, Some(&format!("topic {}", name(topic))))?;
     }
-    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    topics.order_by(|a, b| a.name.cmp(&b.name));
     Ok(topics)
 }
 
@@ -80,10 +81,10 @@ pub async fn call_leaders<R: ClientRequest + 'static, T: Send + 'static>(
         }
         found
     };
-    let pending = partitions.into_iter().collect();
+    let pending = partitions.collect_set();
     let done = call_leaders_any(cluster, pending, &|topics| Box::new(request(topics)), &results).await?;
     let typed = |result: AnyResult| *result.downcast().expect("`results` has made it");
-    Ok(done.into_iter().map(|(partition, result)| (partition, result.map(typed))).collect())
+    Ok(done.into_iter().map(|(partition, result)| (partition, result.map(typed))).collect_map())
 }
 
 /// The result for one partition, of any type.
@@ -142,7 +143,7 @@ async fn call_leaders_any(
         }
         let is_worth_waiting = failed.iter().any(|(_, leader)| cluster.patience.given_up(*leader).is_none());
         is_last_round = !(is_worth_waiting && cluster.patience.backs_off(retries).await);
-        pending = failed.iter().map(|(partition, _)| partition.clone()).collect();
+        pending = failed.iter().map(|(partition, _)| partition.clone()).collect_set();
         match refresh_leaders(cluster, &pending).await {
             // The caller must learn what is done. The other partitions keep their last errors.
             Err(_) if done.values().any(Result::is_ok) => break,
@@ -152,7 +153,7 @@ async fn call_leaders_any(
             unreachable.iter().for_each(|(leader, error)| cluster.patience.give_up_on(*leader, error));
             // The time is up, but a leader that was elected during the wait can still be asked.
             failed.retain(|(partition, asked)| cluster.leaders.leader(partition) != Some(*asked));
-            pending = failed.into_iter().map(|(partition, _)| partition).collect();
+            pending = failed.into_iter().map(|(partition, _)| partition).collect_set();
         }
     }
     Ok(done)
@@ -248,5 +249,5 @@ pub fn at<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
     timestamp: i64,
 ) -> BTreeMap<TopicPartition, i64> {
-    partitions.into_iter().map(|partition| (partition.clone(), timestamp)).collect()
+    partitions.into_iter().map(|partition| (partition.clone(), timestamp)).collect_map()
 }

@@ -1,6 +1,7 @@
 //! DescribeConfigs: every config of a resource with its source and synonyms, in Kafka's order (`ConfigHelper`).
 
 use model::java_order as order;
+use sorting::Order as _;
 
 use crate::layers::{Resolved, Settings};
 use crate::synonyms::{broker_synonyms, group_synonym, topic_synonyms};
@@ -139,7 +140,7 @@ pub fn describe(node: &NodeConfig, resource: Resource<'_>) -> Result<Vec<Describ
 /// (`KafkaConfigSchema.resolveEffectiveTopicConfigs`).
 pub fn describe_new_topic(node: &NodeConfig, overrides: &Settings) -> Vec<DescribedConfig> {
     let mut all: Vec<&Key> = keys(Scope::Topic).filter(|k| !k.internal || overrides.contains_key(k.name)).collect();
-    all.sort_by_key(|key| key.name);
+    all.order_by_key(|key| key.name);
     let layers = &node.layers;
     let sources = [
         (&*layers.broker, ConfigSource::DynamicBroker),

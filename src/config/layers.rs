@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sorting::Collect as _;
+
 use crate::dynamic::why_withheld;
 use crate::effect::check_supported;
 use crate::synonyms::{broker_synonyms, listener_base, listener_key};
@@ -164,7 +166,7 @@ pub(crate) fn usable(settings: &Settings, per_broker: bool) -> (Settings, Vec<St
             || misplaced.per_broker.contains(name)
     };
     let (ignored, kept): (Vec<_>, Vec<_>) = settings.clone().into_iter().partition(|(name, value)| bad(name, value));
-    (kept.into_iter().collect(), ignored.into_iter().map(|(name, _)| name).collect())
+    (kept.collect_map(), ignored.into_iter().map(|(name, _)| name).collect())
 }
 
 /// The typed values of all keys of a [`Scope`] (a resource type), and the settings that they were read from.

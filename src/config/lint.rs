@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use sorting::Collect as _;
+
 use crate::effect::{find, why_ignored};
 use crate::hint::hint;
 use crate::layers::corrected;
@@ -58,7 +60,7 @@ const DEPRECATED: &[(&str, &str)] = &[
 /// Checks the settings of a file. Returns any config provider error first, then the findings for each line in file
 /// order, then any error in the configuration as a whole.
 pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Finding> {
-    let mut settings: Settings = pairs.iter().cloned().collect();
+    let mut settings: Settings = pairs.iter().cloned().collect_map();
     let mut findings = Vec::new();
     let mut add = |kind, key: Option<&str>, message: String| {
         findings.push(Finding { kind, key: key.map(str::to_owned), message });
@@ -66,7 +68,7 @@ pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Fi
     if let Err(error) = resolve_providers(&mut settings, environment) {
         add(FindingKind::Invalid, None, error.plain());
     }
-    let last: BTreeMap<&str, usize> = pairs.iter().enumerate().map(|(at, (name, _))| (name.as_str(), at)).collect();
+    let last: BTreeMap<&str, usize> = pairs.iter().enumerate().map(|(at, (name, _))| (name.as_str(), at)).collect_map();
     let mut has_invalid = false;
     for (at, (name, _)) in pairs.iter().enumerate() {
         if last.get(name.as_str()) != Some(&at) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::NodeId;
+use sorting::Collect as _;
 
 use crate::address::{HostPort, Voter};
 use crate::layers::{Layers, Resolved, Settings, usable};
@@ -123,7 +124,7 @@ impl NodeConfig {
     /// # Errors
     /// [`ConfigError`] if the syntax is invalid.
     pub fn settings_of(text: &str, overrides: &[String]) -> Result<Settings, ConfigError> {
-        let mut settings: Settings = parse_properties(text)?.into_iter().collect();
+        let mut settings: Settings = parse_properties(text)?.collect_map();
         for key_value in overrides {
             settings.extend([parse_override(key_value)?]);
         }

@@ -1,5 +1,7 @@
 //! The default settings for a node that is started without a configuration file, inside or outside a container.
 
+use sorting::Collect as _;
+
 use crate::Settings;
 
 /// Returns the settings of a single-node cluster, which `ottla` uses if it is given no configuration file: broker and
@@ -35,5 +37,5 @@ fn of_one_node<const N: usize>(settings: [(&str, &str); N]) -> Settings {
         ("transaction.state.log.replication.factor", "1"),
         ("transaction.state.log.min.isr", "1"),
     ];
-    common.into_iter().chain(settings).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    common.into_iter().chain(settings).map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map()
 }

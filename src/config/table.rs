@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use sorting::Collect as _;
+
 use crate::{Key, Scope};
 
 mod cleaner;
@@ -96,7 +98,7 @@ pub fn key(scope: Scope, name: &str) -> Option<&'static Key> {
             .flat_map(|scope| keys(scope).map(move |key| ((scope, key.name), key)))
             .chain(dynamic_only().map(|key| ((Scope::Broker, key.name), key)))
             .chain(own_keys().filter(|key| !key.is_read_only()).map(|key| ((Scope::Broker, key.name), key)))
-            .collect()
+            .collect_map()
     });
     INDEX.get(&(scope, name)).copied()
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use maud::{Markup, html};
 use metadata::history::{Cause, Change, ChangedPartition, LeaderAndIsr};
 use model::NodeId;
+use sorting::Collect as _;
 use tools::queries;
 
 use crate::failure::Failure;
@@ -30,7 +31,7 @@ pub struct VisibleChange {
 
 pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let topics = queries::topics(&mut visit.cluster).await?;
-    let topics = topics.iter().map(|topic| topic.name.as_str()).collect();
+    let topics = topics.iter().map(|topic| topic.name.as_str()).collect_set();
     let mut changes = visible(visit.console.changes.as_ref(), &topics);
     let filter = table::filter(visit.request, "name", &mut changes, |change| change.text.clone());
     let content = html! {

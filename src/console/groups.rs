@@ -1,12 +1,13 @@
 //! Groups, their members and their lag.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use maud::{Markup, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
+use sorting::Collect as _;
 use tools::queries::{self, DescribedGroup, GroupWarning, ListedGroup, Member, PartitionOffset, Subtopology, Tasks};
 use web::{Request, StatusCode};
 
@@ -56,7 +57,7 @@ pub async fn with_lags(
         visit.cluster.missing().add_detail("the lag", &error);
         BTreeMap::new()
     });
-    let coordinators = Vec::from_iter(BTreeSet::from_iter(needed.iter().map(|group| group.coordinator)));
+    let coordinators = Vec::from_iter(needed.iter().map(|group| group.coordinator).collect_set());
     let mut kinds = BTreeMap::<String, Vec<String>>::new();
     for warning in queries::group_warnings(&mut visit.cluster, &coordinators).await {
         kinds.entry(warning.group).or_default().push(warning.kind);

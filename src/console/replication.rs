@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use model::acl::AclOperation;
+use sorting::Collect as _;
 use tools::queries::{self, PartitionState};
 
 use crate::failure::Failure;
@@ -24,7 +25,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         true => queries::partitions(&mut visit.cluster, None).await?,
         false => queries::partition_states(&mut visit.cluster, None).await?,
     };
-    let topics: BTreeSet<&str> = all.iter().map(|partition| partition.topic.as_str()).collect();
+    let topics: BTreeSet<&str> = all.iter().map(|partition| partition.topic.as_str()).collect_set();
     let mut latest = changes::visible(visit.console.changes.as_ref(), &topics);
     latest.truncate(LATEST);
     let summary = summary(&all);

@@ -22,6 +22,7 @@ use machine::EventContext;
 use metadata::records::{BrokerRegistrationChangeRecord, RegisterBrokerRecord, UnregisterBrokerRecord};
 use metadata::{Image, MetadataVersion, Record};
 use model::{BrokerEpoch, ErrorCode, NodeId, Offset, Uuid};
+use sorting::Collect as _;
 
 use crate::draft::Draft;
 use crate::partition_change::BrokerChange;
@@ -248,5 +249,5 @@ fn write_cordoned_directories(
 }
 
 fn sorted(dirs: &Option<Vec<Uuid>>) -> Option<BTreeSet<Uuid>> {
-    dirs.as_ref().map(|dirs| dirs.iter().copied().collect())
+    dirs.as_ref().map(|dirs| dirs.iter().copied().collect_set())
 }

@@ -9,6 +9,7 @@ use metadata::records::ConfigRecord;
 use metadata::{ConfigResource, Image, MetadataVersion, ResourceType};
 use mirroring::is_state_key;
 use model::{ErrorCode, NodeId, TopicName};
+use sorting::Collect as _;
 
 use request::{once, parse, repeated, scope, unknown_type};
 
@@ -299,7 +300,7 @@ fn apply_operation(
     let old = old.cloned().or_else(default).unwrap_or_default();
     let mut parts: Vec<&str> = old.split(',').filter(|part| !part.is_empty()).collect();
     if append {
-        let mut present: BTreeSet<&str> = parts.iter().copied().collect();
+        let mut present: BTreeSet<&str> = parts.iter().copied().collect_set();
         // Split as Java's `String.split` does: trailing commas are ignored, but an empty value is one empty item.
         let items = value.trim_end_matches(',').split_terminator(',').chain(value.is_empty().then_some(""));
         parts.extend(items.filter(|part| present.insert(*part)));

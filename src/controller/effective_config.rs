@@ -5,6 +5,7 @@ use std::sync::Arc;
 use config::{NodeConfig, Settings, TopicConfig};
 use metadata::{ConfigResource, Image, Map, ResourceType, Topic};
 use model::NodeId;
+use sorting::Collect as _;
 
 /// Computes the node's effective configuration, and caches it until the dynamic broker configs change.
 pub(crate) struct EffectiveConfig {
@@ -91,5 +92,5 @@ impl ElectionDefaults {
 
 /// Converts a resource's configs to [`Settings`].
 pub(crate) fn to_settings(map: Option<&Map<String, String>>) -> Settings {
-    map.into_iter().flatten().map(|(key, value)| (key.clone(), value.clone())).collect()
+    map.into_iter().flatten().map(|(key, value)| (key.clone(), value.clone())).collect_map()
 }

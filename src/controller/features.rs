@@ -6,6 +6,7 @@ use metadata::features::{ELR_VERSION, Feature, KRAFT_VERSION};
 use metadata::records::{ConfigRecord, FeatureLevelRecord, NoOpRecord};
 use metadata::{Image, MetadataVersion, Record, ResourceType};
 use model::ErrorCode;
+use sorting::Collect as _;
 
 use crate::configs::MIN_ISR;
 use crate::eligible_leader_replicas::clear_where_led;
@@ -36,7 +37,7 @@ impl Controller {
     pub(crate) fn update_features(&self, image: &Image, request: UpdateFeatures) -> Decision {
         let mut records = Vec::new();
         let last_index: BTreeMap<&str, usize> =
-            request.updates.iter().enumerate().map(|(at, update)| (update.name.as_str(), at)).collect();
+            request.updates.iter().enumerate().map(|(at, update)| (update.name.as_str(), at)).collect_map();
         for (at, update) in request.updates.iter().enumerate() {
             // Skip all but the last update of each feature (`QuorumController.updateFeatures`).
             if last_index.get(update.name.as_str()) != Some(&at) {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Topic};
 use model::{BrokerEpoch, InternalTopic, NodeId};
+use sorting::Collect as _;
 
 use crate::placement::has_uncordoned_dir;
 use crate::sessions::Elapsed;
@@ -107,14 +108,14 @@ impl Controller {
         let unregistered = replicas.filter(|id| !image.brokers.contains_key(id)).map(|id| (*id, BrokerEpoch(-1)));
         let down = fenced.map(|it| (it.broker_id, it.broker_epoch)).chain(unregistered);
         let since = down.map(|key| (key, *before.get(&key).unwrap_or(&now)));
-        self.missing_replicas.down_since = since.collect();
+        self.missing_replicas.down_since = since.collect_map();
         // One that has been replaced already counts neither as down nor as a broker.
         let has_replicas = |id: &NodeId| partitions(image).any(|partition| partition.replicas.contains(id));
         let down = Vec::from_iter(self.missing_replicas.down_since.iter().filter(|((id, _), _)| has_replicas(id)));
-        let racks = BTreeSet::from_iter(down.iter().map(|((id, _), _)| rack(image, *id)));
+        let racks = down.iter().map(|((id, _), _)| rack(image, *id)).collect_set();
         let brokers = down.len() + image.brokers.values().filter(|broker| !broker.fenced).count();
         let is_local = racks.len() <= 1 && down.len() * 3 <= brokers;
-        down.iter().filter(|(_, since)| is_local && now - **since >= after_ms).map(|((id, _), _)| *id).collect()
+        down.iter().filter(|(_, since)| is_local && now - **since >= after_ms).map(|((id, _), _)| *id).collect_set()
     }
 
     fn targets(&self, image: &Image) -> Vec<Target> {

@@ -4,11 +4,10 @@
 //! Create a [`PartitionChange`] with [`PartitionChange::new`], set the fields to change, and call
 //! [`PartitionChange::record`].
 
-use std::collections::BTreeSet;
-
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, MetadataVersion, Partition};
 use model::{DirectoryId, NodeId, PartitionIndex, TopicId};
+use sorting::Collect as _;
 
 use crate::invariants;
 use crate::placement::default_directory;
@@ -192,7 +191,7 @@ impl<'a> PartitionChange<'a> {
         }
         let shut_down_uncleanly =
             |id: &NodeId| matches!(self.broker_change, BrokerChange::UncleanShutdown(broker) if broker == *id);
-        let candidates: BTreeSet<_> = self.partition.elr.iter().chain(&self.partition.isr).copied().collect();
+        let candidates = self.partition.elr.iter().chain(&self.partition.isr).copied().collect_set();
         candidates
             .into_iter()
             .filter(|id| self.replicas.contains(id) && !self.isr.contains(id) && !shut_down_uncleanly(id))

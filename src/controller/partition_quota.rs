@@ -2,9 +2,10 @@
 //! KIP-599).
 
 use config::NodeConfig;
-use metadata::{Image, QuotaEntity};
+use metadata::Image;
 use model::{ErrorCode, Timestamp};
 use quotas::{Client, EntityPart, PartitionChangeQuotas, Window};
+use sorting::Collect as _;
 
 use crate::{ApiError, Controller, Decision, Event, EventContext, LimitedClient, Reply};
 
@@ -78,7 +79,7 @@ fn quota_of(image: &Image, user: EntityPart<'_>, client_id: EntityPart<'_>) -> O
         };
         Some((kind.to_owned(), name))
     });
-    image.client_quotas.get(&parts.collect::<QuotaEntity>())?.get(CONTROLLER_MUTATION_RATE).copied()
+    image.client_quotas.get(&parts.collect_map())?.get(CONTROLLER_MUTATION_RATE).copied()
 }
 
 /// Returns true if any client has a `controller_mutation_rate` quota.

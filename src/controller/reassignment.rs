@@ -1,10 +1,9 @@
 //! Starts, cancels and lists partition reassignments (KIP-455). Completes them once the new replicas are in sync.
 
-use std::collections::BTreeSet;
-
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Record, Topic};
 use model::{ErrorCode, NodeId, PartitionIndex};
+use sorting::Collect as _;
 
 use crate::draft::Draft;
 use crate::message_budget::MessageBudget;
@@ -205,7 +204,7 @@ pub(crate) fn replication_factor(partition: &Partition) -> usize {
     if !partition.is_reassigning() {
         return partition.replicas.len();
     }
-    let all: BTreeSet<_> = partition.replicas.iter().chain(&partition.adding_replicas).collect();
+    let all = partition.replicas.iter().chain(&partition.adding_replicas).collect_set();
     all.iter().filter(|id| !partition.removing_replicas.contains(id)).count()
 }
 
@@ -215,6 +214,6 @@ fn without(ids: &[NodeId], gone: &[NodeId]) -> Vec<NodeId> {
 
 /// Returns the ids in `a` that are not in `b`, in ascending order.
 fn difference(a: &[NodeId], b: &[NodeId]) -> Vec<NodeId> {
-    let all: BTreeSet<_> = a.iter().copied().filter(|id| !b.contains(id)).collect();
+    let all = a.iter().copied().filter(|id| !b.contains(id)).collect_set();
     all.into_iter().collect()
 }

@@ -32,6 +32,7 @@ use machine::EventContext;
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Record, Topic};
 use model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
+use sorting::Collect as _;
 
 use self::doubts::Deposition;
 use self::evidence::Evidence;
@@ -102,7 +103,7 @@ impl Reports {
     /// Returns the brokers whose disks are all short of space.
     pub(crate) fn short_of_space(&self, image: &Image) -> BTreeSet<NodeId> {
         let is_short = |id: &NodeId| self.of(image, *id).is_some_and(|report| report.usable_bytes == Some(0));
-        self.by_broker.keys().copied().filter(is_short).collect()
+        self.by_broker.keys().copied().filter(is_short).collect_set()
     }
 
     /// Returns `None` until all replicas that run have reported.

@@ -1,11 +1,10 @@
 //! Registration of brokers and controllers (`ClusterControlManager`).
 
-use std::collections::BTreeSet;
-
 use machine::EventContext;
 use metadata::records::{RegisterBrokerRecord, RegisterControllerRecord, UnregisterControllerRecord};
 use metadata::{Image, MetadataVersion, Partition, Record};
 use model::{BrokerEpoch, ErrorCode, NodeId};
+use sorting::Collect as _;
 
 use crate::partition_change::BrokerChange;
 use crate::{ApiError, Controller, Decision, RegisterBroker, RegisterController, Reply};
@@ -143,7 +142,7 @@ fn check_directories(image: &Image, request: &RegisterBroker) -> Result<(), ApiE
     if request.log_dirs.iter().any(|dir| dir.0.as_u128() < 100) {
         return reject("Reserved directory ID in request".to_owned());
     }
-    if request.log_dirs.iter().collect::<BTreeSet<_>>().len() != request.log_dirs.len() {
+    if request.log_dirs.iter().collect_set().len() != request.log_dirs.len() {
         return reject("Duplicate directory ID in request".to_owned());
     }
     for (id, other) in image.brokers.iter().filter(|(id, _)| **id != request.broker) {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::{LeaderEpoch, Offset, PartitionIndex, ProducerIdAndEpoch, TopicId, TopicName, TransactionCheck, Uuid};
+use sorting::Collect as _;
 
 use crate::consumer::partitions::Partitions;
 
@@ -206,8 +207,8 @@ impl ListGroups {
     /// Creates a request whose filters ignore case. Cloning it for each coordinator does not copy the filters.
     pub fn new<S: Deref<Target = str>>(states: &[S], types: &[S]) -> Self {
         Self {
-            states: Arc::new(states.iter().map(|it| it.trim().to_lowercase()).collect()),
-            types: Arc::new(types.iter().map(|it| it.to_lowercase()).collect()),
+            states: Arc::new(states.iter().map(|it| it.trim().to_lowercase()).collect_set()),
+            types: Arc::new(types.iter().map(|it| it.to_lowercase()).collect_set()),
         }
     }
 }

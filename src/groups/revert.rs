@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use machine::EventContext;
+use sorting::Collect as _;
 
 use crate::classic::GroupState;
 use crate::consumer::ConsumerGroup;
@@ -23,7 +24,7 @@ impl Groups {
         let mut out = Decision::new(at.wall);
         self.history.revert();
         self.revert_state_change(&mut out);
-        let groups: BTreeSet<&str> = rejected.iter().filter_map(group_of).collect();
+        let groups: BTreeSet<&str> = rejected.iter().filter_map(group_of).collect_set();
         for group in groups {
             self.revert_group(state, at, group, &mut out);
         }

@@ -12,6 +12,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Offset, Timestamp, TopicPartition};
+use sorting::{Collect as _, Order as _};
 use wire::own_fields::UnreadAnswer;
 
 use crate::{Client, GroupId, ObservedGroup};
@@ -127,7 +128,7 @@ impl Watch {
     /// Takes a round, and returns at most one finding of each kind for a group, the worst kinds first.
     pub fn update(&mut self, round: &Round<'_>) -> Vec<Finding> {
         let elapsed_ms = self.last_round.replace(round.uptime).map_or(0, |last| round.uptime.ms_since(last));
-        let afterwards: BTreeMap<_, _> = round.groups_afterwards.iter().map(|group| (&group.id, group)).collect();
+        let afterwards = round.groups_afterwards.iter().map(|group| (&group.id, group)).collect_map();
         let mut known = std::mem::take(&mut self.groups);
         let mut findings = Vec::new();
         for group in round.groups {
@@ -136,7 +137,7 @@ impl Watch {
             findings.extend(watched.rebalances.update(group, round.now, round.stall_ms));
             self.groups.insert(group.id.clone(), watched);
         }
-        findings.sort_by(|a, b| (a.kind, &a.group).cmp(&(b.kind, &b.group)));
+        findings.order_by(|a, b| (a.kind, &a.group).cmp(&(b.kind, &b.group)));
         findings
     }
 }

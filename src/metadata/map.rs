@@ -6,6 +6,7 @@ use std::fmt;
 use std::ops::Deref;
 
 use rpds::{ListSync, RedBlackTreeMapSync};
+use sorting::Collect as _;
 
 /// A smaller map is compared entry by entry.
 const MIN_TRACKED: usize = 32;
@@ -66,7 +67,7 @@ impl<K: Ord, V: PartialEq> Map<K, V> {
     where
         K: Clone,
     {
-        self.differences(old).cloned().collect()
+        self.differences(old).cloned().collect_set()
     }
 
     /// May return a key several times.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use config::{NodeConfig, Scope, Settings};
 use model::InternalTopic;
+use sorting::Collect as _;
 
 /// The starts of the keys that concern a cluster's own replicas and disks.
 const LOCAL: [&str; 7] = ["min.insync.", "unclean.", "leader.", "follower.", "flush.", "preallocate", "internal."];
@@ -75,7 +76,7 @@ pub fn independent_changes(changes: &BTreeMap<String, Option<String>>) -> Vec<BT
         if RETENTION.contains(&key.as_str()) {
             retention.insert(key, value);
         } else {
-            parts.push(BTreeMap::from([(key, value)]));
+            parts.push([(key, value)].collect_map());
         }
     }
     if !retention.is_empty() {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use model::{ApiError, ErrorCode};
 use serde::{Deserialize, Serialize};
+use sorting::Collect as _;
 
 use crate::{Answer, Change, Changed, Order};
 
@@ -27,7 +28,7 @@ macro_rules! messages {
     ($($message:ty),*) => {$(
         impl Message for $message {
             fn to_fields(&self) -> Fields {
-                serde_json::to_vec(self).into_iter().map(|json| (TAG, json.into())).collect()
+                serde_json::to_vec(self).into_iter().map(|json| (TAG, json.into())).collect_map()
             }
 
             fn from_fields(fields: &Fields) -> Option<Self> {

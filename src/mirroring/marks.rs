@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use metadata::{ConfigResource, Image};
 use model::{Offset, TopicName, TopicPartition};
+use sorting::Collect as _;
 
 /// The start of all their names. Earlier releases protect and remove only the configs that begin so.
 pub(crate) const PREFIX: &str = "ottla.mirror.starts.";
@@ -58,7 +59,7 @@ impl Mark {
 
     /// Returns the numbers of a topic, by partition.
     pub fn all_of(self, image: &Image, topic: &str) -> BTreeMap<i32, i64> {
-        self.keys(image, topic).into_iter().flat_map(|key| stored(image, topic, key)).collect()
+        self.keys(image, topic).into_iter().flat_map(|key| stored(image, topic, key)).collect_map()
     }
 
     /// Returns the names of the configs that have them.

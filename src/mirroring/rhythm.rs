@@ -2,6 +2,8 @@
 //!
 //! Its past is sampled at ages that double, so a burst of many records counts no more than a single one.
 
+use sorting::Order as _;
+
 /// The ages at which a topic is sampled: from a second to three days.
 pub fn sampled_ages_ms() -> impl Iterator<Item = i64> {
     (0..19).map(|doublings| 1_000 << doublings)
@@ -33,7 +35,7 @@ impl Rhythm {
     /// Returns the usual pause, if the silence so far is not longer: a producer may be about to write again.
     pub fn unproven_pause_ms(&self) -> Option<i64> {
         let mut pauses = self.pauses_ms.clone();
-        pauses.sort_unstable();
+        pauses.order();
         if pauses.len() > FEW {
             pauses.pop();
         }

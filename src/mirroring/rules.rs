@@ -3,6 +3,7 @@
 use config::topic_rule::{TopicState, stored_rules};
 use config::{NodeConfig, Settings};
 use metadata::Image;
+use sorting::Collect as _;
 
 use crate::{Definition, TopicCopy};
 
@@ -14,7 +15,7 @@ pub fn forbidding_rule(image: &Image, node: &NodeConfig, topic: &TopicCopy) -> O
         return None;
     }
     let configs: Settings =
-        topic.configs.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
+        topic.configs.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect_map();
     let state = match TopicState::new(node, &configs) {
         Ok(state) => state.with_size(topic.partitions as usize, topic.replication_factor as usize),
         Err(error) => return Some(format!("the rules for topics cannot be checked: {}", error.plain())),

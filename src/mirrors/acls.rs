@@ -11,6 +11,7 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::{CreateAclsRequest, DescribeAclsRequest};
 use mirroring::{Notice, State, Subject, Tag};
 use model::acl::{AclOperation, AclPermissionType, PatternType, ResourceType};
+use sorting::{Collect as _, Order as _};
 
 use crate::{Mirror, Result, refused};
 
@@ -139,12 +140,12 @@ impl Mirror {
             is_on(acl, ResourceType::Topic) && covered.all(|(topic, _)| new_topics.contains(topic.name.as_str()))
         };
 
-        let at_source = BTreeSet::from_iter(there.iter().map(identity));
+        let at_source = there.iter().map(identity).collect_set();
         for acl in present.iter().filter(|acl| !at_source.contains(&identity(acl))).filter(is_selected) {
             let text = format!("{} has an ACL on {} that the source does not have", acl.principal, acl.resource_name);
             differences.others.insert(notice(acl, text));
         }
-        let copied = BTreeSet::from_iter(present.iter().map(identity));
+        let copied = present.iter().map(identity).collect_set();
         let mut missing = Vec::new();
         for acl in there.iter().filter(is_selected) {
             let denial = || format!("the source denies {} to write to {}", acl.principal, acl.resource_name);
@@ -163,7 +164,7 @@ impl Mirror {
             }
         }
         // Denials have the lower code, and go first.
-        missing.sort_by_key(|acl| acl.permission_type);
+        missing.order_by_key(|acl| acl.permission_type);
         for chunk in missing.chunks(CHUNK) {
             let response = here.call(&CreateAclsRequest::default().with_creations(chunk.to_vec())).await?;
             response.results.iter().try_for_each(|it| error::check(it.error_code, it.error_message.as_deref()))?;

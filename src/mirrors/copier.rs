@@ -12,6 +12,7 @@ use metadata::Image;
 use mirroring::{Change, Misfit, State, Tag};
 use model::{LeaderEpoch, TopicName};
 use replicas::Partition;
+use sorting::Collect as _;
 use tokio::sync::watch;
 
 use crate::fetcher::{self, Assignment, Route, Shared};
@@ -106,7 +107,7 @@ impl Copier {
     }
 
     async fn assign(&mut self, image: &Image, led: &[Led<'_>]) -> Result<()> {
-        let names: BTreeSet<TopicName> = led.iter().map(|it| it.partition.id.topic.clone()).collect();
+        let names: BTreeSet<TopicName> = led.iter().map(|it| it.partition.id.topic.clone()).collect_set();
         let (asked_at, source) = (monotonic(), self.mirror.source(&mut self.source).await?);
         let listing = self.mirror.list(source, Some(names.into_iter().collect())).await?;
         let (seen_epochs, producer_id) = self.shared.take_highest();
@@ -147,7 +148,7 @@ impl Copier {
         let notes = &self.mirror.notes;
         // The next leader could not tell a new topic of that name from the old one.
         let orphans = unfit.iter().filter(|(led, _)| led.tag.source_id.is_zero() && !led.tag.is_orphan);
-        let orphans = BTreeSet::from_iter(orphans.map(|(led, _)| led.partition.topic_id.to_string()));
+        let orphans = orphans.map(|(led, _)| led.partition.topic_id.to_string()).collect_set();
         let have_failed = unfit.iter().all(|(led, _)| notes.with(led.partition.key(), |it| it.progress.has_failed));
         let doubt = match have_failed && orphans.is_empty() {
             true => None,
@@ -172,7 +173,7 @@ impl Copier {
         for (id, routes) in routes {
             let assignment = Arc::new(Assignment {
                 asked_at,
-                routes: routes.into_iter().map(|it| (it.partition.key(), it)).collect(),
+                routes: routes.into_iter().map(|it| (it.partition.key(), it)).collect_map(),
             });
             if let Some(running) = self.fetchers.get(&id) {
                 running.assignment.send_replace(assignment);

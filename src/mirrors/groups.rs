@@ -14,6 +14,7 @@ use kafka_protocol::messages::list_groups_response::ListedGroup;
 use mirroring::{GroupOffset, Notice, OffsetStep};
 use model::{ErrorCode, TopicPartition};
 use replicas::MetadataCache;
+use sorting::{Collect as _, Order as _};
 
 use crate::calls::coordinators;
 use crate::{Mirror, Result, refused};
@@ -98,7 +99,7 @@ impl Mirror {
     pub(crate) async fn groups(&self, source: &mut Cluster) -> Result<Vec<(i32, ListedGroup)>> {
         let (filter, mut groups) = (self.definition.settings.groups.filter().map_err(refused)?, listed(source).await?);
         groups.retain(|(_, group)| filter.takes(&group.group_id));
-        groups.sort_by(|a, b| a.1.group_id.cmp(&b.1.group_id));
+        groups.order_by(|a, b| a.1.group_id.cmp(&b.1.group_id));
         let mut distinct = Vec::new();
         for same in groups.chunk_by(|a, b| a.1.group_id == b.1.group_id) {
             // A coordinator that was replaced may still list the group, and has older offsets.
@@ -147,7 +148,7 @@ impl Mirror {
         if pass.is_final() {
             there.extend(self.unlisted(pass.source, &there, &here).await?);
         }
-        let here = BTreeMap::from_iter(here.iter().map(|(_, group)| (group.group_id.as_str(), group)));
+        let here = here.iter().map(|(_, group)| (group.group_id.as_str(), group)).collect_map();
         let mut outcome = Outcome::default();
         let mut at_source = pass.at_source(&there).await?;
         let mut groups = Vec::new();

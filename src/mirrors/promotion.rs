@@ -9,6 +9,7 @@ use client::leaders::{self, EARLIEST, LATEST};
 use host::clock::monotonic;
 use mirroring::{Answer, Change, Definition, Notice, PartitionStatus, State, Tag, TopicStatus, Verdict};
 use model::{ErrorCode, TopicName, TopicPartition};
+use sorting::Collect as _;
 
 use crate::groups::{Ends, Outcome, Pass, Purpose};
 use crate::source::{Listing, doubt};
@@ -106,7 +107,7 @@ impl Mirror {
             reasons.push("the source has new leaders".to_owned());
         }
         if is_dry_run {
-            let obstacles = shortened(Vec::from_iter(BTreeSet::from_iter(reasons)));
+            let obstacles = shortened(Vec::from_iter(reasons.collect_set()));
             return Ok(Answer::Verdict(Verdict { obstacles, warnings }));
         }
         if !reasons.is_empty() {
@@ -150,7 +151,11 @@ impl Mirror {
         {
             return Err(ClientError::Invalid(format!("{paused} is paused: run `ottla mirror resume` first")));
         }
-        Ok(topics.into_iter().filter(|(_, tag)| !tag.state.has_ended()).map(|(topic, _)| topic.name.clone()).collect())
+        Ok(topics
+            .into_iter()
+            .filter(|(_, tag)| !tag.state.has_ended())
+            .map(|(topic, _)| topic.name.clone())
+            .collect_set())
     }
 
     fn partitions_at_source(&self, listing: &Listing, topics: &BTreeSet<TopicName>) -> Result<Vec<TopicPartition>> {

@@ -9,6 +9,7 @@ use config::{NodeConfig, Scope, Settings};
 use mirroring::Definition;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::digest::{SHA256, digest};
+use sorting::Collect as _;
 
 use crate::Result;
 
@@ -83,7 +84,7 @@ pub fn open(node: &NodeConfig, definition: &Definition) -> Result<Settings> {
     let other = || {
         ClientError::Invalid(format!("broker {} has another {SECRET} than the login was encrypted with", node.node_id))
     };
-    let client = secrets.ok_or_else(other)?.into_iter().chain(definition.client.clone()).collect();
+    let client = secrets.ok_or_else(other)?.into_iter().chain(definition.client.clone()).collect_map();
     // An earlier release may have stored it with a weaker check.
     refuse_files(&client)?;
     Ok(client)

@@ -4,7 +4,6 @@
 //! copying and serving meanwhile, so a source that is lost half-way costs nothing. Each replica does this by itself,
 //! since no leader epoch would tell a follower of the change. A restart begins again.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +17,7 @@ use metadata::Image;
 use mirroring::{Change, Contents, Mark, Notice, State, Tag, is_doubted_at_source};
 use model::batch::BatchError;
 use model::{Offset, PartitionIndex};
+use sorting::Collect as _;
 use storage::log::{CleanError, CleanStep, Log, ReadError};
 
 use crate::copier::{Led, route};
@@ -60,7 +60,7 @@ pub async fn run(mirror: Mirror) {
     loop {
         let published = mirror.all.metadata.published();
         let (has_doubts, replicas) = doubted(&mirror, &published.image);
-        let keys = BTreeMap::from_iter(replicas.iter().map(|(replica, below)| (replica.partition.key(), *below)));
+        let keys = replicas.iter().map(|(replica, below)| (replica.partition.key(), *below)).collect_map();
         mirror.notes.sieved.lock().retain(|key, done| keys.get(key).is_some_and(|below| *done >= *below));
         let began = monotonic();
         let mut source = None;

@@ -12,6 +12,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::protocol::Request;
 use mirroring::{CLIENT_ID, Misfit, Tag};
 use model::{ErrorCode, TopicName};
+use sorting::{Collect as _, Order as _};
 
 use crate::{Mirror, Result, TIMEOUT, secrets};
 
@@ -112,9 +113,14 @@ impl Mirror {
             Some((broker.node_id.0, Address { host: broker.host.to_string(), port: broker.port.try_into().ok()? }))
         });
         let topics = response.topics.into_iter().map(|mut topic| {
-            topic.partitions.sort_by_key(|partition| partition.partition_index);
+            topic.partitions.order_by_key(|partition| partition.partition_index);
             (leaders::name(&topic), topic)
         });
-        Ok(Listing { received_at: monotonic(), cluster_id, brokers: brokers.collect(), topics: topics.collect() })
+        Ok(Listing {
+            received_at: monotonic(),
+            cluster_id,
+            brokers: brokers.collect_map(),
+            topics: topics.collect_map(),
+        })
     }
 }

@@ -11,6 +11,7 @@ use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use metadata::ResourceType;
 use mirroring::SourceConfigs;
 use model::{ErrorCode, TopicName};
+use sorting::Collect as _;
 
 use crate::{Result, TIMEOUT};
 
@@ -50,7 +51,7 @@ fn described(response: DescribeConfigsResponse) -> Described {
             Some((it.name.to_string(), (it.value?.to_string(), it.config_source == ConfigSource::Topic.code())))
         });
         let configs = match ErrorCode::from_code(result.error_code) {
-            Some(ErrorCode::None) => Ok(entries.collect()),
+            Some(ErrorCode::None) => Ok(entries.collect_map()),
             Some(ErrorCode::TopicAuthorizationFailed) => {
                 Err("the login lacks the right DescribeConfigs on it".to_owned())
             }
@@ -58,5 +59,5 @@ fn described(response: DescribeConfigsResponse) -> Described {
         };
         (result.resource_name.to_string(), configs)
     });
-    Described(described.collect())
+    Described(described.collect_map())
 }

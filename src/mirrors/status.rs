@@ -11,6 +11,7 @@ use mirroring::{
     Tag, TopicStatus,
 };
 use replicas::{BrokerAddress, Partition};
+use sorting::Order as _;
 use storage::log::{Log, Search};
 use telemetry::{Page, metrics};
 
@@ -44,7 +45,7 @@ impl Mirror {
                 partitions: partitions.collect(),
             });
         }
-        topics.sort_by(|a, b| a.name.cmp(&b.name));
+        topics.order_by(|a, b| a.name.cmp(&b.name));
         let broker = self.all.metadata.id().0;
         let mut sieved = Vec::new();
         for ((topic, index), below) in self.notes.sieved.lock().iter() {

@@ -8,6 +8,7 @@ use host::task::sleep;
 use host::troubles::Trouble;
 use mirroring::{Notice, State, Tag};
 use model::{TopicName, TopicPartition};
+use sorting::Collect as _;
 
 use crate::groups::{Ends, Pass, Purpose};
 use crate::source::Listing;
@@ -94,7 +95,7 @@ impl Steward {
         let began = monotonic();
         let ends = ends(mirror, &listing).await;
         self.renewed_at.retain(|_, at| at.elapsed_ms() <= RENEW_MS);
-        let renewals = BTreeSet::from_iter(ends.keys().filter(|it| !self.renewed_at.contains_key(it)).cloned());
+        let renewals = ends.keys().filter(|it| !self.renewed_at.contains_key(it)).cloned().collect_set();
         let pass = Pass { source, here, ends: &ends, renewals: &renewals, purpose: Purpose::Follow };
         let outcome = mirror.copy_groups(pass).await?;
         drop(copying);

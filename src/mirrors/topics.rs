@@ -11,6 +11,7 @@ use mirroring::{
 };
 use model::acl::AclOperation;
 use model::{InternalTopic, TopicId, TopicName};
+use sorting::Collect as _;
 
 use crate::source::{Listing, doubt};
 use crate::source_configs::configs_of;
@@ -106,7 +107,7 @@ impl Mirror {
     fn defaults(&self) -> Settings {
         let node = self.all.metadata.config();
         let defaults = config::describe(&node, Resource::Topic(&Settings::new())).unwrap_or_default();
-        defaults.into_iter().filter_map(|it| Some((it.name, it.value?))).collect()
+        defaults.into_iter().filter_map(|it| Some((it.name, it.value?))).collect_map()
     }
 
     /// Returns what the copy of a topic should be like, with the configs that must change for that.
@@ -121,7 +122,7 @@ impl Mirror {
         let name = client::leaders::name(topic);
         let current = image.config(&ConfigResource::topic(&name));
         let current: Option<Settings> =
-            current.map(|all| all.iter().map(|(key, value)| (key.clone(), value.clone())).collect());
+            current.map(|all| all.iter().map(|(key, value)| (key.clone(), value.clone())).collect_map());
         let at_source = topic.partitions.iter().map(|it| it.replica_nodes.len()).min().unwrap_or(1);
         // In a new cluster, the topic waits for as many brokers as the default needs.
         let usual = at_source.min(image.brokers.size()).max(node.topics.default_replication_factor as usize);

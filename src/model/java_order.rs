@@ -1,6 +1,8 @@
 //! The iteration order of Java's and Scala's hash maps. Kafka returns the configs of DescribeConfigs in this order,
 //! and visits the subtopologies of a streams group in it.
 
+use sorting::Order as _;
+
 /// Returns `String.hashCode`, with the high bits mixed into the low bits as in `HashMap.hash` and Scala's
 /// `improveHash`.
 fn hash(name: &str) -> u32 {
@@ -12,7 +14,7 @@ fn hash(name: &str) -> u32 {
 /// bucket keep their order.
 fn sort_by_bucket<T>(items: &mut [T], buckets: usize, name: impl Fn(&T) -> &str) {
     let mask = u32::try_from(buckets).unwrap_or(u32::MAX).wrapping_sub(1);
-    items.sort_by_key(|item| hash(name(item)) & mask);
+    items.order_by_key(|item| hash(name(item)) & mask);
 }
 
 /// Sorts items in the order of a `java.util.HashMap` that was filled one entry at a time. Such a map doubles its
@@ -37,6 +39,6 @@ pub fn scala_map<T>(items: &mut [T], map_size: usize, name: impl Fn(&T) -> &str)
     while map_size >= buckets * 3 / 4 {
         buckets *= 2;
     }
-    items.sort_by_key(|item| hash(name(item)) as i32);
+    items.order_by_key(|item| hash(name(item)) as i32);
     sort_by_bucket(items, buckets, name);
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use host::clock::{Instant, monotonic};
 use host::task::{wait_for, wait_for_until};
 use parking_lot::Mutex;
+use sorting::Order as _;
 use tokio::sync::Notify;
 
 use crate::buffer_pool::BufferPool;
@@ -215,7 +216,7 @@ impl Registry {
             };
             close(connection, reason);
         }
-        stalled.sort_by_key(|(stall, ..)| std::cmp::Reverse(*stall));
+        stalled.order_by_key(|(stall, ..)| std::cmp::Reverse(*stall));
         for (_, bytes, connection) in stalled {
             if excess_response_bytes == 0 {
                 break;

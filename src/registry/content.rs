@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use md5::{Digest, Md5};
 use serde_json::{Value, json};
+use sorting::Collect as _;
 
 use crate::{Code, Object, Result, Subject};
 
@@ -246,7 +247,7 @@ pub(crate) fn merged(below: Option<Object>, above: Option<Object>) -> Option<Obj
             (Value::Object(old), Value::Object(new)) => old.extend(new),
             (Value::Array(old), Value::Array(new)) => {
                 let name = |item: &Value| item.get("name").unwrap_or(item).to_string();
-                let replaced = std::collections::BTreeSet::from_iter(new.iter().map(name));
+                let replaced = new.iter().map(name).collect_set();
                 old.retain(|item| !replaced.contains(&name(item)));
                 old.extend(new);
                 // This sorts names, and leaves rules in their order.

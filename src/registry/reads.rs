@@ -1,8 +1,7 @@
 //! Finds and lists subjects, versions and ids.
 
-use std::collections::BTreeSet;
-
 use serde_json::{Value, json};
+use sorting::Collect as _;
 
 use crate::request::Turn;
 use crate::{Access, Code, Error, Guid, Result, Subject, Version};
@@ -152,7 +151,7 @@ impl<'a> Turn<'a> {
     }
 
     pub(crate) fn list_subjects_of(&self, id: i32) -> Result<String> {
-        self.page(BTreeSet::from_iter(self.users_of(id)?.map(|version| version.subject.as_str())), Value::from)
+        self.page(self.users_of(id)?.map(|version| version.subject.as_str()).collect_set(), Value::from)
     }
 
     pub(crate) fn list_versions_of(&self, id: i32) -> Result<String> {
@@ -161,7 +160,7 @@ impl<'a> Turn<'a> {
 
     pub(crate) fn list_ids_of(&self, guid: &str) -> Result<String> {
         let visible = self.state.with_guid(self.by_guid(guid)?.guid).filter(|version| self.sees(&version.subject));
-        let ids = BTreeSet::from_iter(visible.map(|version| (version.subject.context_name(), version.id)));
+        let ids = visible.map(|version| (version.subject.context_name(), version.id)).collect_set();
         self.page(ids, |(context, id)| json!({"context": context, "id": id}))
     }
 
@@ -211,7 +210,7 @@ impl<'a> Turn<'a> {
         self.require(Access::Describe, subject)?;
         let version = self.find(subject, wanted, true).ok_or_else(|| self.missing(subject, wanted, true))?;
         let listed = self.state.referrers(version).filter(|referrer| self.is_listed(referrer.is_deleted));
-        self.page(BTreeSet::from_iter(listed.map(|referrer| referrer.id)), Value::from)
+        self.page(listed.map(|referrer| referrer.id).collect_set(), Value::from)
     }
 
     pub(crate) fn latest_with_metadata(&self, subject: &Subject) -> Result<Value> {

@@ -7,6 +7,7 @@ use arc_swap::ArcSwap;
 use metadata::Image;
 use model::{BrokerEpoch, NodeId};
 use replication::leader::BrokerView;
+use sorting::Collect as _;
 
 /// Epoch and fencing state of every registered broker, shared by all partitions of this broker.
 #[derive(Default)]
@@ -24,14 +25,14 @@ struct Registered {
 impl Brokers {
     /// Applies a new metadata image. Returns true if a registration changed.
     pub fn update(&self, image: &Image) -> bool {
-        let registered: BTreeMap<_, _> = image
+        let registered = image
             .brokers
             .iter()
             .map(|(id, broker)| {
                 let (epoch, fenced) = (broker.broker_epoch, broker.fenced);
                 (*id, Registered { epoch, active: image.is_active(*id), fenced })
             })
-            .collect();
+            .collect_map();
         let changed = **self.registered.load() != registered;
         if changed {
             self.registered.store(registered.into());

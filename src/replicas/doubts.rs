@@ -9,6 +9,7 @@ use std::sync::Arc;
 use host::sync::Mutex;
 use model::{LeaderEpoch, Offset};
 use replication::follower::TopicIdPartition;
+use sorting::Collect as _;
 use storage::manager::LogManager;
 use wire::own_fields::{Doubts, PartitionId, RequiredStart, Rulings};
 
@@ -123,7 +124,7 @@ impl DoubtedReplicas {
 
     /// Carries out the answer to `sent`. A controller that cannot compare logs gives none, and so upholds nothing.
     pub fn obey(self: &Arc<Self>, sent: &Doubts, rulings: Rulings) {
-        let upheld = std::collections::BTreeSet::from_iter(rulings.upheld.iter().map(PartitionId::key));
+        let upheld = rulings.upheld.iter().map(PartitionId::key).collect_set();
         for extent in sent.objections.iter().filter(|it| !upheld.contains(&it.id.key())) {
             if let Some(objection) = self.objections.lock().get_mut(&extent.id.key())
                 && objection.epoch == extent.leader_epoch

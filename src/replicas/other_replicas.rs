@@ -13,6 +13,7 @@ use kafka_protocol::messages::{DescribeLogDirsRequest, FetchRequest};
 use model::{NodeId, Offset, TopicPartition};
 use replication::follower::TopicIdPartition;
 use replication::producers::Producers;
+use sorting::Order as _;
 use wire::client::ClientRequest;
 use wire::own_fields::{self, PartitionId, RepairFetch, ReplicaQuery, ReplicaReport, ReplicaReports};
 
@@ -38,7 +39,7 @@ impl OtherReplicas {
         let published = self.metadata.published();
         let registered = published.image.topic_by_id(topic)?.partitions.get(&index)?;
         let mut others = Vec::from_iter(registered.replicas.iter().copied().filter(|id| *id != self.metadata.id()));
-        others.sort_by_key(|id| (*id != registered.leader, !registered.isr.contains(id)));
+        others.order_by_key(|id| (*id != registered.leader, !registered.isr.contains(id)));
         Some(others)
     }
 

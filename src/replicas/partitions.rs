@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use host::sync::{Mutex, RwLock, Sharded};
 use model::{ErrorCode, PartitionIndex, TopicId, TopicPartition};
+use sorting::Order as _;
 use storage::log::{ReadError, StorageError};
 use storage::manager::LogManager;
 use tokio::sync::Notify;
@@ -174,7 +175,7 @@ impl Partitions {
         for shard in self.hosted.iter() {
             all.extend(shard.read().iter().map(|(key, partition)| (*key, partition.clone())));
         }
-        all.sort_by_key(|(key, _)| *key);
+        all.order_by_key(|(key, _)| *key);
         all.into_iter().map(|(_, partition)| partition).collect()
     }
 

@@ -8,6 +8,7 @@ use config::NodeConfig;
 use metadata::Image;
 use model::{NodeId, Offset};
 use replication::leader::closest_replica;
+use sorting::Collect as _;
 
 use crate::partition::Partition;
 use crate::start_error::StartError;
@@ -54,7 +55,10 @@ impl ClientRack {
         let reachable = image.brokers.iter().filter(|(_, broker)| {
             !broker.fenced && broker.end_points.iter().any(|endpoint| endpoint.name == *self.listener)
         });
-        ReplicaSelector { rack: &self.rack, racks: reachable.map(|(id, broker)| (*id, broker.rack.clone())).collect() }
+        ReplicaSelector {
+            rack: &self.rack,
+            racks: reachable.map(|(id, broker)| (*id, broker.rack.clone())).collect_map(),
+        }
     }
 }
 

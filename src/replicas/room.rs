@@ -13,6 +13,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use metadata::Partition as PartitionRegistration;
 use model::{DirectoryId, NodeId, TopicName};
+use sorting::Collect as _;
 use storage::manager::LogManager;
 use storage::space::{Shortage, Writer};
 use wire::own_fields::{self, ShortDirectories, ShortDirectory, TaggedFields};
@@ -189,7 +190,7 @@ fn shortages(reported: ShortDirectories) -> Shortages {
     let mut shortages = Shortages::new();
     for directory in reported.directories {
         let level = storage::space::Level::from_number(directory.level);
-        let fastest = directory.fastest.iter().map(|name| TopicName::from(name.as_str())).collect();
+        let fastest = directory.fastest.iter().map(|name| TopicName::from(name.as_str())).collect_set();
         shortages.insert(directory.id, Shortage { level, fastest });
     }
     shortages

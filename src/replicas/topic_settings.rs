@@ -7,6 +7,7 @@ use mirroring::{Mark, State, Tag};
 use model::batch::{Compression, TimestampType};
 use replication::throttle::Throttled;
 use replication::validate::{AppendOrigin, Rules, TargetCompression, Writers};
+use sorting::Collect as _;
 use storage::log::{LogConfig, TierConfig};
 
 use crate::throttles::ThrottledReplicas;
@@ -34,7 +35,7 @@ impl TopicSettings {
     /// Resolves the configuration of `topic` from its overrides in `image` and the node's defaults.
     pub fn of(node: &NodeConfig, image: &Image, topic: &str) -> Self {
         let overrides = image.config(&ConfigResource::topic(topic)).into_iter().flatten();
-        let overrides: config::Settings = overrides.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let overrides: config::Settings = overrides.map(|(key, value)| (key.clone(), value.clone())).collect_map();
         let config = TopicConfig::new(node, &overrides).inspect(|_| Self::forget(topic)).or_else(|error| {
             // The overrides may come from an Apache Kafka version that accepts values which Ottla rejects. Drop only
             // the invalid overrides: dropping all of them would restore the default retention, which could delete

@@ -7,6 +7,7 @@ mod tests;
 use std::collections::{BTreeSet, VecDeque};
 
 use model::{NodeId, PartitionIndex, Timestamp};
+use sorting::Collect as _;
 
 /// A rate in bytes per second over the most recent sample windows, and the quota that limits it.
 ///
@@ -136,7 +137,7 @@ impl Throttled {
             Some(_) => {
                 let pairs = pairs.filter_map(|pair| pair.split_once(':'));
                 let here = pairs.filter(|(_, broker_id)| broker_id.parse() == Ok(broker.0));
-                Self::Partitions(here.filter_map(|(partition, _)| partition.parse().ok()).collect())
+                Self::Partitions(here.filter_map(|(partition, _)| partition.parse().ok()).collect_set())
             }
         }
     }

@@ -8,6 +8,7 @@ use metadata::{Acls, Image, ResourceType as ConfigResourceType};
 use model::acl::{AclOperation, CLUSTER, ResourceType};
 use model::{ApiError, ErrorCode};
 use security::{Authorizer, Client, Rule};
+use sorting::Collect as _;
 use tracing::{Level, debug, enabled, info, trace};
 use wire::{ApiKey, Context, Session};
 
@@ -188,7 +189,7 @@ impl Authorization {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         names.for_each(|name| *counts.entry(name).or_default() += 1);
         let unique = counts.into_iter().filter(|(_, count)| *count == 1).map(|(name, _)| name);
-        unique.filter(|name| !self.topic(operation, name)).map(str::to_owned).collect()
+        unique.filter(|name| !self.topic(operation, name)).map(str::to_owned).collect_set()
     }
 
     /// Returns true if the client may perform `operation` on at least one topic. An idempotent producer is authorized

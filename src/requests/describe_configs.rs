@@ -11,6 +11,7 @@ use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use metadata::{ConfigResource, Image, ResourceType};
 use model::acl::AclOperation;
 use model::{ErrorCode, NodeId, TopicName};
+use sorting::Collect as _;
 use wire::{Context, HandlerResponse};
 
 use crate::list_response::{ListResponse, TOO_LARGE};
@@ -52,7 +53,7 @@ pub async fn describe(
                 }
                 Ok(configs) => {
                     let keys = resource.configuration_keys.iter().flatten();
-                    let keys: BTreeSet<&str> = keys.map(|key| key.as_str()).collect();
+                    let keys: BTreeSet<&str> = keys.map(|key| key.as_str()).collect_set();
                     let is_requested = |config: &DescribedConfig| keys.is_empty() || keys.contains(&*config.name);
                     let configs = configs.into_iter().filter(is_requested);
                     result.with_configs(configs.map(|config| to_response(config, &request)).collect())
@@ -129,7 +130,7 @@ pub fn dynamic_configs(image: &Image, node: NodeId) -> (Settings, Settings) {
 /// Returns the configurations that are set for a resource.
 pub fn settings(image: &Image, resource: &ConfigResource) -> Settings {
     let set = image.config(resource);
-    set.map(|set| set.iter().map(|(key, value)| (key.clone(), value.clone())).collect()).unwrap_or_default()
+    set.map(|set| set.iter().map(|(key, value)| (key.clone(), value.clone())).collect_map()).unwrap_or_default()
 }
 
 fn to_response(config: DescribedConfig, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {

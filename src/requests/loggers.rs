@@ -12,6 +12,7 @@ use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterC
 use metadata::ResourceType;
 use model::{ErrorCode, NodeId};
 use parking_lot::Mutex;
+use sorting::Collect as _;
 use tracing::info;
 use tracing::level_filters::LevelFilter;
 use wire::Context;
@@ -73,7 +74,7 @@ struct Loggers {
 /// Records the levels that the process starts with, and how to change them.
 pub fn install(levels: impl IntoIterator<Item = (String, LevelFilter)>, apply: Apply) {
     let level = |filter| LEVELS.into_iter().find(|level| level.1 == filter).unwrap_or(OFF);
-    let levels = levels.into_iter().map(|(name, filter)| (name, Some(level(filter)))).collect();
+    let levels = levels.into_iter().map(|(name, filter)| (name, Some(level(filter)))).collect_map();
     *LOGGERS.lock() = Loggers { levels, apply: Some(apply) };
 }
 
@@ -190,7 +191,7 @@ fn alter(
 
 impl Loggers {
     fn names(&self) -> BTreeSet<&str> {
-        self.levels.keys().map(String::as_str).chain(CRATES).chain([ROOT, AUTHORIZER, audit::LOGGER]).collect()
+        self.levels.keys().map(String::as_str).chain(CRATES).chain([ROOT, AUTHORIZER, audit::LOGGER]).collect_set()
     }
 
     /// Returns the level of the longest name that starts `name`, or else that of the root.

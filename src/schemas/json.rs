@@ -4,6 +4,7 @@ mod numbers;
 mod parser;
 
 use indexmap::IndexMap;
+use sorting::Order as _;
 
 pub use numbers::double;
 pub use parser::{Dialect, parse};
@@ -133,7 +134,7 @@ impl Writer {
             }
             Json::Object(members) => {
                 let mut members = Vec::from_iter(members.iter());
-                members.sort_by(|(a, _), (b, _)| a.encode_utf16().cmp(b.encode_utf16()));
+                members.order_by(|(a, _), (b, _)| a.encode_utf16().cmp(b.encode_utf16()));
                 self.begin("{");
                 for (key, value) in members {
                     self.key(key).sorted_value(value);

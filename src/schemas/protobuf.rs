@@ -21,10 +21,11 @@ mod tree;
 mod validate;
 mod wire;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use sorting::Collect as _;
 
 use crate::limits::{Budget, check_size};
 use crate::{Dependency, MAX_TEXT_BYTES, Origin, Result, malformed};
@@ -107,7 +108,7 @@ fn read(text: &str, budget: &Budget) -> Result<File> {
 
 /// An import that is missing matters only if one of its types is used.
 fn imports(file: &File, dependencies: &[Dependency<'_>], budget: &Budget) -> Result<Vec<File>> {
-    let texts: BTreeMap<_, _> = dependencies.iter().map(|dependency| (dependency.name, dependency.text)).collect();
+    let texts = dependencies.iter().map(|dependency| (dependency.name, dependency.text)).collect_map();
     let (mut files, mut seen, mut waiting) = (Vec::new(), BTreeSet::new(), file.imports.clone());
     while let Some(import) = waiting.pop() {
         if !seen.insert(import.path.clone()) {

@@ -8,6 +8,7 @@ use base64::alphabet::URL_SAFE;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use model::{Timestamp, java_trim};
 use serde_json::Value;
+use sorting::Collect as _;
 
 use crate::AuthenticatedUser;
 
@@ -132,7 +133,7 @@ impl UnsecuredTokenRules {
             Some(Value::String(scope)) => vec![scope.as_str()],
             Some(_) => return Err(TokenRejection::new(format!("{} is neither a string nor a list", self.scope_claim))),
         };
-        Ok(scopes.into_iter().map(java_trim).filter(|scope| !scope.is_empty()).collect())
+        Ok(scopes.into_iter().map(java_trim).filter(|scope| !scope.is_empty()).collect_set())
     }
 }
 

@@ -6,6 +6,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use model::{ErrorCode, PartitionIndex, TopicId};
+use sorting::Collect as _;
 
 /// The epoch of a request that opens a session.
 pub const INITIAL_EPOCH: i32 = 0;
@@ -83,7 +84,7 @@ impl<T> ShareSessions<T> {
         partitions: &[SessionPartition],
         attachment: T,
     ) -> Result<Option<T>, ErrorCode> {
-        let partitions: BTreeMap<_, _> = partitions.iter().map(|partition| (*partition, true)).collect();
+        let partitions = partitions.iter().map(|partition| (*partition, true)).collect_map();
         let replaced = self.sessions.get(key).map(|session| session.partitions.len());
         if replaced.is_none() && self.sessions.len() >= self.max_sessions {
             return Err(ErrorCode::ShareSessionLimitReached);
@@ -118,7 +119,7 @@ impl<T> ShareSessions<T> {
         if epoch != session.epoch {
             return Err(ErrorCode::InvalidShareSessionEpoch);
         }
-        let new: BTreeSet<_> = added.iter().filter(|partition| !session.partitions.contains_key(partition)).collect();
+        let new = added.iter().filter(|partition| !session.partitions.contains_key(partition)).collect_set();
         let of_others = self.partitions - session.partitions.len();
         check_room(of_others, session.partitions.len() + new.len())?;
         session.partitions.extend(new.into_iter().map(|partition| (*partition, true)));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::Offset;
+use sorting::Order as _;
 
 /// Consecutive offsets that have the same state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +30,7 @@ pub(crate) fn combine(batches: impl IntoIterator<Item = StateBatch>, start: Offs
             edges.extend([(first.0.into(), rank, 1), (i128::from(batch.last_offset.0) + 1, rank, -1)]);
         }
     }
-    edges.sort_unstable();
+    edges.order();
     let (mut open, mut combined) = (BTreeMap::new(), Vec::<StateBatch>::new());
     for (&(from, rank, step), &(until, ..)) in edges.iter().zip(edges.iter().skip(1)) {
         let count = open.entry(rank).or_insert(0);

@@ -1,6 +1,7 @@
 //! The records that a share group has in flight on a leader, as an Ottla-specific tagged field of DescribeCluster.
 //! Kafka's protocol cannot report them: only leaders know the locks.
 
+use sorting::Order as _;
 use wire::own_fields::OwnField;
 
 /// The maximum number of ranges in a report.
@@ -59,7 +60,7 @@ impl InFlightReport {
         self.redeliveries = self.redeliveries.saturating_add(other.redeliveries);
         self.partitions.extend(other.partitions);
         self.ranges.extend(other.ranges);
-        self.ranges.sort_by_key(|range| std::cmp::Reverse(range.deliveries));
+        self.ranges.order_by_key(|range| std::cmp::Reverse(range.deliveries));
         self.ranges.truncate(MAX_RANGES);
     }
 }

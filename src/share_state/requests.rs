@@ -2,6 +2,7 @@
 
 use machine::EventContext;
 use model::{ApiError, ErrorCode, LeaderEpoch, Offset};
+use sorting::Collect as _;
 
 use crate::batches::combine;
 use crate::calls::*;
@@ -33,7 +34,7 @@ impl<'a> Decision<'a> {
             Request::TakeInventory(TakeInventory) => {
                 let partitions = &self.state.partitions;
                 let first_needed = partitions.values().map(|it| it.snapshot_at).min().unwrap_or(self.at.next);
-                let topics = partitions.keys().map(|key| key.topic_id).collect();
+                let topics = partitions.keys().map(|key| key.topic_id).collect_set();
                 Response::TakeInventory(Inventory { topics, first_needed })
             }
         }

@@ -1,9 +1,9 @@
 //! `meta.properties`, with the cluster id, node id and directory id of a log directory (`MetaProperties`, KIP-858).
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use model::{ClusterId, DirectoryId, NodeId, Timestamp};
+use sorting::Collect as _;
 
 use crate::properties;
 
@@ -75,8 +75,7 @@ impl MetaProperties {
 
     /// Parses the content of the file.
     pub fn parse(text: &str) -> Result<Self, MetaPropertiesError> {
-        let found: BTreeMap<_, _> =
-            config::parse_properties(text).map_err(MetaPropertiesError::Syntax)?.into_iter().collect();
+        let found = config::parse_properties(text).map_err(MetaPropertiesError::Syntax)?.collect_map();
         let get = |key: &'static str| found.get(key).ok_or(MetaPropertiesError::Missing(key));
         let version = found.get("version").map_or("0", String::as_str);
         let node_key = match version {

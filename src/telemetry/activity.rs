@@ -9,6 +9,7 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 
 use model::Timestamp;
+use sorting::Collect as _;
 
 /// The time between two samples, in milliseconds.
 pub const INTERVAL_MS: u64 = 10_000;
@@ -260,7 +261,7 @@ fn consumption<'a>(last: &Sample, sample: &'a Sample, seconds: f32) -> BTreeMap<
         let partitions = u32::try_from(now.partitions).unwrap_or(u32::MAX);
         (name.as_str(), Consumption { lag: now.lag.map(|lag| lag as f32), records_out, partitions })
     };
-    sample.groups.iter().map(point).collect()
+    sample.groups.iter().map(point).collect_map()
 }
 
 fn mean_ms(last: &Sample, sample: &Sample, requests: fn(&BrokerSample) -> Requests) -> Option<f32> {

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{ErrorCode, Timestamp, Uuid, cut};
 use parking_lot::Mutex;
+use sorting::Collect as _;
 
 use crate::{Kind, Page};
 use payload::{DataPoint, Series};
@@ -316,9 +317,9 @@ impl ClientSubscription {
     /// Combines the subscriptions that match a client.
     fn of(id: Uuid, info: &ClientInfo, subscriptions: &[Subscription]) -> Self {
         let matching = || subscriptions.iter().filter(|subscription| subscription.matches(id, info));
-        let mut metrics: BTreeSet<String> = matching().flat_map(|it| it.metrics.iter().cloned()).collect();
+        let mut metrics: BTreeSet<String> = matching().flat_map(|it| it.metrics.iter().cloned()).collect_set();
         if metrics.contains(ALL) {
-            metrics = BTreeSet::from([ALL.to_owned()]);
+            metrics = [ALL.to_owned()].collect_set();
         }
         let interval_ms = matching().map(|it| it.interval_ms).min().unwrap_or(DEFAULT_INTERVAL_MS);
         let interval_ms = interval_ms.min(DEFAULT_INTERVAL_MS);

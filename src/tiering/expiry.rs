@@ -6,10 +6,10 @@
 //! The segments of a [`lost_history`] may be the only copy of acknowledged records, so they too stay until retention is
 //! due for them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{LeaderEpoch, Offset, Timestamp};
+use sorting::Collect as _;
 
 use crate::lineage::{Lineage, LiveSegment};
 use crate::segment::{SegmentMetadata, SegmentState};
@@ -123,7 +123,7 @@ pub fn deletable(
     }
     debug_assert!(
         deletable.is_empty() || {
-            let ids = BTreeSet::from_iter(deletable.iter().map(|segment| segment.id.id));
+            let ids = deletable.iter().map(|segment| segment.id.id).collect_set();
             segments.live_from(&log.lineage, log.start).all(|live| !ids.contains(&live.metadata.id.id))
         },
         "no segment should be deleted that readers are served from"

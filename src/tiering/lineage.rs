@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use model::{LeaderEpoch, Offset};
 use replication::epochs::EpochCache;
+use sorting::Collect as _;
 
 use crate::segment::SegmentMetadata;
 
@@ -38,7 +39,7 @@ impl Lineage {
     pub fn new(epochs: &EpochCache, log_end: Offset) -> Self {
         let ends = epochs.entries().skip(1).map(|(_, start)| start).chain([log_end]);
         let ranges = epochs.entries().zip(ends).map(|((epoch, start), end)| (epoch, (start, end.plus(-1))));
-        Self { ranges: ranges.collect() }
+        Self { ranges: ranges.collect_map() }
     }
 
     /// Returns the first offset whose epoch is known.

@@ -2,6 +2,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use model::{LeaderEpoch, NodeId, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
+use sorting::{Collect as _, Order as _};
 use wire::schema::{DecodeError, EncodeError, Message, read_varint, write_varint};
 
 use crate::records::{
@@ -175,7 +176,7 @@ fn encode_segment(segment: &SegmentMetadata) -> RemoteLogSegmentMetadataRecord {
         custom_metadata: segment.custom_metadata.clone(),
         remote_log_segment_state: segment.state as i8,
         txn_index_empty: segment.txn_index_empty,
-        unknown_tags: later_epoch.into_iter().collect(),
+        unknown_tags: later_epoch.collect_map(),
     }
 }
 
@@ -185,7 +186,7 @@ fn decode_segment(record: RemoteLogSegmentMetadataRecord) -> Result<SegmentMetad
     }
     let mut leader_epochs: Vec<_> =
         record.segment_leader_epochs.iter().map(|it| (it.leader_epoch, it.offset)).collect();
-    leader_epochs.sort_unstable();
+    leader_epochs.order();
     if leader_epochs.is_empty() || leader_epochs.iter().any(|(_, offset)| offset.0 < 0) {
         return Err(RecordError::Invalid("list of leader epochs"));
     }

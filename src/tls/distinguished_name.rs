@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use sorting::Collect as _;
 use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::der::asn1::{AnyRef, ObjectIdentifier};
 use x509_cert::der::{Decode, Encode, Tag, Tagged};
@@ -49,7 +50,7 @@ pub fn subject_alternative_names(certificate: &[u8]) -> BTreeSet<Vec<u8>> {
         let extension = certificate.tbs_certificate().get_extension::<SubjectAltName>();
         extension.ok().flatten().map(|(_, names)| names.0)
     });
-    names.into_iter().flatten().filter_map(|name| name.to_der().ok()).collect()
+    names.into_iter().flatten().filter_map(|name| name.to_der().ok()).collect_set()
 }
 
 /// Returns the most specific common name (CN) of a DER certificate, for host name verification. Returns `None` if the

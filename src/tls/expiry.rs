@@ -3,6 +3,7 @@
 use std::fmt;
 
 use rustls::pki_types::CertificateDer;
+use sorting::Order as _;
 use x509_cert::der::DateTime;
 
 use crate::loaded::Stores;
@@ -87,7 +88,7 @@ pub(crate) fn of(stores: &Stores) -> Vec<Validity> {
             next = issuer(certificate, &stores.trusted).or_else(|| issuer(certificate, chain));
         }
     }
-    found.sort_by_key(Validity::end);
+    found.order_by_key(Validity::end);
     found
 }
 

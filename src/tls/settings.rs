@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use config::{NodeConfig, Value};
 use rustls::SupportedProtocolVersion;
 use rustls::crypto::{CryptoProvider, ring};
+use sorting::Collect as _;
 
 use crate::TlsError;
 
@@ -118,7 +119,7 @@ impl LoginOptions {
     /// Keeps the `ssl.*` options of a login module.
     pub fn new(options: &BTreeMap<String, String>) -> Self {
         let own = options.iter().filter(|(key, _)| key.starts_with("ssl."));
-        Self(own.map(|(key, value)| (key.clone(), value.trim().to_owned())).collect())
+        Self(own.map(|(key, value)| (key.clone(), value.trim().to_owned())).collect_map())
     }
 }
 

@@ -19,6 +19,7 @@ use rustls::pki_types::{
 };
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
+use sorting::Order as _;
 use x509_cert::der::asn1::{AnyRef, BitStringRef};
 use x509_cert::der::{self, Decode, Encode, SliceReader, Tag, TagNumber};
 
@@ -111,7 +112,7 @@ impl<'a> StandIns<'a> {
             let Ok(key_info) = self.original(at).key_info.to_der() else { continue };
             add_issued_by(self.original(at).subject.value(), &key_info, &mut new);
         }
-        vouched.sort_unstable();
+        vouched.order();
         vouched
     }
 

@@ -12,6 +12,7 @@ use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, ResourceType};
 use serde::Serialize;
+use sorting::Order as _;
 
 use crate::changes::Changes;
 use crate::error::{self, ToolError};
@@ -133,7 +134,7 @@ async fn read_all(cluster: &mut Cluster, filters: &[AclFilter]) -> Result<Vec<Ac
     for filter in filters {
         acls.extend(read(cluster, filter).await?);
     }
-    acls.sort();
+    acls.order();
     acls.dedup();
     Ok(acls)
 }
@@ -257,7 +258,7 @@ async fn remove(cluster: &mut Cluster, args: &FilterArgs, is_dry_run: bool) -> R
     if removed.is_empty() {
         outcome.clone()?;
     }
-    removed.sort_by(|(a, _), (b, _)| a.cmp(b));
+    removed.order_by(|(a, _), (b, _)| a.cmp(b));
     for (acl, result) in removed {
         changes.add(describe(&acl), result);
     }

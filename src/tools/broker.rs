@@ -11,6 +11,7 @@ use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeLogDirsRequest, DescribeLogDirsResponse};
 use kafka_protocol::protocol::Request as _;
 use serde::Serialize;
+use sorting::Collect as _;
 use wire::own_fields::{self, RemoteLog};
 
 use crate::configs::{self, Resource};
@@ -129,7 +130,7 @@ pub async fn registered(
     let request = DescribeClusterRequest::default().with_endpoint_type(1).with_include_fenced_brokers(true);
     let response = cluster.call(&request).await?;
     error::check(response.error_code, response.error_message.as_deref())?;
-    let mut brokers: BTreeMap<i32, _> = response.brokers.into_iter().map(|it| (it.broker_id.0, it)).collect();
+    let mut brokers: BTreeMap<i32, _> = response.brokers.into_iter().map(|it| (it.broker_id.0, it)).collect_map();
     if !cluster.supports(DescribeClusterRequest::KEY, 2) {
         for id in partitions.iter().flat_map(|partition| &partition.replicas) {
             let unlisted = || DescribeClusterBroker::default().with_broker_id((*id).into()).with_is_fenced(true);
@@ -172,7 +173,7 @@ pub async fn log_dirs(
     let mut request = request.with_unknown_tagged_fields(own_fields::request::<RemoteLog>());
     request.unknown_tagged_fields.extend(own_fields::request::<own_fields::NodeTroubles>());
     own_fields::insert(&mut request.unknown_tagged_fields, &own_fields::ReplicaQuery::default());
-    cluster.call_each(ids, &request, |response| response.error_code).await.into_iter().collect()
+    cluster.call_each(ids, &request, |response| response.error_code).await.collect_map()
 }
 
 fn log_bytes(response: &DescribeLogDirsResponse) -> i64 {
@@ -181,11 +182,12 @@ fn log_bytes(response: &DescribeLogDirsResponse) -> i64 {
 }
 
 async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &ExecuteArgs) -> Result<Report, ToolError> {
-    let drained: BTreeSet<i32> = drained.iter().copied().collect();
+    let drained: BTreeSet<i32> = drained.iter().copied().collect_set();
     let partitions = state::read_metadata(cluster, None).await?;
     let hosts = Hosts::read(cluster, &partitions).await?;
     let known = hosts.racks.keys().copied();
-    let known: BTreeSet<i32> = known.chain(partitions.into_iter().flat_map(|partition| partition.replicas)).collect();
+    let known: BTreeSet<i32> =
+        known.chain(partitions.into_iter().flat_map(|partition| partition.replicas)).collect_set();
     if let Some(id) = drained.difference(&known).next() {
         return Err(ToolError::Usage(format!("there is no broker {id}")));
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use config::{Finding, FindingKind, Settings};
 use host::environment::ProcessEnvironment;
 use serde::Serialize;
+use sorting::Collect as _;
 
 use crate::error::ToolError;
 use crate::report::{Report, lines};
@@ -67,7 +68,7 @@ pub fn findings(file: &Path, startup_check: StartupCheck) -> Result<Vec<Finding>
     if !is_valid(&findings) {
         return Ok(findings);
     }
-    let (kind, messages) = match startup_check(pairs.into_iter().collect()) {
+    let (kind, messages) = match startup_check(pairs.collect_map()) {
         Ok(warnings) => (FindingKind::Warning, warnings),
         Err(reason) => (FindingKind::Invalid, vec![reason]),
     };

@@ -3,7 +3,7 @@
 pub mod diff;
 mod resource;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use client::cluster::Cluster;
@@ -11,6 +11,7 @@ use kafka_protocol::messages::describe_configs_response::DescribeConfigsResource
 use kafka_protocol::messages::{ListConfigResourcesRequest, MetadataRequest};
 use model::ErrorCode;
 use serde::Serialize;
+use sorting::{Collect as _, Order as _};
 
 use crate::changes::Changes;
 use crate::consequences::Forecast;
@@ -128,7 +129,7 @@ impl ClusterCommand for Command {
             Self::Get { resources, keys, all } => get(cluster, &resources.resources(), &keys, all).await,
             Self::Set { resources, configs, file, dry_run } => {
                 let file = file.as_deref().map(crate::input::properties).transpose()?.unwrap_or_default();
-                let merged: BTreeMap<String, String> = file.into_iter().chain(configs).collect();
+                let merged: BTreeMap<String, String> = file.into_iter().chain(configs).collect_map();
                 let changes: Vec<_> = merged.into_iter().map(|(key, value)| (key, Some(value))).collect();
                 change(cluster, &resources.resources(), &changes, dry_run).await
             }
@@ -213,12 +214,12 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
     let metadata = cluster.metadata(&MetadataRequest::default().with_topics(None)).await?;
     let topics = metadata.topics.iter().filter_map(|topic| topic.name.as_ref());
     let mut resources: Vec<Resource> = topics.map(|name| Resource::topic(name)).collect();
-    resources.sort_by(|a, b| a.name.cmp(&b.name));
+    resources.order_by(|a, b| a.name.cmp(&b.name));
     resources.push(Resource::broker_defaults());
     resources.extend(metadata.brokers.iter().map(|broker| Resource::broker(broker.node_id.0)));
     let replicas = metadata.topics.iter().flat_map(|topic| &topic.partitions).flat_map(|it| &it.replica_nodes);
     let is_down = |id: &i32| !metadata.brokers.iter().any(|broker| broker.node_id.0 == *id);
-    for id in replicas.map(|id| id.0).filter(is_down).collect::<BTreeSet<i32>>() {
+    for id in replicas.map(|id| id.0).filter(is_down).collect_set() {
         cluster.missing().add_detail(format!("the configuration of broker {id}"), &"the broker is down");
     }
     let response = match cluster.call(&ListConfigResourcesRequest::default()).await {
@@ -250,7 +251,7 @@ fn report(
     let mut table = Table::new(["RESOURCE", "KEY", "VALUE", "SOURCE"]);
     let mut rows = Vec::new();
     for (resource, mut configs) in resources.iter().zip(described) {
-        configs.sort_by(|a, b| a.name.cmp(&b.name));
+        configs.order_by(|a, b| a.name.cmp(&b.name));
         for config in configs.into_iter().filter(|config| is_shown(config)) {
             let source = source(config.config_source);
             let value = if config.is_sensitive { "(secret)".to_owned() } else { text(config.value.as_deref()) };

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use client::cluster::Cluster;
 use client::leaders;
 use model::TopicPartition;
+use sorting::Collect as _;
 
 use crate::configs::Resource;
 use crate::error::ToolError;
@@ -54,7 +55,7 @@ impl Forecast {
         let mut found = leaders::topics(&mut cluster, &[]).await.unwrap_or_default();
         found.retain(|topic| forecast.topics.contains_key(leaders::name(topic).as_str()));
         let cuts = found.iter().flat_map(leaders::partitions_of).map(|partition| (partition, Cut::Deletion));
-        forecast.measure(Some(&mut cluster), cuts.collect()).await;
+        forecast.measure(Some(&mut cluster), cuts.collect_map()).await;
         forecast
     }
 
@@ -62,7 +63,7 @@ impl Forecast {
     pub async fn of_trim(cluster: &Cluster, offsets: &BTreeMap<TopicPartition, i64>) -> Self {
         let cuts = offsets.iter().map(|(partition, offset)| (partition.clone(), Cut::Trim(*offset)));
         let mut forecast = Self::default();
-        forecast.measure(connect(cluster).await.ok().as_mut(), cuts.collect()).await;
+        forecast.measure(connect(cluster).await.ok().as_mut(), cuts.collect_map()).await;
         forecast
     }
 

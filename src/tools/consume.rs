@@ -16,6 +16,7 @@ pub mod sides;
 use std::io::{self, IsTerminal as _};
 
 use client::consumer::{Fetcher, GroupConsumer, Position, Progress, ShareConsumer, Sink as _};
+use sorting::Collect as _;
 
 use crate::completion;
 use crate::connect::connect;
@@ -129,7 +130,7 @@ impl Run for ConsumeArgs {
         let mut starts = from.resolve(&mut cluster, &selected, is_read_committed).await?;
         let ends = match self.until {
             Some(until) => {
-                Some(until.resolve(&mut cluster, &starts.keys().cloned().collect(), is_read_committed).await?)
+                Some(until.resolve(&mut cluster, &starts.keys().cloned().collect_set(), is_read_committed).await?)
             }
             None => None,
         };

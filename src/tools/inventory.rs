@@ -1,7 +1,5 @@
 //! What a user can see and do in a cluster. These queries need no more than Describe on the resource that they name.
 
-use std::collections::BTreeMap;
-
 use client::cluster::Cluster;
 use client::leaders::{self, EARLIEST, LATEST, Results};
 use client::protocol::{node_ids, string, topic_name};
@@ -13,6 +11,7 @@ use kafka_protocol::messages::{
 };
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition, Uuid};
+use sorting::{Collect as _, Order as _};
 use wire::messages::share_group_describe::ShareGroupDescribeRequest;
 use wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
 
@@ -125,7 +124,7 @@ pub async fn topic_outline(cluster: &mut Cluster, name: &str) -> Result<TopicOut
     let mut found = found.ok_or_else(|| ToolError::Connection(format!("the response lacks topic {name}")))?;
     let is_unknown = found.error_code == ErrorCode::UnknownTopicOrPartition.code();
     error::check(found.error_code, Some(&format!("topic {name}{}", if is_unknown { " does not exist" } else { "" })))?;
-    found.partitions.sort_by_key(|partition| partition.partition_index);
+    found.partitions.order_by_key(|partition| partition.partition_index);
     let partition = |partition: &MetadataResponsePartition| DescribedPartition {
         partition: partition.partition_index,
         leader: Some(partition.leader_id.0).filter(|leader| *leader >= 0),
@@ -160,7 +159,7 @@ pub async fn extents(
     let starts = leaders::list_offsets(cluster, &leaders::at(partitions, EARLIEST), false).await?;
     let ends = leaders::list_offsets(cluster, &leaders::at(partitions, LATEST), false).await?;
     let sizes = if with_sizes { sizes(cluster, partitions.to_vec()).await? } else { Results::new() };
-    let failures: BTreeMap<_, _> = leaders::failures(&starts).into_iter().chain(leaders::failures(&ends)).collect();
+    let failures = leaders::failures(&starts).into_iter().chain(leaders::failures(&ends)).collect_map();
     cluster.missing().add_partitions("the offsets", true, failures);
     let extent = |partition| {
         let get = |values: &Results<i64>| values.get(partition)?.as_ref().ok().copied();

@@ -11,6 +11,7 @@ use client::cluster::Cluster;
 use config::{ConfigSource, FindingKind, Settings};
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use serde::Serialize;
+use sorting::{Collect as _, Order as _};
 
 use crate::broker;
 use crate::check_config::{self, StartupCheck};
@@ -69,7 +70,7 @@ impl ClusterCommand for Migrate {
         findings.extend(formats::of_partitions(cluster, &partitions).await?);
         findings.extend(of_mirrors(cluster).await);
         findings.extend(of_topic_rules(cluster).await);
-        findings.sort_by_key(|finding| finding.severity);
+        findings.order_by_key(|finding| finding.severity);
 
         let is_ready = findings.iter().all(|finding| finding.severity != Severity::Obstacle);
         let verdict = if is_ready { "ready" } else { "not ready" };
@@ -85,7 +86,7 @@ async fn of_file(file: Option<PathBuf>, startup_check: StartupCheck) -> Result<V
         return Ok(vec![Finding::note("nodes", message)]);
     };
     let subject = file.display().to_string();
-    let settings: Settings = check_config::properties(&file)?.into_iter().collect();
+    let settings: Settings = check_config::properties(&file)?.collect_map();
     let of_segments = apart(move || of_segments(settings)).await?;
     let found = apart(move || check_config::findings(&file, startup_check)).await??;
     let finding = |found: config::Finding| {
@@ -139,7 +140,7 @@ async fn of_brokers(
 
 /// Returns the number of topics, and the findings in their configs.
 async fn of_topics(cluster: &mut Cluster, partitions: &[PartitionState]) -> Result<(usize, Vec<Finding>), ToolError> {
-    let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+    let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect_set();
     let resources: Vec<Resource> = names.iter().map(|name| Resource::topic(name)).collect();
     let mut findings = Vec::new();
     for (name, described) in names.iter().zip(configs::describe_each(cluster, &resources, None).await?) {

@@ -8,6 +8,7 @@ use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryDat
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 use serde::Serialize;
+use sorting::Order as _;
 
 use crate::changes::Changes;
 use crate::error::{self, ToolError};
@@ -168,7 +169,7 @@ async fn read(cluster: &mut Cluster, entity: &EntityArgs, is_strict: bool) -> Re
             quotas.push(ListedQuota { entity, key: value.key.to_string(), value: value.value });
         }
     }
-    quotas.sort_by(|a, b| (&a.entity, &a.key).cmp(&(&b.entity, &b.key)));
+    quotas.order_by(|a, b| (&a.entity, &a.key).cmp(&(&b.entity, &b.key)));
     Ok(quotas)
 }
 
@@ -237,7 +238,7 @@ fn entity_of<'a>(parts: impl IntoIterator<Item = (&'a str, Option<&'a str>)>) ->
     let part = |(kind, name): (&str, Option<&str>)| EntityPart { kind: kind.to_owned(), name: name.map(str::to_owned) };
     let mut entity = Entity::from_iter(parts.into_iter().map(part));
     // Sort in descending order, so that `user` comes before `client-id`.
-    entity.sort_by(|a, b| b.cmp(a));
+    entity.order_by(|a, b| b.cmp(a));
     entity
 }
 

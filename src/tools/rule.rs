@@ -8,6 +8,7 @@ use client::cluster::Cluster;
 use config::topic_rule::{Allowed, RULE_PREFIX, TopicRule, check_rule_name, stored_rules};
 use model::ErrorCode;
 use serde::Serialize;
+use sorting::Collect as _;
 
 use crate::changes::Changes;
 use crate::configs::{self, Resource};
@@ -128,7 +129,7 @@ pub struct RuleSet {
 impl ListedRule {
     fn new(name: String, rule: TopicRule) -> Self {
         let TopicRule { topics, except, is_protected, min_replicas, min_isr, max_partitions, configs } = rule;
-        let configs = configs.into_iter().map(|(key, allowed)| (key, allowed.to_string())).collect();
+        let configs = configs.into_iter().map(|(key, allowed)| (key, allowed.to_string())).collect_map();
         Self { name, topics, except, is_protected, min_replicas, min_isr, max_partitions, configs, problem: None }
     }
 
@@ -289,6 +290,6 @@ async fn check_protection(
 }
 
 fn parsed(texts: &BTreeMap<String, String>) -> BTreeMap<String, TopicRule> {
-    let configs = BTreeMap::from_iter(texts.iter().map(|(name, text)| (format!("{RULE_PREFIX}{name}"), text.clone())));
+    let configs = texts.iter().map(|(name, text)| (format!("{RULE_PREFIX}{name}"), text.clone())).collect_map();
     stored_rules(&configs)
 }

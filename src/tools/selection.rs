@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use client::cluster::Cluster;
 use client::leaders::{name, topics};
 use model::{ErrorCode, TopicPartition};
+use sorting::Collect as _;
 
 use crate::error::ToolError;
 
@@ -43,7 +44,7 @@ pub async fn select(
     cluster: &mut Cluster,
     arguments: &[TopicPartitions],
 ) -> Result<BTreeSet<TopicPartition>, ToolError> {
-    let names: BTreeSet<String> = arguments.iter().map(|argument| argument.topic.clone()).collect();
+    let names: BTreeSet<String> = arguments.iter().map(|argument| argument.topic.clone()).collect_set();
     if names.is_empty() {
         return Ok(BTreeSet::new());
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
 use config::NodeConfig;
+use sorting::Collect as _;
 
 /// Names the JAAS file.
 const JAAS_FILE: &str = "java.security.auth.login.config";
@@ -31,7 +32,7 @@ impl SystemProperties {
     /// Parses the options of a JVM. The last value of a property counts.
     pub fn parse(options: &str) -> Self {
         let all = [("/", "/"), ("file.separator", "/")].into_iter().chain(config::java_properties(options));
-        Self(all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+        Self(all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map())
     }
 
     /// Returns the value of a property.

@@ -13,6 +13,7 @@ use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableT
 use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest};
 use model::ErrorCode;
 use serde::Serialize;
+use sorting::Order as _;
 
 use crate::changes::Changes;
 use crate::error::{self, ToolError};
@@ -135,7 +136,7 @@ pub async fn topics(cluster: &mut Cluster) -> Result<Vec<ListedTopic>, ToolError
         is_internal: topic.is_internal,
     });
     let mut topics: Vec<ListedTopic> = listed.collect();
-    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    topics.order_by(|a, b| a.name.cmp(&b.name));
     Ok(topics)
 }
 

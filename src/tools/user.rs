@@ -1,6 +1,6 @@
 //! `ottla user`: SCRAM users (`ConfigCommand --entity-type users`, KIP-554).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
 use client::protocol::string;
@@ -11,6 +11,7 @@ use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
 use security::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism};
 use serde::Serialize;
+use sorting::{Collect as _, Order as _};
 
 use crate::changes::Changes;
 use crate::error::{self, ToolError};
@@ -123,7 +124,7 @@ async fn read(cluster: &mut Cluster, users: &[String]) -> Result<Vec<ListedUser>
             id: info.mechanism,
         }));
     }
-    found.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+    found.order_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
     Ok(found)
 }
 
@@ -162,7 +163,7 @@ async fn delete(
     }
     if is_dry_run {
         let deletions = requests.values().flat_map(|request| &request.deletions);
-        return preview(cluster, deletions.map(|it| it.name.to_string()).collect::<BTreeSet<_>>(), "deleted").await;
+        return preview(cluster, deletions.map(|it| it.name.to_string()).collect_set(), "deleted").await;
     }
     alter(cluster, requests.into_values().collect(), "deleted").await
 }

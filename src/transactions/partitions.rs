@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{ErrorCode, TopicPartition};
+use sorting::Collect as _;
 
 use crate::{Decision, Partitions, State, Transaction, TransactionState, Transactions};
 
@@ -46,7 +47,7 @@ pub(crate) fn verify(state: &State, request: Partitions) -> BTreeMap<TopicPartit
         };
         (partition, error)
     };
-    request.partitions.into_iter().map(verify).collect()
+    request.partitions.into_iter().map(verify).collect_map()
 }
 
 fn find<'a>(state: &'a State, request: &Partitions) -> Result<&'a Arc<Transaction>, ErrorCode> {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use model::{PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TopicName, TopicPartition};
+use sorting::Collect as _;
 use wire::schema::{DecodeError, EncodeError, Layout, Message};
 
 use crate::TransactionalId;
@@ -105,7 +106,7 @@ impl Record {
             next_producer_id: value.next_producer_id,
             timeout_ms: value.transaction_timeout_ms,
             state,
-            partitions: partitions.collect(),
+            partitions: partitions.collect_set(),
             start: value.transaction_start_timestamp_ms,
             last_update: value.transaction_last_update_timestamp_ms,
             version: TransactionVersion::from_level(value.client_transaction_version),

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
 use model::Timestamp;
+use sorting::Collect as _;
 
 pub use self::clients::*;
 pub use self::healing::*;
@@ -132,7 +133,7 @@ impl OwnField for RemoteLog {
 
 /// Returns the tagged fields that a client sends to ask for `T`.
 pub fn request<T: OwnField>() -> TaggedFields {
-    BTreeMap::from([(T::TAG, Bytes::new())])
+    [(T::TAG, Bytes::new())].collect_map()
 }
 
 /// Returns true if a request's tagged fields ask for `T`.

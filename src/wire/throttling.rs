@@ -33,7 +33,7 @@ mod tests {
 
     use bytes::{Buf, Bytes, BytesMut};
     use kafka_protocol::messages::*;
-    use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
+    use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
     use model::SecurityProtocol;
 
     use super::*;

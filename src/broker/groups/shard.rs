@@ -10,6 +10,7 @@ use groups::{BatchKind, Effect, Event, Groups, Record, RegexRefresh, Request, Re
 use metadata::Image;
 use model::batch::{Batch, BatchSettings, EndTransactionMarker, Record as Stored};
 use model::{LeaderEpoch, ProducerIdAndEpoch, Timestamp, TransactionCheck};
+use sorting::Collect as _;
 use tokio::sync::Semaphore;
 
 use crate::share::Persister;
@@ -61,7 +62,7 @@ impl Services {
             StateOperation::Delete(partitions) => self.persister.delete(group, partitions).await,
         };
         let errors: PartitionErrors =
-            results.into_iter().filter_map(|(at, result)| Some((at, result.err()?))).collect();
+            results.into_iter().filter_map(|(at, result)| Some((at, result.err()?))).collect_map();
         if let Some(error) = errors.values().next() {
             tracing::warn!(?group, partitions = errors.len(), %error, "cannot initialize or delete share state");
         }

@@ -14,6 +14,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use model::{ErrorCode, TopicName};
 use parking_lot::Mutex;
 use requests::text::{text, topic_name};
+use sorting::Collect as _;
 use wire::Context;
 
 /// The most topics that are being created or have just failed. Further ones wait for a later heartbeat.
@@ -81,7 +82,7 @@ impl StreamsTopics {
         let response = host::task::timeout_at(after(patience.timeout_ms), controllers.call_for(&client, request)).await;
         let mut reasons = match response.ok().flatten() {
             Some(response) => reasons(response),
-            None => names.iter().map(|name| (name.clone(), "The controller did not respond.".to_owned())).collect(),
+            None => names.iter().map(|name| (name.clone(), "The controller did not respond.".to_owned())).collect_map(),
         };
         let (until, mut attempts) = (after(patience.backoff_ms), self.0.lock());
         for name in names {
@@ -111,5 +112,5 @@ fn reasons(response: CreateTopicsResponse) -> BTreeMap<TopicName, String> {
         let is_failure = !matches!(error, ErrorCode::None | ErrorCode::TopicAlreadyExists);
         is_failure.then(|| (TopicName::from(topic.name.as_str()), model::cut(reason, MAX_REASON).to_owned()))
     });
-    failures.collect()
+    failures.collect_map()
 }

@@ -10,6 +10,7 @@ use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use model::{ErrorCode, InternalTopic, TopicName};
 use requests::text::topic_name;
+use sorting::Collect as _;
 use wire::Context;
 
 use crate::internal_topics;
@@ -45,7 +46,7 @@ pub async fn auto_create(node: &Node, names: &[TopicName], client: Option<&Conte
     let topics = names.iter().map(|name| creatable_topic(&node.config(), name)).collect();
     let timeout_ms = node.config().server.request_timeout_ms;
     let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
-    let fail_all = |error: ErrorCode| names.iter().map(|name| (name.clone(), error)).collect();
+    let fail_all = |error: ErrorCode| names.iter().map(|name| (name.clone(), error)).collect_map();
     let response = match client {
         // Boxed so that this call does not enlarge the future of every Metadata request.
         Some(client) => Box::pin(node.controllers.call_for(client, request)).await,

@@ -3,7 +3,7 @@
 //! A node with a console asks all brokers for their counters, in an Ottla-specific tagged field of DescribeCluster.
 //! Other brokers need no console, and do no work unless they are asked.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use kafka_protocol::messages::DescribeClusterRequest;
 use model::{PartitionIndex, TopicName};
 use parking_lot::Mutex;
 use replicas::{MetadataCache, ReplicaManager};
+use sorting::Collect as _;
 use telemetry::activity::{Activity, BrokerSample, GroupSample, INTERVAL_MS, Requests, Sample, TopicSample};
 use wire::ApiKey;
 use wire::own_fields::{self, OwnField};
@@ -113,7 +114,7 @@ impl BrokerReport {
             (name, TopicSample { bytes_in, bytes_out, records_in, log_bytes })
         };
         BrokerSample {
-            topics: self.topics.iter().cloned().map(topic).collect(),
+            topics: self.topics.iter().cloned().map(topic).collect_map(),
             produce: Requests { count: self.produce_count, micros: self.produce_micros },
             commit: Requests { count: self.commit_count, micros: self.commit_micros },
         }
@@ -189,11 +190,11 @@ async fn sample(own: &BrokerSources, pool: &Arc<Pool>) -> Sample {
     while let Some(result) = calls.join_next().await {
         reports.extend(result.ok().flatten());
     }
-    sample.brokers = reports.iter().map(|(id, report)| (*id, report.counters())).collect();
+    sample.brokers = reports.iter().map(|(id, report)| (*id, report.counters())).collect_map();
     sample.silent.retain(|id| !sample.brokers.contains_key(id));
 
     let groups = || reports.iter().flat_map(|(_, report)| &report.groups);
-    let partitions: BTreeSet<_> = groups().flat_map(GroupReport::offsets).map(|(partition, _)| partition).collect();
+    let partitions = groups().flat_map(GroupReport::offsets).map(|(partition, _)| partition).collect_set();
     let ends = groups::end_offsets(&own.replicas, pool, partitions, groups::TIMEOUT).await;
     for group in groups() {
         let mut progress = GroupSample { lag: Some(0), ..GroupSample::default() };

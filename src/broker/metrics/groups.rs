@@ -14,6 +14,7 @@ use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
 use model::{ErrorCode, NodeId, Offset, PartitionIndex, TopicName};
 use replicas::{MetadataCache, ReplicaManager};
 use requests::text::topic_name;
+use sorting::{Collect as _, Order as _};
 use telemetry::{Metric, Page, metrics};
 
 use crate::groups::GroupCoordinators;
@@ -59,15 +60,15 @@ impl Groups {
     pub async fn collect(replicas: &ReplicaManager, coordinators: &GroupCoordinators, pool: &Arc<Pool>) -> Self {
         let mut reported = groups(&replicas.metadata, coordinators).await;
         let (all, mut bytes) = (reported.len(), 0);
-        reported.sort_by_cached_key(Group::max_bytes);
+        reported.order_by_cached_key(Group::max_bytes);
         reported.retain(|group| {
             bytes += group.max_bytes();
             bytes <= MAX_BYTES
         });
-        reported.sort_by(|a, b| a.name.cmp(&b.name));
+        reported.order_by(|a, b| a.name.cmp(&b.name));
         let topics = reported.iter().flat_map(|group| &group.topics);
         let partitions = topics.flat_map(|topic| topic.committed.keys().map(|index| (topic.name.clone(), *index)));
-        let end_offsets = end_offsets(replicas, pool, partitions.collect(), TIMEOUT).await;
+        let end_offsets = end_offsets(replicas, pool, partitions.collect_set(), TIMEOUT).await;
         Self { omitted: all - reported.len(), reported, end_offsets }
     }
 
@@ -149,7 +150,8 @@ pub(super) async fn groups(metadata: &MetadataCache, coordinators: &GroupCoordin
         let published = metadata.published();
         let topics = topics.into_iter().filter_map(|fetched| {
             let partitions = published.image.topic(&fetched.name)?.partitions.size();
-            let committed = fetched.partitions.iter().map(|partition| (partition.index, partition.offset)).collect();
+            let committed =
+                fetched.partitions.iter().map(|partition| (partition.index, partition.offset)).collect_map();
             Some(TopicOffsets { name: fetched.name, partitions, committed })
         });
         groups.push(Group { name: listed.group, members, topics: topics.collect() });

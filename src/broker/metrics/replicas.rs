@@ -5,6 +5,7 @@ use std::sync::Arc;
 use metadata::Image;
 use model::{NodeId, PartitionIndex};
 use replicas::{Partition, ReplicaManager};
+use sorting::Order as _;
 use storage::log::Log;
 use telemetry::{Counter, Metric, Page, TopicMetrics, metrics};
 
@@ -137,7 +138,7 @@ fn labels<'a>(partition: &'a Partition, index: &'a str) -> [(&'static str, &'a s
 fn write_dropped(page: &mut Page, mut dropped: wire::own_fields::DroppedRecords) {
     /// A power cut may shorten every log at once.
     const MAX_SERIES: usize = 100;
-    dropped.stretches.sort_by_key(|stretch| std::cmp::Reverse(stretch.timestamp));
+    dropped.stretches.order_by_key(|stretch| std::cmp::Reverse(stretch.timestamp));
     let mut family = page.family(&metrics::RECORDS_DROPPED);
     for stretch in dropped.stretches.iter().take(MAX_SERIES) {
         let partition = stretch.partition.to_string();

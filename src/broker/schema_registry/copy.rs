@@ -11,6 +11,7 @@ use model::{InternalTopic, NodeId, Offset, PartitionIndex};
 use registry::{Code, Error, State};
 use replicas::Partitions;
 use replicas::remote::{Bound, MetadataReader, Position, Read, Source};
+use sorting::Collect as _;
 
 use super::TOPIC;
 use super::job::Failure;
@@ -155,7 +156,7 @@ impl SchemasCopy {
     pub fn check_policy(&self) -> Result<(), Error> {
         let published = self.connector.metadata.published();
         let own = published.image.config(&ConfigResource::topic(TOPIC)).into_iter().flatten();
-        let own: config::Settings = own.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let own: config::Settings = own.map(|(key, value)| (key.clone(), value.clone())).collect_map();
         let effective = TopicConfig::new(&self.connector.metadata.config(), &valid_overrides(Scope::Topic, &own));
         let needed = if own.get("cleanup.policy").is_none_or(|policy| policy.trim() != "compact") {
             "cleanup.policy=compact"

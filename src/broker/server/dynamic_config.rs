@@ -1,6 +1,5 @@
 //! The dynamic configuration of a node (`DynamicBrokerConfig`), and the task that applies it on controller-only nodes.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use config::{NodeConfig, Scope};
@@ -10,6 +9,7 @@ use metadata::{ConfigResource, Image, ResourceType};
 use net::SharedLimits;
 use quorum::AppliedImage;
 use requests::describe_configs::dynamic_configs;
+use sorting::Collect as _;
 use tls::SharedConfig;
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -40,7 +40,7 @@ pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
                 warn!(key, "the value of a dynamic configuration is invalid and is ignored");
                 Trouble::Config.begin(SUBJECT, format_args!("{key} is invalid"));
             }
-            let known = BTreeSet::from_iter(current.dynamic_warnings());
+            let known = current.dynamic_warnings().collect_set();
             for warning in config.dynamic_warnings().iter().filter(|warning| !known.contains(*warning)) {
                 warn!("{warning}");
             }

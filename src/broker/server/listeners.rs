@@ -11,6 +11,7 @@ use metadata::Image;
 use metadata::records::{BrokerEndpoint, ControllerEndpoint};
 use net::{BoundListeners, Limits, ListenerSpec, SharedLimits};
 use quotas::{EntityPart, Window};
+use sorting::Collect as _;
 use tls::{ServerTls, SharedConfig};
 
 use super::memory::Pools;
@@ -108,7 +109,7 @@ fn by_listener(config: &NodeConfig, key: &str) -> BTreeMap<String, u32> {
         let limit = config.listener_value(&listener.name, key).and_then(Value::as_i64)?;
         Some((listener.name.clone(), to_rate(i32::try_from(limit).unwrap_or(i32::MAX))))
     });
-    limits.filter(|(_, limit)| *limit < u32::MAX).collect()
+    limits.filter(|(_, limit)| *limit < u32::MAX).collect_map()
 }
 
 /// Converts a configured limit. Kafka's default, `i32::MAX`, means unlimited.
@@ -156,7 +157,7 @@ pub fn advertised(config: &NodeConfig, bound: &BoundListeners) -> anyhow::Result
         .broker()
         .map(|listener| listener.name.as_str())
         .zip(bound.addresses().iter().map(|address| address.port()))
-        .collect();
+        .collect_map();
     let endpoints = config.listeners.advertised.iter().map(|listener| {
         Ok(BrokerEndpoint {
             name: listener.name.clone(),
@@ -176,7 +177,7 @@ pub fn advertised_controller(config: &NodeConfig, bound: &BoundListeners) -> any
         .controller()
         .map(|listener| listener.name.as_str())
         .zip(bound.addresses().iter().map(|address| address.port()))
-        .collect();
+        .collect_map();
     let endpoints = config.listeners.advertised_controller.iter().map(|listener| {
         Ok(ControllerEndpoint {
             name: listener.name.clone(),

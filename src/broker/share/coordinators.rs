@@ -1,7 +1,6 @@
 //! Share coordinators: one state machine for each partition of `__share_group_state` that this broker leads
 //! (`ShareCoordinatorService`).
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +18,7 @@ use replicas::{MetadataCache, ReplicaManager};
 use share_state::{
     Addressed, Event, Record, Reply, Request, Response, Settings, SharePartitionKey, ShareStates, State,
 };
+use sorting::Collect as _;
 use telemetry::Counter;
 
 /// A write with more batches than this is handled on a blocking thread.
@@ -51,7 +51,7 @@ impl ShareCoordinators {
     pub(super) fn on_metadata(&self, replicas: &ReplicaManager, image: &Image, delta: Option<&Delta>) {
         self.shards.on_metadata(replicas, image, Vec::new);
         let changed = delta.into_iter().flat_map(|delta| delta.topics.keys().copied());
-        let deleted: BTreeSet<_> = changed.filter(|id| image.topic_by_id(*id).is_none()).collect();
+        let deleted = changed.filter(|id| image.topic_by_id(*id).is_none()).collect_set();
         if !deleted.is_empty() {
             self.shards.all().iter().for_each(|it| it.notify(Event::TopicsDeleted(deleted.clone())));
         }

@@ -15,6 +15,7 @@ use kafka_protocol::messages::FindCoordinatorRequest;
 use model::{ApiError, ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use parking_lot::Mutex;
 use share_state::{Delete, Initialize, PartitionState, Read, SharePartitionKey, StateUpdate, Summarize, Summary};
+use sorting::Collect as _;
 use tokio::sync::oneshot;
 
 use self::courier::{Courier, Finder};
@@ -111,17 +112,17 @@ impl Persister {
         let operations = partitions.iter();
         let operations =
             operations.map(|&(topic, index, start_offset)| ((topic, index), Initialize { state_epoch, start_offset }));
-        deliver_all(&self.initializations, group, operations.collect()).await
+        deliver_all(&self.initializations, group, operations.collect_map()).await
     }
 
     /// Deletes the state of partitions.
     pub async fn delete(&self, group: &Arc<str>, partitions: &[(TopicId, PartitionIndex)]) -> Results<()> {
-        deliver_all(&self.deletions, group, partitions.iter().map(|at| (*at, Delete)).collect()).await
+        deliver_all(&self.deletions, group, partitions.iter().map(|at| (*at, Delete)).collect_map()).await
     }
 
     /// Returns how far the group has come in partitions.
     pub async fn summarize(&self, group: &Arc<str>, partitions: &[(TopicId, PartitionIndex)]) -> Results<Summary> {
-        deliver_all(&self.summaries, group, partitions.iter().map(|at| (*at, Summarize)).collect()).await
+        deliver_all(&self.summaries, group, partitions.iter().map(|at| (*at, Summarize)).collect_map()).await
     }
 
     fn enqueue<T>(

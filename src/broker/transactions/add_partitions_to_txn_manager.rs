@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use replicas::MetadataCache;
 use replication::verification_queue::{UnverifiedTransaction, VerificationQueue};
 use requests::text::{text, topic_name};
+use sorting::Collect as _;
 use tokio::sync::oneshot;
 
 use super::TransactionShard;
@@ -135,8 +136,8 @@ fn errors_by_transaction(
                 (at, code(result.partition_error_code))
             })
         });
-        let errors = errors.filter(|(_, error)| *error != ErrorCode::None).collect();
+        let errors = errors.filter(|(_, error)| *error != ErrorCode::None).collect_map();
         (transaction.transactional_id.to_string(), errors)
     });
-    Ok(by_transaction.collect())
+    Ok(by_transaction.collect_map())
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use config::Settings;
+use sorting::Collect as _;
 
 use super::bitnami;
 use super::variables::{self, Variables, container_cluster_id, container_settings};
@@ -130,7 +131,7 @@ impl Mounts<'_> {
             given.iter().any(|(key, _)| key == "process.roles"),
             "{name} has no process.roles: this file takes the place of the variables, so it needs all settings"
         );
-        let mut settings: Settings = given.into_iter().collect();
+        let mut settings: Settings = given.collect_map();
         variables::add_log_dir(&mut settings, log_dir);
         let unused = variables::keys(variables).filter(|(name, key)| settings.get(key) != variables.get(*name));
         let warnings = unused.map(|(variable, _)| format!("{variable} has no effect: the settings come from {name}"));

@@ -7,6 +7,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use config::{ConfigError, Settings, parse_properties, preset};
+use sorting::Collect as _;
 
 use super::bitnami;
 
@@ -40,8 +41,8 @@ pub fn container_settings(
     mounted: &str,
     log_dir: &str,
 ) -> Result<Settings, ConfigError> {
-    let mut settings: Settings = parse_properties(mounted)?.into_iter().collect();
-    let variables: Variables = variables.into_iter().collect();
+    let mut settings: Settings = parse_properties(mounted)?.collect_map();
+    let variables: Variables = variables.collect_map();
     let is_bitnami = bitnami::is_meant(&variables, &settings);
     // Bitnami's variables come last, so that they win.
     let (prefixed, others): (Vec<_>, Vec<_>) =
@@ -83,7 +84,7 @@ pub fn container_settings(
 
 /// Returns the cluster id that the variables name, if any.
 pub fn container_cluster_id(variables: impl IntoIterator<Item = (String, String)>) -> Option<String> {
-    let variables: Variables = variables.into_iter().filter(|(_, value)| !value.is_empty()).collect();
+    let variables: Variables = variables.into_iter().filter(|(_, value)| !value.is_empty()).collect_map();
     let of_bitnami = bitnami::cluster_id(&variables).filter(|_| bitnami::is_meant(&variables, &Settings::new()));
     variables.get("CLUSTER_ID").cloned().or(of_bitnami)
 }

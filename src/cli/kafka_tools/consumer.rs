@@ -12,6 +12,7 @@ use host::signals::Stop;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use model::{ErrorCode, TopicPartition};
+use sorting::Collect as _;
 use tools::queries::{self, Cluster, Options, Resource, ToolError};
 
 use super::formatter::Formatter;
@@ -146,7 +147,7 @@ impl Consumer {
         loop {
             let topic = cluster.call(&request).await?.topics.pop().context("the response has no topic")?;
             if topic.error_code == 0 {
-                let mut partitions: BTreeSet<_> = client::leaders::partitions_of(&topic).collect();
+                let mut partitions = client::leaders::partitions_of(&topic).collect_set();
                 partitions.retain(|found| self.partition.is_none_or(|wanted| found.partition.0 == wanted));
                 ensure!(!partitions.is_empty(), "topic {} has no such partition", self.topic);
                 return Ok(partitions);

@@ -12,6 +12,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use model::ErrorCode;
+use sorting::Order as _;
 use tools::queries::{Cluster, Resource, ToolError, compared_configs};
 
 use super::{RETRY_INTERVAL, failure, line};
@@ -115,7 +116,7 @@ async fn metadata(cluster: &mut Cluster, topic: Option<&str>) -> Result<Vec<Meta
     let topics = topic.map(|topic| vec![MetadataRequestTopic::default().with_name(Some(TopicName(string(topic))))]);
     let request = MetadataRequest::default().with_topics(topics).with_allow_auto_topic_creation(false);
     let mut topics = cluster.call(&request).await?.topics;
-    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    topics.order_by(|a, b| a.name.cmp(&b.name));
     Ok(topics)
 }
 
@@ -141,7 +142,7 @@ async fn describe(cluster: &mut Cluster, topic: &MetadataResponseTopic, args: &T
         configs => configs?,
     };
     let mut partitions: Vec<_> = topic.partitions.iter().collect();
-    partitions.sort_by_key(|partition| partition.partition_index);
+    partitions.order_by_key(|partition| partition.partition_index);
     let replication_factor = partitions.first().map_or(0, |partition| partition.replica_nodes.len());
     let id = model::Uuid(topic.topic_id);
     let mut out = String::new();

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use security::jaas::LoginModule;
+use sorting::Collect as _;
 use tools::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE, shell_word};
 
 use super::access::{Access, PLAIN_MODULE, User};
@@ -32,19 +33,22 @@ impl Environment {
         for other in access.users.iter().skip(1) {
             Client { user: Some(other), ..client }.write(&folder)?;
         }
-        Ok(Self(BTreeMap::from([
-            (SERVERS_VARIABLE, Some(servers.to_owned())),
-            ("KAFKA_SECURITY_PROTOCOL", Some(access.protocol().to_owned())),
-            ("KAFKA_SASL_MECHANISM", user.map(|_| MECHANISM.to_owned())),
-            ("KAFKA_SASL_USERNAME", user.map(|user| user.name.clone())),
-            ("KAFKA_SASL_PASSWORD", user.map(|user| user.password.clone())),
-            ("KAFKA_SSL_CA_LOCATION", authority),
-            (RUN_VARIABLE, Some(format!("{stem}.properties"))),
-            (PROFILE_VARIABLE, None),
-            // Without this, kcat reads ~/.config/kcat.conf.
-            ("KCAT_CONFIG", Some(format!("{stem}.conf"))),
-            ("KAFKACAT_CONFIG", None),
-        ])))
+        Ok(Self(
+            [
+                (SERVERS_VARIABLE, Some(servers.to_owned())),
+                ("KAFKA_SECURITY_PROTOCOL", Some(access.protocol().to_owned())),
+                ("KAFKA_SASL_MECHANISM", user.map(|_| MECHANISM.to_owned())),
+                ("KAFKA_SASL_USERNAME", user.map(|user| user.name.clone())),
+                ("KAFKA_SASL_PASSWORD", user.map(|user| user.password.clone())),
+                ("KAFKA_SSL_CA_LOCATION", authority),
+                (RUN_VARIABLE, Some(format!("{stem}.properties"))),
+                (PROFILE_VARIABLE, None),
+                // Without this, kcat reads ~/.config/kcat.conf.
+                ("KCAT_CONFIG", Some(format!("{stem}.conf"))),
+                ("KAFKACAT_CONFIG", None),
+            ]
+            .collect_map(),
+        ))
     }
 
     pub(super) fn give_to(&self, command: &mut Command) {
@@ -95,7 +99,7 @@ impl Client<'_> {
         }
         if let Some(User { name, password }) = self.user {
             let options = [("username".to_owned(), name.clone()), ("password".to_owned(), password.clone())];
-            let module = LoginModule { class: PLAIN_MODULE.to_owned(), options: options.into() };
+            let module = LoginModule { class: PLAIN_MODULE.to_owned(), options: options.collect_map() };
             java += &format!("sasl.mechanism={MECHANISM}\nsasl.jaas.config={}\n", property_value(&module.to_string()));
             librdkafka += &format!("sasl.mechanism={MECHANISM}\nsasl.username={name}\nsasl.password={password}\n");
         }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::anyhow;
 use config::Settings;
+use sorting::Collect as _;
 
 use crate::Failure;
 
@@ -31,7 +32,7 @@ pub(super) const REPLICAS: u8 = 3;
 
 /// Parses `--override`.
 pub(super) fn overrides(texts: &[String]) -> Result<Settings, Failure> {
-    let settings = texts.iter().map(|text| config::parse_override(text)).collect::<Result<Settings, _>>()?;
+    let settings = texts.iter().map(|text| config::parse_override(text)).try_collect_map()?;
     match settings.keys().find(|key| FIXED.contains(&key.as_str())) {
         Some(key) => Err(Failure::InvalidUsage(anyhow!("`ottla run` chooses {key}; to set it, use `ottla serve`"))),
         None => Ok(settings),
@@ -86,5 +87,5 @@ pub(super) fn of_node(
 }
 
 pub(super) fn to_settings<const N: usize>(pairs: [(&str, String); N]) -> Settings {
-    pairs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+    pairs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect_map()
 }

@@ -3,6 +3,7 @@
 use futures_util::future::join_all;
 use host::clock::monotonic;
 use host::task::compiled_once;
+use sorting::Order as _;
 use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use super::dialer::call_any;
@@ -136,7 +137,7 @@ impl Cluster {
             ids = loading.iter().map(|(id, _)| *id).collect();
             if ids.is_empty() || !self.patience.backs_off(retries).await {
                 done.append(&mut loading);
-                done.sort_by_key(|(id, _)| *id);
+                done.order_by_key(|(id, _)| *id);
                 return done;
             }
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use host::clock::Instant;
 use kafka_protocol::messages::MetadataResponse;
 use model::{TopicName, TopicPartition};
+use sorting::Collect as _;
 
 /// The time to live of a cached leader, in milliseconds.
 const MAX_AGE_MS: u64 = 1_000;
@@ -25,7 +26,7 @@ impl LeaderCache {
     pub fn update(&mut self, response: &MetadataResponse, now: Instant) {
         for topic in &response.topics {
             let Some(name) = &topic.name else { continue };
-            let leaders = topic.partitions.iter().map(|it| (it.partition_index, it.leader_id.0)).collect();
+            let leaders = topic.partitions.iter().map(|it| (it.partition_index, it.leader_id.0)).collect_map();
             self.0.insert(name.as_str().into(), TopicLeaders { expires: now.plus_ms(MAX_AGE_MS), leaders });
         }
     }

@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use host::clock::{Instant, monotonic};
 use host::task::compiled_once;
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
+use sorting::{Collect as _, Order as _};
 
 use super::{Address, Cluster, Patience, call, without_topics};
 use crate::error::ClientError;
@@ -22,7 +23,7 @@ const SAMPLE: usize = 2;
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn ids(response: &MetadataResponse) -> BTreeSet<i32> {
-    response.brokers.iter().map(|broker| broker.node_id.0).collect()
+    response.brokers.iter().map(|broker| broker.node_id.0).collect_set()
 }
 
 /// Returns the brokers in an answer, if it is of the same cluster as `own` and has any.
@@ -44,7 +45,7 @@ impl Cluster {
         }
         let (own, question) = (self.own_ids(&response), without_topics());
         let mut others = Vec::from_iter(ids(&response).into_iter().filter(|id| !own.iter().eq([id])));
-        others.sort_by_cached_key(|_| host::random::below(u64::MAX));
+        others.order_by_cached_key(|_| host::random::below(u64::MAX));
         let patience = std::mem::replace(&mut self.patience, Patience::new(SAMPLE_TIMEOUT));
         let answers = self.call_brokers(others.iter().take(SAMPLE).map(|id| (*id, &question)).collect()).await;
         (self.patience, self.checked_at) = (patience, Some(monotonic()));
@@ -96,6 +97,6 @@ impl Cluster {
     /// Returns the ids that the bootstrap broker may have: all, if it was reached by a name that is not advertised.
     fn own_ids(&self, response: &MetadataResponse) -> BTreeSet<i32> {
         let own = ids(response).into_iter().find(|id| self.brokers.get(id) == Some(&self.bootstrap.0));
-        own.map_or_else(|| ids(response), |id| [id].into())
+        own.map_or_else(|| ids(response), |id| [id].collect_set())
     }
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_response::AbortedTransaction;
 use model::batch::{Batch, BatchError, Batches, EndTransactionMarker, Record, TimestampType, for_each_record};
 use model::{ProducerId, TopicPartition};
+use sorting::Order as _;
 
 use crate::error::ClientError;
 
@@ -97,7 +98,7 @@ struct AbortedTransactions {
 
 impl AbortedTransactions {
     fn new(mut pending: Vec<AbortedTransaction>) -> Self {
-        pending.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
+        pending.order_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
         Self { pending, producers: BTreeSet::new() }
     }
 

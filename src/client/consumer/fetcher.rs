@@ -11,6 +11,7 @@ use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, Partition
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use model::batch::{BatchError, Batches};
 use model::{ErrorCode, TopicName, TopicPartition, Uuid};
+use sorting::Collect as _;
 
 use super::fetched::{ConsumedRecord, Fetched, damaged};
 use super::position::Position;
@@ -87,7 +88,8 @@ impl Fetcher {
             let end_offset = ends.as_ref().and_then(|ends| ends.get(&partition)).copied();
             (partition, Partition { next_offset, end_offset, failing_since: None, empty_fetches: 0 })
         };
-        let partitions = starts.into_iter().map(partition).filter(|(_, partition)| !partition.has_ended()).collect();
+        let partitions =
+            starts.into_iter().map(partition).filter(|(_, partition)| !partition.has_ended()).collect_map();
         Self {
             cluster,
             is_read_committed,
@@ -125,7 +127,7 @@ impl Fetcher {
 
     /// Returns, for each partition, the offset of the first record that [`Fetcher::next`] has not visited yet.
     pub fn positions(&self) -> BTreeMap<TopicPartition, i64> {
-        self.partitions.iter().map(|(key, partition)| (key.clone(), partition.next_offset)).collect()
+        self.partitions.iter().map(|(key, partition)| (key.clone(), partition.next_offset)).collect_map()
     }
 
     /// Replaces the set of partitions to fetch. Each is read from its offset in `positions`, with no end offset.
@@ -134,7 +136,7 @@ impl Fetcher {
         let partition = |(key, offset): (&TopicPartition, &i64)| {
             (key.clone(), Partition { next_offset: *offset, end_offset: None, failing_since: None, empty_fetches: 0 })
         };
-        self.partitions = positions.iter().map(partition).collect();
+        self.partitions = positions.iter().map(partition).collect_map();
         self.tasks = JoinSet::new();
         self.busy.clear();
         self.is_stale = true;
@@ -230,7 +232,7 @@ impl Fetcher {
     }
 
     async fn find_leaders(&mut self) -> Result<(), ClientError> {
-        let names: BTreeSet<&TopicName> = self.partitions.keys().map(|partition| &partition.topic).collect();
+        let names: BTreeSet<&TopicName> = self.partitions.keys().map(|partition| &partition.topic).collect_set();
         let names: Vec<String> = names.into_iter().map(TopicName::to_string).collect();
         for topic in leaders::topics(&mut self.cluster, &names).await? {
             let name = leaders::name(&topic);
@@ -361,7 +363,7 @@ impl Fetcher {
         let is_too_high = self.partitions.get(key).is_some_and(is_beyond);
         if is_too_high {
             let at =
-                self.restart.resolve(&mut self.cluster, &BTreeSet::from([key.clone()]), self.is_read_committed).await?;
+                self.restart.resolve(&mut self.cluster, &[key.clone()].collect_set(), self.is_read_committed).await?;
             if let (Some(partition), Some(at)) = (self.partitions.get_mut(key), at.get(key)) {
                 partition.next_offset = *at;
             }

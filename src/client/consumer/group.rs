@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use host::clock::{Instant, monotonic};
 use model::TopicPartition;
+use sorting::Collect as _;
 
 use super::fetched::ConsumedRecord;
 use super::fetcher::Fetcher;
@@ -159,7 +160,7 @@ impl GroupConsumer {
     async fn starts(&mut self, new: &BTreeSet<TopicPartition>) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
         let cluster = self.fetcher.cluster();
         let mut starts = offsets::stable(cluster, &self.group, new).await?;
-        let others = new.iter().filter(|partition| !starts.contains_key(*partition)).cloned().collect();
+        let others = new.iter().filter(|partition| !starts.contains_key(*partition)).cloned().collect_set();
         starts.extend(self.from.resolve(cluster, &others, self.is_read_committed).await?);
         Ok(starts)
     }

@@ -11,6 +11,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use model::{ErrorCode, TopicPartition};
+use sorting::Collect as _;
 
 use crate::cluster::{Cluster, CoordinatorType};
 use crate::error::{self, ClientError};
@@ -125,5 +126,5 @@ pub async fn commit(
             (key, error::check(partition.error_code, None))
         })
     });
-    Ok(results.collect())
+    Ok(results.collect_map())
 }

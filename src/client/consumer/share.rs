@@ -15,6 +15,7 @@ use host::task::{BoxFuture, JoinSet};
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use model::{ErrorCode, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
+use sorting::Order as _;
 use wire::messages::share_fetch::PartitionData;
 
 use super::group::Sink;
@@ -138,7 +139,7 @@ impl ShareConsumer {
         // A former leader may still wait for acknowledgements.
         self.idle.keys().for_each(|leader| _ = by_leader.entry(*leader).or_default());
         let mut due: Vec<_> = by_leader.into_iter().filter(|(leader, _)| !self.busy.contains_key(leader)).collect();
-        due.sort_by_key(|(leader, _)| *leader <= self.last_asked);
+        due.order_by_key(|(leader, _)| *leader <= self.last_asked);
         for (leader, partitions) in due {
             let unclaimed = remaining.saturating_sub(self.busy.values().sum());
             let wanted = if partitions.is_empty() { 0 } else { portion.min(unclaimed) };

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use model::batch::{Batch, BatchBuilder, BatchError, BatchSettings, Compression, for_each_record};
 use model::{ProducerEpoch, ProducerId, Sequence, Timestamp};
+use sorting::Order as _;
 
 use super::NewRecord;
 use super::partitioner::partition_for_key;
@@ -247,8 +248,8 @@ impl Accumulator {
                 if batch.is_in_doubt { &mut in_doubt } else { &mut unwritten }.extend(batch.numbers);
             }
         }
-        unwritten.sort_unstable();
-        in_doubt.sort_unstable();
+        unwritten.order();
+        in_doubt.order();
         (unwritten, in_doubt)
     }
 

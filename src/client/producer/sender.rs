@@ -15,6 +15,7 @@ use kafka_protocol::messages::{
     DescribeConfigsRequest, InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceResponse,
 };
 use model::{ErrorCode, ProducerEpoch, ProducerId};
+use sorting::{Collect as _, Order as _};
 
 use super::NewRecord;
 use super::accumulator::{Accumulator, ReadyBatch};
@@ -184,7 +185,7 @@ impl<I: Input> Sender<I> {
         };
         let (unwritten, mut unconfirmed) = self.accumulator.into_rest();
         unconfirmed.extend(self.in_flight.into_values().flatten());
-        unconfirmed.sort_unstable();
+        unconfirmed.order();
         let written = self.written.into_values().collect();
         Delivery { written, last_read: self.last_read, unwritten, unconfirmed, failure }
     }
@@ -348,7 +349,7 @@ impl<I: Input> Sender<I> {
             Ok(response) => {
                 self.idle.insert(leader, connection);
                 let results = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
-                let results = results.map(|result| (result.index, base_offset(&result))).collect();
+                let results = results.map(|result| (result.index, base_offset(&result))).collect_map();
                 (results, ClientError::Connection(format!("broker {leader} sent no result")))
             }
             Err(error) => (BTreeMap::new(), error),
@@ -438,7 +439,7 @@ async fn produce<I>(
 }
 
 fn leaders(topic: &MetadataResponseTopic) -> BTreeMap<i32, i32> {
-    topic.partitions.iter().map(|partition| (partition.partition_index, partition.leader_id.0)).collect()
+    topic.partitions.iter().map(|partition| (partition.partition_index, partition.leader_id.0)).collect_map()
 }
 
 /// Returns the metadata of the topic. Waits if the broker has to auto-create the topic first.

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
+use sorting::Collect as _;
+
 use super::options::PlugIn;
 use super::{Bucket, MIB, StoreCompression, StoreLocation, StoreService};
 use crate::ConfigError;
@@ -42,7 +44,7 @@ pub(super) fn location(plug_in: &PlugIn<'_>) -> Result<StoreLocation, ConfigErro
 /// Returns the settings that are present under their new names.
 fn renamed(plug_in: &PlugIn<'_>, names: &[(&str, &str)]) -> BTreeMap<String, String> {
     let value = |name: &str| plug_in.text(&format!("storage.{name}")).map(str::to_owned);
-    names.iter().filter_map(|(name, option)| Some(((*option).to_owned(), value(name)?))).collect()
+    names.iter().filter_map(|(name, option)| Some(((*option).to_owned(), value(name)?))).collect_map()
 }
 
 fn s3(plug_in: &PlugIn<'_>) -> Result<Bucket, ConfigError> {
@@ -131,7 +133,7 @@ fn connection_string(text: &str) -> BTreeMap<String, String> {
         ("use_emulator", field("UseDevelopmentStorage")),
         ("endpoint", endpoint),
     ];
-    options.into_iter().filter_map(|(option, value)| Some((option.to_owned(), value?))).collect()
+    options.into_iter().filter_map(|(option, value)| Some((option.to_owned(), value?))).collect_map()
 }
 
 fn gcs(plug_in: &PlugIn<'_>) -> Result<Bucket, ConfigError> {

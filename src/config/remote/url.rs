@@ -1,5 +1,7 @@
 //! Parses `ottla.remote.storage.url` and its options. Errors do not quote the URL: it may hold a password by mistake.
 
+use sorting::Collect as _;
+
 use super::{Bucket, REMOTE_STORAGE_OPTIONS, REMOTE_STORAGE_URL, StoreLocation, StoreService};
 use crate::{ConfigError, Settings};
 
@@ -31,5 +33,5 @@ pub(super) fn parse(url: &str, settings: &Settings) -> Result<(StoreLocation, St
         "" => String::new(),
         folder => format!("{folder}/"),
     };
-    Ok((StoreLocation::Bucket(Bucket::new(service, name, options.collect())), prefix))
+    Ok((StoreLocation::Bucket(Bucket::new(service, name, options.collect_map())), prefix))
 }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use sorting::Order as _;
+
 use crate::{ConfigType, Scope, Value};
 
 /// The values that a topic config may have.
@@ -93,6 +95,6 @@ pub(super) fn unlimited_as_max(retention: i64) -> i64 {
 pub(super) fn spelling(value: &Value) -> String {
     let Value::List(items) = value else { return value.to_string() };
     let mut items = items.clone();
-    items.sort();
+    items.order();
     items.join(",")
 }

@@ -1,6 +1,7 @@
 //! Validation of client metrics subscriptions (`ClientMetricsConfigs.validate`, KIP-714).
 
 use java_regex::{Error, Pattern};
+use sorting::Collect as _;
 
 use super::check_names;
 use crate::layers::{Resolved, Settings};
@@ -12,7 +13,7 @@ use crate::{AlterConfigError, Scope};
 /// `INVALID_REQUEST` for an unknown name or an out-of-range interval, otherwise `INVALID_CONFIG`
 /// (`ClientMetricsConfigs.validate`).
 pub fn validate_client_metrics(name: &str, value: &str) -> Result<(), AlterConfigError> {
-    validate_client_metrics_configs(&Settings::from([(name.to_owned(), value.to_owned())]))
+    validate_client_metrics_configs(&[(name.to_owned(), value.to_owned())].collect_map())
 }
 
 /// Validates all configs of a client metrics subscription.

@@ -6,6 +6,7 @@ use metadata::records::{AccessControlEntryRecord, ClientQuotaRecord, ConfigRecor
 use metadata::{ConfigResource, Image, QuotaEntity, Record, ResourceType, Topic};
 use model::acl::{self, Acl, AclOperation, AclPermissionType, PatternType};
 use model::{NodeId, PartitionIndex, TopicId};
+use sorting::Collect as _;
 
 use super::{AuditedChange, audited_name, quota_name};
 use crate::Reply;
@@ -124,7 +125,7 @@ impl Changes<'_> {
 
     fn add_quota(&mut self, record: &ClientQuotaRecord) {
         let parts = record.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone()));
-        let entity: QuotaEntity = parts.collect();
+        let entity: QuotaEntity = parts.collect_map();
         let key = &record.key;
         self.compare(quota_name(&entity), |image| match image.client_quotas.get(&entity).and_then(|it| it.get(key)) {
             Some(value) => Some(format!("{key}={value}")),

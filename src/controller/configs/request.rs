@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use config::Scope;
 use metadata::{ConfigResource, ResourceType};
 use model::ErrorCode;
+use sorting::Collect as _;
 
 use crate::{ApiError, ConfigChange};
 
@@ -33,7 +34,7 @@ pub(super) fn unknown_type(kind: ResourceType) -> ApiError {
 
 pub(super) fn repeated<'a>(resources: impl Iterator<Item = &'a ConfigResource>) -> BTreeSet<&'a ConfigResource> {
     let mut seen = BTreeSet::new();
-    resources.filter(|resource| !seen.insert(*resource)).collect()
+    resources.filter(|resource| !seen.insert(*resource)).collect_set()
 }
 
 pub(super) fn once(duplicates: &BTreeSet<&ConfigResource>, resource: &ConfigResource) -> Result<(), ApiError> {

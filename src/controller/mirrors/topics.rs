@@ -3,6 +3,7 @@
 use metadata::{ConfigResource, Image, Record};
 use mirroring::{Changed, DELETE_RETENTION, Definition, Refusal, State, Tag, TopicCopy, is_state_key};
 use model::{Timestamp, TopicId};
+use sorting::Collect as _;
 
 use super::tag_record;
 use crate::configs::ConfigOperation;
@@ -126,7 +127,7 @@ impl Controller {
             .configs
             .iter()
             .map(|(key, value)| (key.as_str(), value.as_deref().map_or(ConfigOperation::Delete, ConfigOperation::Set)));
-        let records = self.alter_resource(image, &ConfigResource::topic(&topic.name), &changes.collect(), false)?;
+        let records = self.alter_resource(image, &ConfigResource::topic(&topic.name), &changes.collect_map(), false)?;
         Ok(self.with_cleared_elr(image, records))
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use config::{ConfigError, NodeConfig, Settings, preset};
 use metadata::records::{BrokerFeature, RegisterBrokerRecord};
 use metadata::{ConfigResource, Image, ResourceType};
+use sorting::Collect as _;
 
 use crate::effective_config::to_settings;
 
@@ -89,7 +90,7 @@ impl NodesByDefaults {
 fn registered(broker: &RegisterBrokerRecord) -> Option<Settings> {
     let text = broker.features.iter().find_map(|feature| feature.name.strip_prefix(FEATURE_PREFIX))?;
     let entries = text.split(';').filter_map(|entry| entry.split_once('='));
-    Some(only_topic_defaults(entries.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()))
+    Some(only_topic_defaults(entries.map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map()))
 }
 
 fn dynamic(image: &Image, broker: &str) -> Settings {

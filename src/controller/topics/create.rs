@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata::records::{ConfigRecord, PartitionRecord, TopicRecord};
 use metadata::{ConfigResource, Image, Record};
 use model::{CLUSTER_METADATA, ErrorCode, NodeId, TopicName};
+use sorting::Collect as _;
 
 use super::{MAX_PARTITIONS, MAX_RECORDS, assignment, duplicate, policy};
 use crate::configs::ConfigOperation;
@@ -108,7 +109,7 @@ impl Controller {
             .configs
             .iter()
             .map(|(key, value)| (key.as_str(), ConfigOperation::Set(value.as_deref().unwrap_or_default())))
-            .collect();
+            .collect_map();
         let records: Vec<ConfigRecord> = self.alter_resource(image, &resource, &changes, true)?;
         Ok(self.with_cleared_elr(image, records))
     }
@@ -162,7 +163,7 @@ impl Controller {
 }
 
 fn overrides(topic: &NewTopic) -> config::Settings {
-    topic.configs.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect()
+    topic.configs.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect_map()
 }
 
 fn assigned(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionRecord>, ApiError> {
@@ -226,7 +227,7 @@ fn check_name(image: &Image, name: &str) -> Result<(), ApiError> {
 /// Returns the names that occur more than once.
 pub(super) fn repeated<'a>(names: impl Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
     let mut seen = BTreeSet::new();
-    names.filter(|name| !seen.insert(*name)).collect()
+    names.filter(|name| !seen.insert(*name)).collect_set()
 }
 
 fn rejected(duplicates: &BTreeSet<&str>, disallowed: &[&NewTopic]) -> Vec<CreateTopicResult> {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use metadata::Image;
 use metadata::records::RemoveTopicRecord;
 use model::{ErrorCode, TopicId};
+use sorting::Collect as _;
 
 use super::{MAX_RECORDS, create::repeated, duplicate};
 use crate::{ApiError, Controller, Decision, DeleteTopicResult, DeleteTopics, Reply, TopicRef, batch_too_large};
@@ -92,14 +93,14 @@ fn outcome(topic: &TopicRef, result: Result<(), ApiError>) -> DeleteTopicResult 
 fn repeated_ids(topics: &[TopicRef]) -> BTreeSet<TopicId> {
     let mut seen = BTreeSet::new();
     let ids = topics.iter().filter(|it| it.name.is_none() && !it.id.is_zero()).map(|it| it.id);
-    ids.filter(|id| !seen.insert(*id)).collect()
+    ids.filter(|id| !seen.insert(*id)).collect_set()
 }
 
 /// Returns the topics that a request specifies both by name and by id (`ControllerApis.deleteTopics`).
 fn named_and_by_id(image: &Image, topics: &[TopicRef]) -> BTreeSet<TopicId> {
-    let ids: BTreeSet<TopicId> = topics.iter().filter(|it| it.name.is_none()).map(|it| it.id).collect();
+    let ids: BTreeSet<TopicId> = topics.iter().filter(|it| it.name.is_none()).map(|it| it.id).collect_set();
     let names = topics.iter().filter(|it| it.id.is_zero()).filter_map(|it| it.name.as_deref());
-    names.filter_map(|name| image.topic(name)).map(|topic| topic.id).filter(|id| ids.contains(id)).collect()
+    names.filter_map(|name| image.topic(name)).map(|topic| topic.id).filter(|id| ids.contains(id)).collect_set()
 }
 
 fn named_too() -> ApiError {

@@ -7,6 +7,7 @@ use client::ChannelBuilder;
 use model::{LeaderEpoch, NodeId};
 use parking_lot::Mutex;
 use quorum::Voter;
+use sorting::Collect as _;
 use telemetry::ChannelMetrics;
 use tls::SharedConfig;
 use tokio::sync::watch;
@@ -43,7 +44,7 @@ impl Addresses {
         let voters = config.voters.iter();
         let voters = voters.map(|voter| (NodeId(voter.id), (voter.address.host.clone(), voter.address.port)));
         let servers = config.bootstrap_servers.iter().map(|server| (server.host.clone(), server.port));
-        let configured: BTreeMap<_, _> = voters.collect();
+        let configured = voters.collect_map();
         let bootstrap = configured.values().cloned().chain(servers).collect();
         Ok(Self {
             configured,
@@ -140,7 +141,7 @@ impl Addresses {
 
     /// Returns the recorded and the configured addresses.
     pub(super) fn all(&self) -> BTreeSet<(String, u16)> {
-        self.recorded.lock().iter().chain(&self.bootstrap).cloned().collect()
+        self.recorded.lock().iter().chain(&self.bootstrap).cloned().collect_set()
     }
 
     /// Returns the voters listed in `controller.quorum.voters`, with their addresses.

@@ -13,6 +13,7 @@ use host::clock::Instant;
 use model::NodeId;
 use parking_lot::Mutex;
 use quorum::{Address, Channel, ResponseFuture, Transport};
+use sorting::Collect as _;
 use tokio::sync::{mpsc, oneshot};
 use wire::client::PeerVersions;
 
@@ -66,7 +67,7 @@ impl VoterTransport {
     pub fn new(node_id: NodeId, addresses: &Addresses, timeout: Duration) -> Self {
         let channel = addresses.raft_channel();
         let others = addresses.voters().filter(|(id, _)| *id != node_id);
-        let voters = others.map(|(id, address)| (id, Route::new(address, channel.clone(), timeout))).collect();
+        let voters = others.map(|(id, address)| (id, Route::new(address, channel.clone(), timeout))).collect_map();
         Self { voters, channel, timeout }
     }
 }

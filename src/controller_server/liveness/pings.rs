@@ -2,7 +2,7 @@
 //!
 //! A ping is an ApiVersions request with a tagged field. Unlike a heartbeat, it does not wait for the controller's queue.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +10,7 @@ use std::time::Duration;
 use client::{Address, Pool};
 use host::task::{JoinSet, next_round, sleep_about, sleep_until};
 use model::{BrokerEpoch, NodeId};
+use sorting::Collect as _;
 use wire::messages::api_versions::ApiVersionsRequest;
 use wire::own_fields::{self, Ping, Pong};
 
@@ -55,7 +56,7 @@ impl Pinger {
         // Dropping a set ends its task.
         let mut tasks: BTreeMap<NodeId, JoinSet<()>> = BTreeMap::new();
         loop {
-            let mut controllers = BTreeSet::from_iter(self.node.voter_ids());
+            let mut controllers = self.node.voter_ids().collect_set();
             controllers.remove(&self.node.id());
             if controllers.len() < 2 || self.node.config.broker_silence_timeout_ms().is_none() {
                 controllers.clear();

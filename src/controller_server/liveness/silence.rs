@@ -10,6 +10,7 @@ use host::clock::monotonic;
 use host::task::{Essential, JoinSet, Worker, sleep_about};
 use model::NodeId;
 use quorum::Quorum;
+use sorting::Order as _;
 use tokio::sync::Notify;
 use wire::own_fields::{MissedPings, Ping};
 
@@ -115,7 +116,7 @@ fn other_witnesses(voters: usize) -> usize {
 fn agreed(own: &MissedPings, others: &[Vec<MissedPings>], voters: usize) -> SilentBroker {
     let is_same = |other: &&MissedPings| other.broker_id == own.broker_id && other.broker_epoch == own.broker_epoch;
     let mut silences: Vec<_> = others.iter().flatten().filter(is_same).map(|other| other.silent_ms).collect();
-    silences.sort_unstable_by(|a, b| b.cmp(a));
+    silences.order_by(|a, b| b.cmp(a));
     let confirmed_ms = silences.get(other_witnesses(voters) - 1).copied().unwrap_or(0);
     SilentBroker { broker: own.broker_id, epoch: own.broker_epoch, silent_ms: confirmed_ms.min(own.silent_ms) }
 }

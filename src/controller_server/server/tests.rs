@@ -58,9 +58,9 @@ fn context<R: Request>(user: &str, version: i16) -> Context {
 
 async fn call<R: Request>(node: &ControllerNode, user: &str, version: i16, request: R) -> R::Response
 where
-    ControllerNode: Handle<R>,
+    ControllerNode: HandleLocally<R>,
 {
-    match node.handle(&context::<R>(user, version), request).await {
+    match node.handle_locally(&context::<R>(user, version), request).await {
         HandlerResponse::Now(response) => response,
         _ => panic!("the handler did not respond immediately"),
     }

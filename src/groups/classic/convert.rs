@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use model::{ErrorCode, Timestamp};
+use sorting::Collect as _;
 
 use super::{ClassicGroup, GroupContext, GroupState, Member};
 use crate::timers::Timer;
@@ -29,7 +30,7 @@ impl Groups {
         for pending in group.pending_join {
             self.timers.cancel(id, Timer::Session(pending));
         }
-        group.members.into_keys().collect()
+        group.members.into_keys().collect_set()
     }
 
     /// Builds a classic group from consumer group members that all use the classic protocol. The `assignment` callback

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::TopicName;
+use sorting::Collect as _;
 
 use super::{ClassicGroup, GroupState, Member};
 use crate::Protocol;
@@ -82,7 +83,7 @@ impl ClassicGroup {
         if preferred.metadata.len() > MAX_DECODED_BYTES {
             return None;
         }
-        Some(ConsumerProtocolSubscription::topics_of(&preferred.metadata)?.into_iter().collect())
+        Some(ConsumerProtocolSubscription::topics_of(&preferred.metadata)?.collect_set())
     }
 
     /// Returns true if the group subscribes to this topic. A `consumer` group whose subscriptions are unknown or

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use model::{ErrorCode, Timestamp};
+use sorting::Collect as _;
 
 use super::{ClassicGroup, GroupContext, GroupState};
 use crate::history::NO_MEMBER;
@@ -94,7 +95,7 @@ impl ClassicGroup {
     /// Stores the group leader's assignment. Members receive their parts when the record is committed; a member that
     /// the leader omitted receives an empty assignment.
     fn assign(&mut self, ctx: &mut GroupContext<'_>, assignments: Vec<(String, Bytes)>) {
-        let mut by_member: BTreeMap<String, Bytes> = assignments.into_iter().collect();
+        let mut by_member: BTreeMap<String, Bytes> = assignments.collect_map();
         for member in self.members.values_mut() {
             member.assignment = by_member.remove(&*member.id).unwrap_or_default();
         }

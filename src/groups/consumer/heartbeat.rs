@@ -1,10 +1,10 @@
 //! ConsumerGroupHeartbeat (KIP-848): a member joins the group, reports its subscription and the partitions it owns, and
 //! receives its assignment.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{ErrorCode, Timestamp};
+use sorting::Collect as _;
 
 use super::ApiError;
 use super::group::ConsumerGroup;
@@ -191,7 +191,7 @@ fn update_member(member: &mut Member, request: &ConsumerGroupHeartbeat) {
         member.assignor = Some(assignor.clone());
     }
     if let Some(topics) = &request.topics {
-        let topics: BTreeSet<_> = topics.iter().cloned().collect();
+        let topics = topics.iter().cloned().collect_set();
         if topics != *member.topics {
             member.topics = Arc::new(topics);
         }

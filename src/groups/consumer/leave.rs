@@ -1,8 +1,7 @@
 //! Removes members that leave a consumer group, and fences members that time out.
 
-use std::collections::BTreeSet;
-
 use model::Timestamp;
+use sorting::Collect as _;
 
 use super::ApiError;
 use super::group::ConsumerGroup;
@@ -63,7 +62,7 @@ impl Groups {
         }
         // Delete each subscription regex that loses its last subscriber, even if the regex was never resolved to topics
         // (`maybeDeleteResolvedRegularExpressions`).
-        let regexes: BTreeSet<_> = members.iter().filter_map(|it| draft.group.member(it)?.regex.clone()).collect();
+        let regexes = members.iter().filter_map(|it| draft.group.member(it)?.regex.clone()).collect_set();
         for member in members {
             draft.delete_member(member);
             self.cancel_member_timers(&draft.id, member);
@@ -120,11 +119,11 @@ impl Groups {
 /// Returns the state of a static member that left temporarily: its partitions stay assigned until its session expires.
 fn left_temporarily(member: &Member) -> Member {
     let with_epoch_zero = |(topic, assigned): (&_, &std::collections::BTreeMap<_, _>)| {
-        (*topic, assigned.keys().map(|partition| (*partition, 0)).collect())
+        (*topic, assigned.keys().map(|partition| (*partition, 0)).collect_map())
     };
     Member {
         epoch: STATIC_LEAVE,
-        assigned: member.assigned.iter().map(with_epoch_zero).collect(),
+        assigned: member.assigned.iter().map(with_epoch_zero).collect_map(),
         revoking: AssignedPartitions::new(),
         ..member.clone()
     }

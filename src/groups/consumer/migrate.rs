@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use model::{ErrorCode, Timestamp};
+use sorting::Collect as _;
 
 use super::ApiError;
 use super::embedded::{self, UnreadableAssignment};
@@ -97,7 +98,7 @@ impl Groups {
             rebalance_timeout_ms: member.rebalance_timeout_ms,
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
-            topics: Arc::new(subscription.topics.into_iter().collect()),
+            topics: Arc::new(subscription.topics.collect_set()),
             assigned: with_epoch(&assigned, group.generation),
             classic: Some(classic),
             ..Member::new(member.id.clone())

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use java_regex::re2::{Alphabet, Pattern};
 use model::TopicName;
+use sorting::Collect as _;
 
 /// Returns RE2/J's error message if `pattern` is invalid.
 pub fn check(pattern: &str) -> Result<(), &'static str> {
@@ -20,8 +21,8 @@ pub fn resolve<'a>(
 ) -> BTreeMap<Arc<str>, BTreeSet<TopicName>> {
     let topics: Vec<_> = topics.collect();
     let matched = |pattern: &str| match Pattern::new(pattern, Alphabet::Ascii) {
-        Ok(regex) => topics.iter().filter(|topic| regex.matches(topic)).map(|topic| (*topic).clone()).collect(),
+        Ok(regex) => topics.iter().filter(|topic| regex.matches(topic)).map(|topic| (*topic).clone()).collect_set(),
         Err(_) => BTreeSet::new(),
     };
-    patterns.map(|pattern| (pattern.clone(), matched(pattern))).collect()
+    patterns.map(|pattern| (pattern.clone(), matched(pattern))).collect_map()
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{Timestamp, TopicId, TopicName};
+use sorting::Collect as _;
 
 use super::assignor::{Assignor, GroupSpec, Subscriber};
 use super::group::ConsumerGroup;
@@ -54,7 +55,7 @@ fn spec(group: &ConsumerGroup, cluster: &ClusterView) -> GroupSpec {
     for member in group.members() {
         let ids = || {
             let topics = subscription(group, member).filter_map(|name| cluster.topic(name));
-            Arc::new(topics.map(|topic| topic.id).collect())
+            Arc::new(topics.map(|topic| topic.id).collect_set())
         };
         let topics = cache.entry((member.topics.clone(), member.regex.clone())).or_insert_with(ids).clone();
         let subscriber = Subscriber { instance: member.instance.clone(), topics, current: group.target(&member.id) };

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use model::TopicId;
+use sorting::Order as _;
 use twox_hash::XxHash3_64;
 
 /// The version of the hashed layout.
@@ -23,7 +24,7 @@ pub fn topic_hash(id: TopicId, name: &str, racks: &[Vec<Arc<str>>]) -> i64 {
     for (partition, racks) in racks.iter().enumerate() {
         put_length(&mut bytes, partition);
         let mut racks: Vec<_> = racks.iter().collect();
-        racks.sort();
+        racks.order();
         for rack in racks {
             put_length(&mut bytes, rack.encode_utf16().count());
             put_text(&mut bytes, rack);

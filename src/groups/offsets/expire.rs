@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use model::{Timestamp, TopicId, TopicName};
+use sorting::Collect as _;
 
 use super::CommittedOffset;
 use super::delete::tombstone;
@@ -112,7 +113,7 @@ pub(crate) fn delete_topic_offsets(state: &State, deleted: &[(TopicName, TopicId
 /// Deletes leftover offsets of topics that `cluster` lists as recently deleted. Keeps offsets without a topic id,
 /// because they may belong to a recreated topic. Also keeps offsets that an open transaction is about to replace.
 pub(crate) fn delete_orphaned_offsets(state: &State, cluster: &ClusterView, out: &mut Decision) {
-    let deleted: BTreeSet<TopicId> = cluster.deleted_topics().collect();
+    let deleted: BTreeSet<TopicId> = cluster.deleted_topics().collect_set();
     if deleted.is_empty() {
         return;
     }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{PartitionIndex, TopicId};
+use sorting::{Collect as _, Order as _};
 
 use super::ShareGroup;
 use crate::consumer::partitions::Partitions;
@@ -32,7 +33,7 @@ pub(super) fn assignable(group: &ShareGroup, cluster: &ClusterView) -> Partition
     let topics = group.topics.keys().filter_map(|name| cluster.topic(name));
     let initialized =
         topics.filter_map(|topic| Some((topic.id, group.partitions.initialized.get(&topic.id)?.1.clone())));
-    initialized.filter(|(_, partitions)| !partitions.is_empty()).collect()
+    initialized.filter(|(_, partitions)| !partitions.is_empty()).collect_map()
 }
 
 /// Computes the target assignment.
@@ -52,7 +53,7 @@ pub(super) fn assign(group: &ShareGroup, cluster: &ClusterView) -> BTreeMap<Memb
             spread(subscribers.map(|(_, worker)| worker).collect(), &of_topic(topic));
         }
     }
-    group.members().zip(workers).map(|(member, worker)| (member.id.clone(), Arc::new(worker.next))).collect()
+    group.members().zip(workers).map(|(member, worker)| (member.id.clone(), Arc::new(worker.next))).collect_map()
 }
 
 /// Spreads `partitions`, which are sorted, over `workers`, whose shares of them differ by at most one.
@@ -72,7 +73,7 @@ fn spread(workers: Vec<&mut Worker>, partitions: &[Partition]) {
     });
     let mut workers: Vec<_> = with_held.collect();
     // The larger shares go to those that hold enough already, and then to those with the least from other topics.
-    workers.sort_by_key(|(worker, held)| (held.len() <= least, worker.load));
+    workers.order_by_key(|(worker, held)| (held.len() <= least, worker.load));
     let share = |rank: usize| least + usize::from(rank < larger);
     let mut vacancies = vec![sharing; partitions.len()];
     for (rank, (_, held)) in workers.iter_mut().enumerate() {
@@ -81,7 +82,7 @@ fn spread(workers: Vec<&mut Worker>, partitions: &[Partition]) {
         held.iter().for_each(|at| vacancies[*at] -= 1);
     }
     let open = vacancies.into_iter().enumerate().filter(|(_, count)| *count > 0);
-    let mut open: BTreeSet<_> = open.map(|(at, count)| (Reverse(count), at)).collect();
+    let mut open = open.map(|(at, count)| (Reverse(count), at)).collect_set();
     for (rank, (worker, mut held)) in workers.into_iter().enumerate() {
         while held.len() < share(rank) {
             // If only a partition that the worker holds is left, it is shared by one member fewer than the others.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::ApiError;
+use sorting::Collect as _;
 
 use super::{Member, ShareGroup, assignor};
 use crate::consumer::{NamedPartitions, named};
@@ -46,6 +47,6 @@ impl Groups {
     pub(crate) fn share_partitions(&self, state: &State, id: &str) -> Vec<NamedPartitions> {
         let Ok(group) = state.find::<ShareGroup>(id) else { return vec![] };
         let topics = group.partitions.initialized.iter();
-        named(&self.cluster, &topics.map(|(id, (_, partitions))| (*id, partitions.clone())).collect())
+        named(&self.cluster, &topics.map(|(id, (_, partitions))| (*id, partitions.clone())).collect_map())
     }
 }

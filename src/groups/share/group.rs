@@ -4,6 +4,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use model::{Timestamp, TopicName};
+use sorting::Collect as _;
 
 use super::member::Member;
 use super::partitions::StatePartitions;
@@ -102,7 +103,7 @@ impl ModernGroup for ShareGroup {
                 member.rack.clone_from(&value.rack_id);
                 member.client_id.clone_from(&value.client_id);
                 member.client_host.clone_from(&value.client_host);
-                member.topics = Arc::new(value.subscribed_topic_names.iter().cloned().collect());
+                member.topics = Arc::new(value.subscribed_topic_names.iter().cloned().collect_set());
             }),
             Record::ShareGroupMemberMetadata(key, None) => {
                 if let Some(old) = self.membership.remove_member(&key.member_id) {
@@ -116,14 +117,15 @@ impl ModernGroup for ShareGroup {
             Record::ShareGroupTargetAssignmentMember(key, value) => {
                 let topics = value.as_ref().map(|value| value.topic_partitions.iter());
                 let target =
-                    topics.map(|topics| topics.map(|it| records::topic(it.topic_id, &it.partitions)).collect());
+                    topics.map(|topics| topics.map(|it| records::topic(it.topic_id, &it.partitions)).collect_map());
                 self.membership.set_target(&key.member_id, target);
             }
             Record::ShareGroupCurrentMemberAssignment(key, Some(value)) => {
                 self.update_member(&key.member_id, |member| {
                     (member.epoch, member.previous_epoch) = (value.member_epoch, value.previous_member_epoch);
                     let topics = value.assigned_partitions.iter();
-                    member.assigned = Arc::new(topics.map(|it| records::topic(it.topic_id, &it.partitions)).collect());
+                    member.assigned =
+                        Arc::new(topics.map(|it| records::topic(it.topic_id, &it.partitions)).collect_map());
                 })
             }
             Record::ShareGroupCurrentMemberAssignment(key, None) if self.member(&key.member_id).is_some() => {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::{ApiError, ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
+use sorting::Collect as _;
 
 use super::partitions::{StatePartitions, contains};
 use super::state_changes::{Start, StateChange, StateOperation, Waiter};
@@ -212,7 +213,7 @@ fn update_member(draft: &mut Draft, old: &Member, request: ShareGroupHeartbeat) 
         rack: request.rack.or_else(|| old.rack.clone()),
         client_id: request.client_id,
         client_host: request.client_host,
-        topics: request.topics.map_or_else(|| old.topics.clone(), |topics| Arc::new(topics.into_iter().collect())),
+        topics: request.topics.map_or_else(|| old.topics.clone(), |topics| Arc::new(topics.collect_set())),
         ..old.clone()
     };
     if member.topics != old.topics {

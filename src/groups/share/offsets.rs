@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{ApiError, ErrorCode, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
+use sorting::Collect as _;
 
 use super::heartbeat::open_or_create;
 use super::partitions::StatePartitions;
@@ -92,7 +93,7 @@ impl Groups {
             Ok(draft) => draft,
             Err(error) => return out.respond(to, Err(error)),
         };
-        let with_state: BTreeSet<TopicId> = draft.group.partitions.topics().collect();
+        let with_state: BTreeSet<TopicId> = draft.group.partitions.topics().collect_set();
         let result = |name: TopicName| {
             let unknown = ErrorCode::UnknownTopicOrPartition;
             let error = match self.cluster.topic(&name) {
@@ -105,7 +106,7 @@ impl Groups {
             TopicResult { name, id: TopicId::ZERO, error: Some(error) }
         };
         let results: Vec<_> = request.topics.into_iter().map(result).collect();
-        let topics = results.iter().filter(|result| result.error.is_none()).map(|result| result.id).collect();
+        let topics = results.iter().filter(|result| result.error.is_none()).map(|result| result.id).collect_set();
         match self.begin_deleting(draft, topics, out) {
             Some(change) => self.start_state_change(now, change, Waiter::DeleteOffsets(to, results), out),
             None => out.respond(to, Ok(results)),
@@ -124,7 +125,7 @@ impl Groups {
         if let Err(error) = self.check_at_rest(&draft) {
             return out.respond(to, error.code);
         }
-        match self.begin_deleting(draft, group.partitions.topics().collect(), out) {
+        match self.begin_deleting(draft, group.partitions.topics().collect_set(), out) {
             Some(change) => self.start_state_change(now, change, Waiter::DeleteGroup(to), out),
             None => {
                 self.delete_share_group(id, out);

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{PartitionIndex, TopicId, TopicName};
+use sorting::Collect as _;
 
 use super::{ShareGroup, records};
 use crate::modern::ModernGroup;
@@ -28,12 +29,13 @@ pub(super) struct StatePartitions {
 
 impl StatePartitions {
     pub(super) fn of(value: &ShareGroupStatePartitionMetadataValue) -> Self {
-        let topic =
-            |it: &TopicPartitionsInfo| (it.topic_id, (it.topic_name.clone(), it.partitions.iter().copied().collect()));
+        let topic = |it: &TopicPartitionsInfo| {
+            (it.topic_id, (it.topic_name.clone(), it.partitions.iter().copied().collect_set()))
+        };
         Self {
-            initializing: value.initializing_topics.iter().map(topic).collect(),
-            initialized: value.initialized_topics.iter().map(topic).collect(),
-            deleting: value.deleting_topics.iter().map(|it| (it.topic_id, it.topic_name.clone())).collect(),
+            initializing: value.initializing_topics.iter().map(topic).collect_map(),
+            initialized: value.initialized_topics.iter().map(topic).collect_map(),
+            deleting: value.deleting_topics.iter().map(|it| (it.topic_id, it.topic_name.clone())).collect_map(),
         }
     }
 
@@ -108,7 +110,7 @@ pub(super) fn contains(topics: &Topics, topic: TopicId, partition: PartitionInde
 
 /// Removes deleted topics from all share groups. The share coordinators delete the state of such topics on their own.
 pub(crate) fn forget_topics(state: &State, deleted: impl Iterator<Item = TopicId>, out: &mut Decision) {
-    let deleted: BTreeSet<TopicId> = deleted.collect();
+    let deleted: BTreeSet<TopicId> = deleted.collect_set();
     for (id, group) in state.groups.iter().filter_map(|(id, group)| Some((id, ShareGroup::of(group)?))) {
         if group.partitions.topics().any(|topic| deleted.contains(&topic)) {
             let mut partitions = StatePartitions::clone(&group.partitions);

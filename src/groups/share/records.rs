@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::{PartitionIndex, Timestamp, TopicId};
+use sorting::Collect as _;
 
 use super::member::Member;
 use super::partitions::StatePartitions;
@@ -91,5 +92,5 @@ pub(super) fn tombstones(group: &str) -> [Record; 3] {
 
 /// Reads one topic of an assignment.
 pub(super) fn topic(id: TopicId, partitions: &[PartitionIndex]) -> (TopicId, BTreeSet<PartitionIndex>) {
-    (id, partitions.iter().copied().collect())
+    (id, partitions.iter().copied().collect_set())
 }

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use model::{ApiError, ErrorCode, Offset, PartitionIndex, Timestamp, TopicId};
+use sorting::Collect as _;
 
 use super::offsets::{AlterShareGroupOffsets, DeleteShareGroupOffsets, PartitionErrors, TopicResult};
 use super::partitions::StatePartitions;
@@ -163,7 +164,7 @@ impl Groups {
         }
         match waiter {
             Waiter::Nobody => {}
-            Waiter::AlterOffsets(to, rejected) => out.respond(to, Ok(rejected.into_iter().chain(errors).collect())),
+            Waiter::AlterOffsets(to, rejected) => out.respond(to, Ok(rejected.into_iter().chain(errors).collect_map())),
             Waiter::DeleteOffsets(to, mut results) => {
                 for result in results.iter_mut().filter(|result| result.error.is_none()) {
                     result.error = error_of(result.id).map(|error| ApiError::new(error, error.message()));

@@ -13,6 +13,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use model::PartitionIndex;
+use sorting::Order as _;
 
 use self::past::{Past, RESTORE, STATELESS_MOVE};
 use self::shares::{Kind, Wish, divide};
@@ -154,7 +155,7 @@ fn place_standbys<'a>(active: &[Vec<&'a Job>], sizes: &[usize], copies: usize) -
 /// Returns weights in proportion to `sizes`, except that no process's share is more than one of a task's `copies`.
 fn capped(sizes: &[usize], mut copies: usize) -> Vec<usize> {
     let mut sorted = sizes.to_vec();
-    sorted.sort_unstable();
+    sorted.order();
     let mut rest: usize = sizes.iter().sum();
     while let Some(largest) = sorted.pop()
         && largest * copies > rest

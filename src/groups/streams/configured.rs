@@ -4,9 +4,10 @@ mod partition_counts;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use model::{ApiError, TopicName, java_order};
+use sorting::Collect as _;
 
 use self::partition_counts::PartitionCounts;
 use super::assignor::Workload;
@@ -56,7 +57,7 @@ impl Configured {
 
 fn configure(topology: &Topology, cluster: &ClusterView) -> Result<Configured, Failure> {
     let sources = topology.subtopologies.iter().flat_map(|it| &it.sources);
-    let absent: BTreeSet<_> = sources.filter(|topic| cluster.topic(topic).is_none()).collect();
+    let absent = sources.filter(|topic| cluster.topic(topic).is_none()).collect_set();
     if !absent.is_empty() {
         let detail = format!("Source topics {} are missing.", summary(absent.into_iter()));
         return Err(Failure::Topics(StatusCode::MissingSourceTopics.with(detail)));
@@ -76,7 +77,7 @@ fn configure(topology: &Topology, cluster: &ClusterView) -> Result<Configured, F
         return Ok(Configured { problem, missing, ..Configured::default() });
     }
     let workload = |it: &Subtopology| Workload { tasks: counts.tasks(it), is_stateful: !it.changelogs.is_empty() };
-    let workloads = topology.subtopologies.iter().map(|it| (it.id.clone(), workload(it))).collect();
+    let workloads = topology.subtopologies.iter().map(|it| (it.id.clone(), workload(it))).collect_map();
     Ok(Configured { workloads, ..Configured::default() })
 }
 
@@ -87,7 +88,7 @@ fn missing_topics(
     cluster: &ClusterView,
 ) -> Result<Vec<InternalTopic>, Failure> {
     let internal = topology.subtopologies.iter().flat_map(Subtopology::internal_topics);
-    let internal: BTreeMap<_, _> = internal.map(|topic| (&topic.name, topic)).collect();
+    let internal = internal.map(|topic| (&topic.name, topic)).collect_map();
     let mut missing = Vec::new();
     for (name, topic) in &internal {
         let expected = counts.needed(topic);

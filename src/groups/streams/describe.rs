@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::ApiError;
+use sorting::Order as _;
 
 use super::group::StreamsGroup;
 use super::member::Member;
@@ -61,12 +62,12 @@ impl Groups {
     fn described_topology(&self, id: &str, mut topology: Topology) -> Topology {
         let checked = self.streams.get(id).and_then(|it| it.checked.as_ref());
         let is_ready = checked.is_some_and(|it| it.configured.is_ready());
-        topology.subtopologies.sort_by(|a, b| a.id.cmp(&b.id));
+        topology.subtopologies.order_by(|a, b| a.id.cmp(&b.id));
         for subtopology in &mut topology.subtopologies {
-            subtopology.sources.sort();
-            subtopology.repartition_sinks.sort();
+            subtopology.sources.order();
+            subtopology.repartition_sinks.order();
             for topics in [&mut subtopology.repartition_sources, &mut subtopology.changelogs] {
-                topics.sort_by(|a, b| a.name.cmp(&b.name));
+                topics.order_by(|a, b| a.name.cmp(&b.name));
                 for topic in topics.iter_mut().filter(|_| is_ready) {
                     topic.partitions =
                         self.cluster.topic(&topic.name).map_or(topic.partitions, crate::Topic::partitions);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::{ApiError, Timestamp};
+use sorting::Collect as _;
 
 use super::group::StreamsGroup;
 use super::member::Member;
@@ -31,7 +32,7 @@ impl Groups {
         let member = group.named_member(request)?;
         if request.member_epoch == STATIC_LEAVE {
             // Whoever returns starts at epoch 0, and must be able to commit for these tasks.
-            let assigned = Arc::new(member.assigned.keys().map(|task| (task.clone(), 0)).collect());
+            let assigned = Arc::new(member.assigned.keys().map(|task| (task.clone(), 0)).collect_map());
             draft.explain(member.names(), "left temporarily: its tasks stay assigned until its session expires");
             draft.write_assignment(&Member { epoch: STATIC_LEAVE, assigned, revoking: Arc::default(), ..member });
             self.close_draft(draft, out)?;

@@ -5,6 +5,7 @@ mod topology;
 use std::sync::Arc;
 
 use model::Timestamp;
+use sorting::Collect as _;
 
 use super::group::{EpochBasis, StreamsGroup};
 use super::member::{Endpoint, Member, MemberMetadata};
@@ -183,7 +184,7 @@ pub(super) fn read_target(value: &StreamsGroupTargetAssignmentMemberValue) -> Ta
     let lists = Role::ALL.into_iter().zip([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks]);
     lists
         .flat_map(|(role, list)| list.iter().flat_map(move |it| tasks_of(role, &it.subtopology_id, &it.partitions)))
-        .collect()
+        .collect_set()
 }
 
 pub(super) fn read_assignment(member: &mut Member, value: &StreamsGroupCurrentMemberAssignmentValue) {
@@ -216,7 +217,7 @@ impl From<&StreamsGroupMetadataValue> for EpochBasis {
         let configs = value.last_assignment_configs.iter().flatten();
         Self {
             validated_topology_epoch: value.validated_topology_epoch,
-            assignment_configs: configs.map(|it| (it.key.clone(), it.value.clone())).collect(),
+            assignment_configs: configs.map(|it| (it.key.clone(), it.value.clone())).collect_map(),
             description_epochs: (value.stored_description_topology_epoch, value.failed_description_topology_epoch),
         }
     }
@@ -234,7 +235,7 @@ impl From<&StreamsGroupMemberMetadataValue> for MemberMetadata {
             topology_epoch: value.topology_epoch,
             process: value.process_id,
             endpoint: value.user_endpoint.map(|it| Endpoint { host: it.host, port: it.port }),
-            tags: value.client_tags.into_iter().map(|tag| (tag.key, tag.value)).collect(),
+            tags: value.client_tags.into_iter().map(|tag| (tag.key, tag.value)).collect_map(),
         }
     }
 }

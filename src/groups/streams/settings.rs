@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use sorting::Collect as _;
+
 use crate::Groups;
 
 /// The values of `group.streams.*`, or those of a group that overrides some with `streams.*`.
@@ -47,7 +49,7 @@ impl Default for StreamsSettings {
 impl StreamsSettings {
     /// The settings whose change causes a rebalance, as the group's record stores them.
     pub(super) fn assignment_configs(&self) -> BTreeMap<String, String> {
-        let mut configs = BTreeMap::from([("num.standby.replicas".to_owned(), self.standbys.to_string())]);
+        let mut configs = [("num.standby.replicas".to_owned(), self.standbys.to_string())].collect_map();
         if !self.rack_aware_tags.is_empty() {
             configs.insert("rack.aware.assignment.tags".to_owned(), self.rack_aware_tags.join(","));
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::{ApiError, Timestamp};
+use sorting::Collect as _;
 
 use super::StreamsSettings;
 use super::assignor::{Candidate, assign};
@@ -46,7 +47,7 @@ impl Groups {
         let standbys = usize::try_from(self.streams_settings(&draft.id).standbys).unwrap_or(0);
         let targets = assign(&candidates.collect::<Vec<_>>(), &configured.workloads, standbys);
         let targets =
-            draft.group.members().map(|member| member.id.clone()).zip(targets.into_iter().map(Arc::new)).collect();
+            draft.group.members().map(|member| member.id.clone()).zip(targets.into_iter().map(Arc::new)).collect_map();
         draft.write_targets(wall, targets);
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::PartitionIndex;
+use sorting::Order as _;
 
 /// The id of a subtopology, unique within its topology.
 pub type SubtopologyId = Arc<str>;
@@ -61,6 +62,6 @@ pub fn by_subtopology<'a>(
     for (_, id) in tasks.into_iter().filter(|(role, _)| roles.contains(role)) {
         lists.entry(&id.subtopology).or_default().push(id.partition);
     }
-    lists.values_mut().for_each(|partitions| partitions.sort_unstable());
+    lists.values_mut().for_each(|partitions| partitions.order());
     lists
 }

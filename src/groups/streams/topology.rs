@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{ApiError, ErrorCode, TopicName};
+use sorting::Collect as _;
 
 use super::tasks::SubtopologyId;
 
@@ -116,12 +117,15 @@ impl Topology {
 
     /// The topics that must exist before tasks are assigned.
     pub(super) fn required_topics(&self) -> BTreeSet<&TopicName> {
-        self.subtopologies.iter().flat_map(|it| it.inputs().chain(it.changelogs.iter().map(|it| &it.name))).collect()
+        self.subtopologies
+            .iter()
+            .flat_map(|it| it.inputs().chain(it.changelogs.iter().map(|it| &it.name)))
+            .collect_set()
     }
 
     /// The subtopology that reads each topic.
     pub(super) fn readers(&self) -> BTreeMap<TopicName, SubtopologyId> {
-        self.subtopologies.iter().flat_map(|it| it.inputs().map(|topic| (topic.clone(), it.id.clone()))).collect()
+        self.subtopologies.iter().flat_map(|it| it.inputs().map(|topic| (topic.clone(), it.id.clone()))).collect_map()
     }
 
     /// Returns true if the topologies differ at most in the order of their subtopologies.
@@ -130,7 +134,7 @@ impl Topology {
     }
 
     pub(super) fn by_id(&self) -> BTreeMap<&SubtopologyId, &Subtopology> {
-        self.subtopologies.iter().map(|it| (&it.id, it)).collect()
+        self.subtopologies.iter().map(|it| (&it.id, it)).collect_map()
     }
 
     /// Checks the size of the topology and the names of its topics, before the client's rights to them are checked.

@@ -5,6 +5,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use sorting::Order as _;
+
 use super::{Change, record, reserve, with_path};
 use crate::os::{self, Durable};
 use crate::task::may_block;
@@ -195,7 +197,7 @@ fn entries_of(path: &Path) -> io::Result<Vec<DirEntryInfo>> {
             Err(error) => return Err(with_path(&entry_path, error)),
         }
     }
-    entries.sort();
+    entries.order();
     Ok(entries)
 }
 

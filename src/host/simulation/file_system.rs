@@ -6,6 +6,7 @@ use std::path::{Component, Path};
 
 use model::Timestamp;
 use rustix::io::Errno;
+use sorting::Collect as _;
 
 use crate::fs::power::content::{Data, Dice, Node};
 use crate::fs::power::{Entry, Tree};
@@ -143,7 +144,7 @@ impl FileSystem {
 
     /// Returns the inodes of a file or directory and of all that is below it.
     fn below(&self, inode: usize) -> BTreeSet<usize> {
-        self.children(inode).into_iter().flat_map(|(_, child)| self.below(child)).chain([inode]).collect()
+        self.children(inode).into_iter().flat_map(|(_, child)| self.below(child)).chain([inode]).collect_set()
     }
 
     /// Returns the total length of the files at or below a path.
@@ -311,7 +312,7 @@ impl FileSystem {
                 }
             }
         }
-        Image::from_iter(files)
+        files.collect_map()
     }
 
     /// Returns a file system in which all of `image` is synced.

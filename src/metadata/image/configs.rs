@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use sorting::Collect as _;
+
 use super::Image;
 use crate::Map;
 use crate::records::*;
@@ -89,7 +91,7 @@ impl Image {
 
     pub(super) fn replay_client_quota(&mut self, record: &ClientQuotaRecord) {
         let entity: QuotaEntity =
-            record.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone())).collect();
+            record.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone())).collect_map();
         let mut quotas = self.client_quotas.get(&entity).cloned().unwrap_or_default();
         if record.remove {
             quotas.remove_mut(&record.key);

@@ -11,6 +11,7 @@ use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
 use kafka_protocol::protocol::Request;
 use model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use replication::follower::{FetchRequestData, LogView, TopicIdPartition};
+use sorting::Collect as _;
 use storage::log::Log;
 
 use super::Route;
@@ -158,7 +159,7 @@ impl Topics {
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(error.to_string()))?;
         client::error::check(response.error_code, None)?;
-        Ok(self.partitions(response).into_iter().collect())
+        Ok(self.partitions(response).collect_map())
     }
 
     pub fn partitions(&self, response: FetchResponse) -> Vec<(TopicIdPartition, PartitionData)> {

@@ -9,6 +9,7 @@ use model::batch::Batches;
 use model::{LeaderEpoch, Offset};
 use openraft::entry::{FromAppData, RaftEntry, RaftPayload};
 use openraft::{EntryPayload, RaftLogId, StoredMembership};
+use sorting::Collect as _;
 
 use super::batches::{self, Damaged};
 use super::codec::{Malformed, Reader, Writer};
@@ -241,10 +242,10 @@ fn encode_membership(members: &Membership, out: &mut Writer) {
 }
 
 fn decode_membership(from: &mut Reader<'_>) -> Result<Membership, Malformed> {
-    let configs: Vec<BTreeSet<u64>> = from.array(|from| Ok(from.array(Reader::u64)?.into_iter().collect()))?;
-    let learners: BTreeSet<u64> = from.array(Reader::u64)?.into_iter().collect();
+    let configs: Vec<BTreeSet<u64>> = from.array(|from| Ok(from.array(Reader::u64)?.collect_set()))?;
+    let learners: BTreeSet<u64> = from.array(Reader::u64)?.collect_set();
     // Combine voters and learners, because openraft expects the set of all nodes.
-    let nodes: BTreeSet<u64> = configs.iter().flatten().copied().chain(learners).collect();
+    let nodes: BTreeSet<u64> = configs.iter().flatten().copied().chain(learners).collect_set();
     Ok(Membership::new(configs, nodes))
 }
 

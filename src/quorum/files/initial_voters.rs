@@ -1,6 +1,7 @@
 //! The voters with which a directory is formatted (`DynamicVoters`, KIP-853).
 
 use model::{DirectoryId, NodeId};
+use sorting::Order as _;
 
 use super::control::{Endpoint, Voter};
 use super::format::KRAFT_VERSIONS;
@@ -40,7 +41,7 @@ impl InitialVoters {
             }
             voters.push(voter);
         }
-        voters.sort_by_key(|voter| voter.id);
+        voters.order_by_key(|voter| voter.id);
         Ok(Self::Listed(voters))
     }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use model::batch::{Batch, BatchError};
 use model::{LeaderEpoch, Offset, Timestamp};
+use sorting::Order as _;
 
 use super::batches::{self, Damaged, Entry};
 use super::control::{Control, Voter};
@@ -86,7 +87,7 @@ pub(crate) fn list(dir: &Path) -> io::Result<Vec<SnapshotId>> {
             None => {}
         }
     }
-    found.sort_unstable();
+    found.order();
     Ok(found)
 }
 

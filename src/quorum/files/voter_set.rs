@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use model::{DirectoryId, NodeId};
+use sorting::Collect as _;
 
 use super::control::Voter;
 use crate::voter::raft::{node_id, raft_id};
@@ -93,6 +94,6 @@ impl VoterSet {
 
 /// Returns the membership that a VotersRecord stands for.
 pub(crate) fn membership(voters: &[Voter]) -> Membership {
-    let nodes: BTreeMap<u64, Node> = voters.iter().map(|voter| (raft_id(voter.id), Some(voter.clone()))).collect();
+    let nodes: BTreeMap<u64, Node> = voters.iter().map(|voter| (raft_id(voter.id), Some(voter.clone()))).collect_map();
     nodes.into()
 }

@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use metadata::Partition;
 use metadata::records::PartitionRecord;
 use model::{LogSummary, NodeId};
+use sorting::Order as _;
 
 use super::archive::{SalvagedLog, SalvagedNode};
 
@@ -54,7 +55,7 @@ pub(super) fn reset(
     let lost = Vec::from_iter(in_sync.iter().copied().filter(|id| nodes.iter().all(|node| node.id != *id)));
     // Of a broker's logs the longer one counts, and of equal logs that of the preferred replica.
     let place = |broker: &NodeId| partition.replicas.iter().position(|id| id == broker).unwrap_or(usize::MAX);
-    logs.sort_by_key(|(broker, log)| (place(broker), *broker, Reverse(log.end)));
+    logs.order_by_key(|(broker, log)| (place(broker), *broker, Reverse(log.end)));
     logs.dedup_by_key(|(broker, _)| *broker);
     let has_witness =
         logs.iter().any(|(broker, log)| in_sync.contains(broker) || log.leader_epoch > partition.leader_epoch);

@@ -2,12 +2,12 @@
 //!
 //! Running clients, the tier and lost nodes remember numbers that no salvaged file has, so each one gets a margin.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use metadata::Image;
 use model::{ClusterId, NodeId, Offset, ProducerId, Timestamp};
+use sorting::{Collect as _, Order as _};
 
 use super::archive::{Archive, SalvagedLog, SalvagedNode};
 use super::copy::MetadataCopy;
@@ -56,7 +56,7 @@ pub fn rebuild(files: &[(String, Archive)], choices: &Choices, now: Timestamp) -
             nodes.push(node.clone());
         }
     }
-    nodes.sort_by_key(|node| node.id);
+    nodes.order_by_key(|node| node.id);
     let (name, chosen) = choose(&copies, choices, now)?;
     require_all_nodes(&chosen.applied, &nodes, choices)?;
     notes.push(format!("using {name}; later changes to configurations, ACLs, users and quotas are lost"));
@@ -114,7 +114,7 @@ fn choose<'a>(copies: &'a [Named<'a>], choices: &Choices, now: Timestamp) -> any
 
 /// Fails if a node was forgotten: it may have a newer copy, or the most complete replicas.
 fn require_all_nodes(copy: &AppliedImage, nodes: &[SalvagedNode], choices: &Choices) -> anyhow::Result<()> {
-    let mut missing = BTreeSet::from_iter(copy.image.brokers.keys().chain(copy.image.controllers.keys()).copied());
+    let mut missing = copy.image.brokers.keys().chain(copy.image.controllers.keys()).copied().collect_set();
     missing.extend(copy.replay.kraft_state.dynamic_voters().unwrap_or_default().iter().map(|voter| voter.id));
     missing.retain(|id| !choices.lost.contains(id) && nodes.iter().all(|node| node.id != *id));
     let ids = joined(missing.iter().copied());

@@ -1,11 +1,12 @@
 //! Makes the topics of a copy agree with the salvaged logs, which may be newer.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
 use metadata::records::{PartitionRecord, RemoveTopicRecord, TopicRecord};
 use metadata::{ConfigResource, Image, Map, MetadataVersion, Partition, Topic};
 use model::{InternalTopic, PartitionIndex, TopicId, TopicName};
+use sorting::Collect as _;
 
 use super::archive::{SalvagedLog, SalvagedNode};
 use super::partitions::{self, Replica};
@@ -97,7 +98,7 @@ fn choose_id(
         rivals.extend(by_id);
     }
     let describe = |(id, logs): &(&TopicId, &Logs<'_>)| {
-        let brokers = joined(BTreeSet::from_iter(logs.values().flatten().map(|(broker, _)| *broker)));
+        let brokers = joined(logs.values().flatten().map(|(broker, _)| *broker).collect_set());
         format!("{id} on the brokers {brokers}{}", if Some(**id) == current { ", which the copy has" } else { "" })
     };
     ensure!(

@@ -9,6 +9,7 @@ use host::clock::{self, Instant};
 use host::sync::Mutex;
 use host::troubles::Trouble;
 use model::{Offset, Timestamp};
+use sorting::Order as _;
 
 use super::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine, Occasion};
 use crate::files::disk;
@@ -80,7 +81,7 @@ impl Snapshots {
     pub(crate) fn add(&mut self, id: SnapshotId) {
         if !self.has(id) {
             self.ids.push(id);
-            self.ids.sort_unstable();
+            self.ids.order();
         }
     }
 

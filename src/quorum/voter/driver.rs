@@ -18,6 +18,7 @@ use host::sync::Mutex;
 use host::task;
 use model::NodeId;
 use openraft::ServerState;
+use sorting::Order as _;
 use telemetry::Histogram;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -380,7 +381,7 @@ impl Driver {
         let last_replicated = |node: ReplicaKey| self.peers.follower(node).and_then(|contact| contact.matched);
         // Among followers with equal logs, prefer the one that responded last: the others may be dead.
         let mut candidates: Vec<ReplicaKey> = self.peers.others().collect();
-        candidates.sort_by_cached_key(|node| self.peers.follower(*node).map(|state| (state.matched, state.at)));
+        candidates.order_by_cached_key(|node| self.peers.follower(*node).map(|state| (state.matched, state.at)));
         let Some(mut successor) = candidates.pop() else { return };
         let term = self.raft.server_metrics().borrow().vote.leader_id.term;
         let caught_up = async {

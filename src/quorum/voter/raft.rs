@@ -24,6 +24,7 @@ mod tests;
 mod transfer;
 
 use model::{LeaderEpoch, NodeId};
+use sorting::Collect as _;
 
 pub(crate) use election_timer::ElectionTimer;
 pub(crate) use feeds::Feeds;
@@ -77,7 +78,7 @@ pub(crate) fn node_id(id: u64) -> NodeId {
 
 /// Returns the membership of a static quorum, which applies until an entry has a VotersRecord.
 pub(crate) fn members(voters: &[NodeId]) -> Members {
-    let ids = voters.iter().map(|node| raft_id(*node)).collect();
+    let ids = voters.iter().map(|node| raft_id(*node)).collect_set();
     Members::new(None, Membership::new(if voters.is_empty() { vec![] } else { vec![ids] }, ()))
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use host::sync::Mutex;
 use host::task::compiled_once;
 use host::{clock, task};
+use sorting::Order as _;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::change::{self, ChangeRequest, VoterChange, VoterChangeError};
@@ -110,7 +111,7 @@ impl Reconfiguration {
                 voter.id
             )));
         }
-        voters.sort_by_key(|voter| voter.id);
+        voters.order_by_key(|voter| voter.id);
         if validate_only { Ok(()) } else { self.submit(VoterChange::Upgrade(voters)).await }
     }
 

@@ -10,6 +10,7 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::{Attribute, Attributes, BackoffConfig, ClientConfigKey, ObjectStore, RetryConfig};
+use sorting::Collect as _;
 
 use super::s3::{CredentialsFile, UnfinishedUploads};
 use super::transport::Transport;
@@ -82,7 +83,7 @@ impl<K: FromStr + AsRef<str>> Options<K> {
 fn environment() -> BTreeMap<String, String> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect()
+        .collect_map()
 }
 
 impl BucketStore {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use host::clock::now;
+use sorting::Order as _;
 use storage::dirs::LogDir;
 use storage::log::{CleanError, Log, SetAside};
 use tracing::{debug, info};
@@ -59,7 +60,7 @@ impl Healing {
                 files.push(Kept { file, log: log.clone(), is_needed: log.has_damage() });
             }
         }
-        files.sort_by_key(|kept| (kept.is_needed, kept.file.since));
+        files.order_by_key(|kept| (kept.is_needed, kept.file.since));
         files
     }
 }

@@ -1,9 +1,9 @@
 //! What other brokers, the controller and the tools learn of the replicas here.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
 use model::{NodeId, Offset};
+use sorting::Collect as _;
 use storage::log::Search;
 use wire::own_fields::{LogExtent, MissingOffsets, PartitionId, ReplicaQuery, ReplicaReport, ReplicaReports};
 
@@ -16,7 +16,7 @@ const MAX_HOLES: usize = 1_000;
 impl Healing {
     /// Answers a query, without waiting for a disk.
     pub fn reports(&self, query: &ReplicaQuery) -> ReplicaReports {
-        let asked = BTreeSet::from_iter(query.partitions.iter().map(PartitionId::key));
+        let asked = query.partitions.iter().map(PartitionId::key).collect_set();
         let mut partitions =
             Vec::from_iter(asked.iter().filter_map(|(topic, index)| self.partitions.get(*topic, *index)));
         if asked.is_empty() {

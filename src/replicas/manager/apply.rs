@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use metadata::{ConfigResource, Delta, Image, ResourceType, Topic};
 use model::{TopicId, TopicName, TopicPartition};
+use sorting::Collect as _;
 
 use super::ReplicaManager;
 use crate::metadata_cache::Published;
@@ -44,11 +45,11 @@ impl ReplicaManager {
             }
         }
         self.logs.set_in_sync_elsewhere(in_sync_elsewhere);
-        self.logs.set_topic_ids(image.topics().map(|topic| (topic.name.clone(), topic.id)).collect());
+        self.logs.set_topic_ids(image.topics().map(|topic| (topic.name.clone(), topic.id)).collect_map());
         self.logs.load(config_of, is_stray, assigned_dir, host::clock::now())?;
         self.brokers.update(image);
-        let all = image.topics().map(|topic| (topic.id, topic.partitions.keys().copied().collect()));
-        self.fetchers.add_partitions(&self.apply_topics(image, all.collect(), &BTreeSet::new()));
+        let all = image.topics().map(|topic| (topic.id, topic.partitions.keys().copied().collect_set()));
+        self.fetchers.add_partitions(&self.apply_topics(image, all.collect_map(), &BTreeSet::new()));
         Ok(())
     }
 

@@ -1,5 +1,7 @@
 //! Prints an Avro schema (`Schema.toString`). A named type is defined where it is first used.
 
+use sorting::Order as _;
+
 use super::{Body, Definition, Field, Properties, Schema, Type};
 use crate::json::{Json, Writer};
 use crate::limits::{check_size, deeper};
@@ -144,7 +146,7 @@ impl Printer<'_> {
     fn properties(&mut self, properties: &Properties) {
         let mut properties: Vec<_> = properties.iter().collect();
         if self.style.sorts() {
-            properties.sort_by(|(a, _), (b, _)| a.encode_utf16().cmp(b.encode_utf16()));
+            properties.order_by(|(a, _), (b, _)| a.encode_utf16().cmp(b.encode_utf16()));
         }
         for (key, value) in properties {
             self.member(key, value);
@@ -157,7 +159,7 @@ impl Printer<'_> {
             return;
         }
         if self.style.sorts() {
-            aliases.sort_unstable();
+            aliases.order();
         }
         self.out.key("aliases").begin("[");
         aliases.iter().for_each(|(_, spelling)| self.out.string(spelling));

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ptr;
 
+use sorting::Collect as _;
+
 use super::references::References;
 use super::scalars::{Number, Size, Text, canonical};
 use super::{ANYTHING, Array, Id, Node, Object, Schema};
@@ -125,10 +127,10 @@ impl<'a> Compiler<'a> {
         }
         match keyword(json, "type", |names| names.as_str().map(|name| vec![name]).or(names.as_strings()))? {
             Some(names) => {
-                let choices = self.types(json, names.into_iter().collect())?;
+                let choices = self.types(json, names.collect_set())?;
                 parts.push(self.combine(choices, Node::AnyOf));
             }
-            None => parts.extend(self.types(json, members.keys().filter_map(|key| implied_type(key)).collect())?),
+            None => parts.extend(self.types(json, members.keys().filter_map(|key| implied_type(key)).collect_set())?),
         }
         if let Some(values) = keyword(json, "enum", Json::as_array)? {
             parts.push(Node::Enum(values.iter().map(|value| canonical(value, self.budget)).collect::<Result<_>>()?));

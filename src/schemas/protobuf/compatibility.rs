@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use sorting::Collect as _;
+
 use super::tree::{Field, Kind, Label, Message, Scope, Type};
 use super::{Index, Schema};
 use crate::Result;
@@ -38,7 +40,7 @@ struct Comparison<'a> {
 }
 
 fn by_number<'a>(fields: impl IntoIterator<Item = &'a Field>) -> BTreeMap<i32, &'a Field> {
-    fields.into_iter().map(|field| (field.number, field)).collect()
+    fields.into_iter().map(|field| (field.number, field)).collect_map()
 }
 
 impl<'a> Comparison<'a> {
@@ -56,7 +58,7 @@ impl<'a> Comparison<'a> {
 
     fn scopes(&mut self, reader: &'a Scope, writer: &'a Scope) -> Problems {
         let by_name = |scope: &'a Scope| -> BTreeMap<_, _> {
-            scope.messages.iter().map(|message| (message.scope.full_name.as_str(), message)).collect()
+            scope.messages.iter().map(|message| (message.scope.full_name.as_str(), message)).collect_map()
         };
         let (mut problems, messages) = (Problems::default(), by_name(reader));
         for (name, written) in by_name(writer) {
@@ -93,7 +95,7 @@ impl<'a> Comparison<'a> {
 
     fn oneofs(&mut self, reader: &'a Message, writer: &'a Message) -> Result<Problems> {
         let by_name = |message: &'a Message| -> BTreeMap<_, _> {
-            message.oneofs.iter().map(|oneof| (&oneof.name, by_number(&oneof.fields))).collect()
+            message.oneofs.iter().map(|oneof| (&oneof.name, by_number(&oneof.fields))).collect_map()
         };
         let (mut problems, mut written_oneofs, plain) =
             (Problems::default(), by_name(writer), by_number(&writer.fields));

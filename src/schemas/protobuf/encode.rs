@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use sorting::Collect as _;
+
 use super::Index;
 use super::lexer::{escape, integer};
 use super::options::Options;
@@ -89,7 +91,7 @@ impl Encoder<'_> {
     /// A map brings a message for its entries, and an optional field of proto3 a oneof of its own.
     fn plain_fields(&self, out: &mut Builder, message: &Message) -> Result<()> {
         let oneofs = message.oneofs.iter().map(|oneof| oneof.name.clone());
-        let mut names: BTreeSet<_> = message.all_fields().map(|field| field.name.clone()).chain(oneofs).collect();
+        let mut names = message.all_fields().map(|field| field.name.clone()).chain(oneofs).collect_set();
         let mut next_oneof = message.oneofs.len() as i32;
         for field in &message.fields {
             let mut encoded = self.field(field, field.label, &message.scope.full_name)?;

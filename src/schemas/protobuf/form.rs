@@ -4,6 +4,7 @@
 //! The order of messages and fields and the spelling of types stay, because they tell versions apart.
 
 use indexmap::IndexMap;
+use sorting::Order as _;
 
 use super::lexer::integer;
 use super::tree::{Enum, Field, File, Message, Scope, Setting, Value};
@@ -23,7 +24,7 @@ pub fn print(mut file: File, kept: Options) -> Result<String> {
     if !tidier.is_proto3 {
         file.syntax = None;
     }
-    file.imports.sort();
+    file.imports.order();
     file.imports.dedup();
     tidier.options(&mut file.options);
     tidier.scope(&mut file.scope);
@@ -50,9 +51,9 @@ impl Tidier {
         for enumeration in &mut scope.enums {
             self.enumeration(enumeration);
         }
-        scope.enums.sort_by(|one, other| one.name.cmp(&other.name));
+        scope.enums.order_by(|one, other| one.name.cmp(&other.name));
         normalize::extends(&mut scope.extends);
-        scope.extends.sort_by(|one, other| one.message.full_name.cmp(&other.message.full_name));
+        scope.extends.order_by(|one, other| one.message.full_name.cmp(&other.message.full_name));
         for extend in &mut scope.extends {
             self.fields(&mut extend.fields);
         }
@@ -62,13 +63,13 @@ impl Tidier {
         normalize::reserved(&mut message.reserved);
         self.options(&mut message.options);
         self.fields(&mut message.fields);
-        message.oneofs.sort_by(|one, other| one.name.cmp(&other.name));
+        message.oneofs.order_by(|one, other| one.name.cmp(&other.name));
         for oneof in &mut message.oneofs {
             self.options(&mut oneof.options);
             self.fields(&mut oneof.fields);
         }
         message.extensions = vec![message.extensions.concat()];
-        message.extensions[0].sort_unstable();
+        message.extensions[0].order();
         self.scope(&mut message.scope);
     }
 
@@ -80,7 +81,7 @@ impl Tidier {
         }
         // In proto2, the first value is the default.
         if let Some(values) = enumeration.values.get_mut(usize::from(!self.is_proto3)..) {
-            values.sort_by(|one, other| (one.number, &one.name).cmp(&(other.number, &other.name)));
+            values.order_by(|one, other| (one.number, &one.name).cmp(&(other.number, &other.name)));
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use prost_reflect::prost::encoding::WireType;
+use sorting::Order as _;
 
 use super::tree::{self, Label, Value};
 
@@ -122,7 +123,7 @@ impl Message {
 
     /// Sets the fields, which come with their JSON names.
     fn set_fields(&mut self, mut fields: Vec<(Field, String)>) {
-        fields.sort_by_key(|(field, _)| field.number);
+        fields.order_by_key(|(field, _)| field.number);
         for (index, (field, json_name)) in fields.into_iter().enumerate() {
             self.by_name.entry(json_name).or_insert(index);
             self.by_name.insert(field.name.clone(), index);

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use sorting::Collect as _;
+
 use super::tree::{File, Kind, Label, Message, Type};
 
 /// How often each type is named.
@@ -27,7 +29,7 @@ pub fn restored(file: &File, entries: Entries) -> File {
 
 fn restore(message: &mut Message, uses: &Uses, entries: Entries) {
     let lists = message.fields.iter_mut().filter(|field| field.label == Some(Label::Repeated) && field.group.is_none());
-    let mut lists: BTreeMap<_, _> = lists.map(|field| (field.of.full_name.clone(), field)).collect();
+    let mut lists = lists.map(|field| (field.of.full_name.clone(), field)).collect_map();
     message.scope.messages.iter_mut().for_each(|inner| restore(inner, uses, entries));
     for inner in message.scope.messages.iter_mut().rev().filter(|inner| !inner.is_implied) {
         if let Some((key @ Type { kind: Kind::Scalar(_), .. }, value)) = inner.as_map_entry()

@@ -2,10 +2,12 @@
 
 use std::mem::take;
 
+use sorting::Order as _;
+
 use super::tree::{Extend, Field, File, Message, Reserved, Scope, Setting, Type, Value};
 
 pub fn file(mut file: File) -> File {
-    file.imports.sort();
+    file.imports.order();
     file.imports.dedup();
     options(&mut file.options);
     scope(&mut file.scope);
@@ -30,7 +32,7 @@ fn scope(scope: &mut Scope) {
         reserved(&mut enumeration.reserved);
         options(&mut enumeration.options);
         // In proto3 the first value must be zero, so negative ones come last.
-        enumeration.values.sort_by_key(|value| value.number.cast_unsigned());
+        enumeration.values.order_by_key(|value| value.number.cast_unsigned());
         enumeration.values.iter_mut().for_each(|value| options(&mut value.options));
     }
     extends(&mut scope.extends);
@@ -58,14 +60,14 @@ fn message(message: &mut Message) {
         options(&mut oneof.options);
         fields(&mut oneof.fields);
     }
-    message.oneofs.sort_by_key(|oneof| oneof.fields.first().map(|field| field.number));
+    message.oneofs.order_by_key(|oneof| oneof.fields.first().map(|field| field.number));
     message.extensions = message.extensions.iter().flatten().map(|range| vec![*range]).collect();
-    message.extensions.sort();
+    message.extensions.order();
     scope(&mut message.scope);
 }
 
 fn fields(fields: &mut [Field]) {
-    fields.sort_by_key(|field| field.number);
+    fields.order_by_key(|field| field.number);
     for field in fields {
         qualify(&mut field.of);
         options(&mut field.options);
@@ -79,11 +81,11 @@ pub fn reserved(statements: &mut Vec<Reserved>) {
             Reserved::Names(all) => statements.extend(all.into_iter().map(|name| Reserved::Names(vec![name]))),
         }
     }
-    statements.sort();
+    statements.order();
 }
 
 pub fn options(options: &mut [Setting]) {
-    options.sort_by_cached_key(|option| option.path.join(".").replace(['(', ')'], ""));
+    options.order_by_cached_key(|option| option.path.join(".").replace(['(', ')'], ""));
     options.iter_mut().for_each(|option| sort_members(&mut option.value));
 }
 

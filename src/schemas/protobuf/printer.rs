@@ -1,5 +1,7 @@
 //! Prints a `.proto` file in the registry's layout.
 
+use sorting::Order as _;
+
 use super::lexer::escape;
 use super::tree::{Enum, Field, File, MAX_FIELD_NUMBER, Message, Range, Reserved, Scope, Service, Setting, Value};
 use crate::limits::check_size;
@@ -144,7 +146,7 @@ impl Printer {
             self.put(&["]"]);
         } else if !options.is_empty() {
             let mut sorted: Vec<_> = options.iter().collect();
-            sorted.sort_by_key(|option| (option.path == ["json_name"], option.path == ["default"]));
+            sorted.order_by_key(|option| (option.path == ["json_name"], option.path == ["default"]));
             self.open(&[" [\n"]);
             for (index, option) in sorted.into_iter().enumerate() {
                 self.setting(option);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use host::fs::DirEntryInfo;
 use model::{Offset, Timestamp};
+use sorting::Collect as _;
 
 use super::error::{is_corruption, unless_corrupt};
 use super::files::{self, INDEX, LOG, PartitionDir, TIME_INDEX, TXN_INDEX};
@@ -38,7 +39,7 @@ pub(super) fn find(
     now: Timestamp,
 ) -> io::Result<(Vec<Candidate>, BTreeSet<Offset>)> {
     let sizes: BTreeMap<(Offset, &str), u64> =
-        found.iter().filter_map(|entry| Some((files::parse(&entry.name)?, entry.len))).collect();
+        found.iter().filter_map(|entry| Some((files::parse(&entry.name)?, entry.len))).collect_map();
     let mut bases = Vec::new();
     for &(base, suffix) in sizes.keys() {
         if suffix == LOG {

@@ -9,6 +9,7 @@ use model::{Offset, Timestamp};
 use replication::epochs::EpochCache;
 use replication::head::Head;
 use replication::producers::Producers;
+use sorting::Collect as _;
 
 use super::candidates::{self, Candidate, Unsound};
 use super::damage::Damage;
@@ -389,8 +390,8 @@ impl<'a> LogLoader<'a> {
 
     /// Returns the producer state at the log end offset (`UnifiedLog.rebuildProducerState`).
     fn producers_at(&mut self, segments: &[Arc<Segment>], start: Offset, end: Offset) -> io::Result<Producers> {
-        let bases: BTreeSet<Offset> = segments.iter().map(|segment| segment.base).collect();
-        let newest: BTreeSet<Offset> = bases.iter().rev().take(2).copied().collect();
+        let bases: BTreeSet<Offset> = segments.iter().map(|segment| segment.base).collect_set();
+        let newest: BTreeSet<Offset> = bases.iter().rev().take(2).copied().collect_set();
         self.snapshots.remove_strays(self.partition_dir, &bases)?;
         self.snapshots.remove(self.partition_dir, |offset| offset > end || offset < start)?;
         let mut producers = match self.producers.take() {

@@ -8,6 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use model::{Offset, Timestamp};
+use sorting::Collect as _;
 
 use super::files::{self, PartitionDir};
 use super::offset_index::OffsetEntry;
@@ -41,7 +42,7 @@ impl SegmentList {
     /// Returns the list of a log that is open.
     pub(super) fn of_open(segments: &[Arc<Segment>]) -> Self {
         let with_aborted = segments.iter().filter(|segment| segment.has_aborted());
-        Self { with_aborted: with_aborted.map(|segment| segment.base).collect(), ..Self::default() }
+        Self { with_aborted: with_aborted.map(|segment| segment.base).collect_set(), ..Self::default() }
     }
 
     /// Returns the list of a log that is being closed.

@@ -7,6 +7,7 @@ use std::ops::Bound::{Excluded, Included};
 use host::fs::File;
 use model::{Offset, Timestamp};
 use replication::producers::Producers;
+use sorting::Collect as _;
 
 use super::files::{self, DeletedFiles, PartitionDir, SNAPSHOT};
 
@@ -16,7 +17,7 @@ pub(super) struct Snapshots(BTreeSet<Offset>);
 
 impl Snapshots {
     pub(super) fn new(offsets: impl IntoIterator<Item = Offset>) -> Self {
-        Self(offsets.into_iter().collect())
+        Self(offsets.collect_set())
     }
 
     pub(super) fn latest(&self) -> Option<Offset> {
@@ -92,7 +93,7 @@ impl Snapshots {
     /// Removes stray snapshots, which match no segment's base offset. Keeps the newest stray if it is above the last
     /// segment's base offset, because a clean shutdown writes such a snapshot (`removeStraySnapshots`).
     pub(super) fn remove_strays(&mut self, partition_dir: &PartitionDir, bases: &BTreeSet<Offset>) -> io::Result<()> {
-        let stray: BTreeSet<Offset> = self.0.difference(bases).copied().collect();
+        let stray: BTreeSet<Offset> = self.0.difference(bases).copied().collect_set();
         let kept = stray.last().copied().filter(|newest| bases.last().is_none_or(|base| newest > base));
         self.remove(partition_dir, |offset| stray.contains(&offset) && Some(offset) != kept)
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use model::{DirectoryId, TopicPartition};
+use sorting::Order as _;
 
 use super::{Hosted, LogManager};
 use crate::dirs::LogDir;
@@ -59,7 +60,7 @@ impl LogManager {
                 LogInfo { id: id.clone(), size: hosted.log.size(), offset_lag: lag, is_future: true }
             });
             let mut here: Vec<LogInfo> = current.chain(future).collect();
-            here.sort_by(|one, other| one.id.cmp(&other.id));
+            here.order_by(|one, other| one.id.cmp(&other.id));
             DirInfo {
                 path: dir.path().to_owned(),
                 id: dir.id(),

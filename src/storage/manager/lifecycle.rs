@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::{BrokerEpoch, TopicPartition};
+use sorting::Collect as _;
 
 use super::{CreateError, Directory, Hosted, LogManager, Unopened, names};
 use crate::checkpoints::{self, CheckpointError, Offsets};
@@ -111,7 +112,7 @@ impl LogManager {
         let offsets = |on_disk: &Offsets| -> Offsets {
             // Keep the existing entries of logs that could not be opened: they are needed once those logs are repaired.
             let mut offsets: Offsets =
-                self.unopened.lock().keys().filter_map(|at| Some((at.clone(), *on_disk.get(at)?))).collect();
+                self.unopened.lock().keys().filter_map(|at| Some((at.clone(), *on_disk.get(at)?))).collect_map();
             let (logs, future_logs) = (self.logs.read(), self.future_logs.read());
             let here = logs.iter().chain(&*future_logs).filter(|(_, hosted)| Arc::ptr_eq(&hosted.dir, dir));
             offsets.extend(here.filter_map(|(at, hosted)| Some((at.clone(), hosted.log.checkpoint_entry(name)?))));

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use host::troubles::Trouble;
 use model::{CLUSTER_METADATA, DirectoryId, Offset, Timestamp, TopicId, TopicName, TopicPartition};
+use sorting::Collect as _;
 
 use super::names::{self, DirKind};
 use super::space::AwaitedRecovery;
@@ -324,7 +325,7 @@ impl CheckpointOffsets {
 
 /// Returns the logs that have no directory although a checkpoint shows records, with the offset in that checkpoint.
 fn missing_logs(checkpoints: &[CheckpointOffsets], jobs: &[Job<'_>]) -> Vec<(TopicPartition, Offset)> {
-    let found = BTreeSet::from_iter(jobs.iter().map(|job| &job.at));
+    let found = jobs.iter().map(|job| &job.at).collect_set();
     let mut missing = Vec::new();
     for of_dir in checkpoints {
         for (at, offset) in of_dir.high_watermark.iter().chain(&of_dir.recovery) {

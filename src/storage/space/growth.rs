@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{InternalTopic, TopicName};
+use sorting::Order as _;
 
 /// A topic with a smaller share of the growth is never singled out.
 const MIN_SHARE: f64 = 0.1;
@@ -70,7 +71,7 @@ impl Growth {
         for topic in self.topics.values().filter(|topic| topic.share > MIN_LISTED_SHARE * all) {
             leading.push(GrowingTopic { share: topic.share / all, ..topic.clone() });
         }
-        leading.sort_by(|one, other| other.share.total_cmp(&one.share));
+        leading.order_by(|one, other| other.share.total_cmp(&one.share));
         leading.truncate(LISTED);
         leading
     }

@@ -1,6 +1,7 @@
 //! The options of `ottla acl`, modelled on Kafka's `AclCommand`.
 
 use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, CLUSTER, PatternType, ResourceType, WILDCARD};
+use sorting::Order as _;
 
 /// The options that name resources.
 #[derive(Debug, Default, clap::Args)]
@@ -149,7 +150,7 @@ impl AddArgs {
                 _ => &[],
             });
         }
-        operations.sort_unstable();
+        operations.order();
         operations.dedup();
         Ok(operations)
     }

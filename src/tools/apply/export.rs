@@ -8,6 +8,7 @@ use model::acl::{Acl, AclOperation, AclPermissionType, PatternType, ResourceType
 use model::{ErrorCode, InternalTopic};
 use serde::Serialize;
 use serde_json::Value;
+use sorting::Order as _;
 
 use super::rules::{self, ExportedRule};
 use super::{current, keys, yaml};
@@ -253,7 +254,7 @@ async fn acls(cluster: &mut Cluster) -> Result<Vec<ExportedAcls>, ToolError> {
         }
         entries.push(entry);
     }
-    entries.sort_by(|a, b| a.principal.cmp(&b.principal));
+    entries.order_by(|a, b| a.principal.cmp(&b.principal));
     Ok(entries)
 }
 
@@ -278,7 +279,7 @@ async fn quotas(cluster: &mut Cluster) -> Result<Vec<ExportedQuotas>, ToolError>
 /// Returns the lines of an object in YAML, without its empty lists and mappings.
 fn block(object: &Value) -> Vec<String> {
     let mut fields = Vec::from_iter(object.as_object().into_iter().flatten());
-    fields.sort_by_key(|(key, _)| match key.as_str() {
+    fields.order_by_key(|(key, _)| match key.as_str() {
         "cluster_id" | "name" => -1,
         "topics" | "principal" | "user" | "user_defaults" => 0,
         "acls" | "quotas" | "rules" | "pattern" | "host" => 2,

@@ -8,6 +8,7 @@ use std::str::FromStr;
 
 use config::topic_rule::{RULE_PREFIX, TopicRule};
 use model::acl::{Acl, AclPermissionType, CLUSTER, PatternType, ResourceType, WILDCARD};
+use sorting::Collect as _;
 
 use super::yaml::{self, Invalid, Node};
 use super::{keys, rules};
@@ -230,7 +231,7 @@ impl File {
         };
         let permissions = [("allow", AclPermissionType::Allow), ("deny", AclPermissionType::Deny)];
         let (permission_type, operations) = one_of(entry, &permissions)?;
-        let names = BTreeSet::from_iter(operations.texts()?);
+        let names = operations.texts()?.collect_set();
         if names.is_empty() {
             return operations.invalid("the list has no operations");
         }

@@ -6,6 +6,7 @@ use client::cluster::Cluster;
 use metadata::MetadataVersion;
 use model::Subnet;
 use model::acl::{Acl, AclOperation, AclPermissionType};
+use sorting::{Collect as _, Order as _};
 
 use super::current::{self, OwnConfigs};
 use super::file::{Declared, File, Place};
@@ -29,7 +30,7 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
     steps.extend(acls(cluster, file, prune).await?);
     steps.extend(rules::plan(cluster, file, prune).await?);
     let early = before_defaults(file, &steps)?;
-    steps.sort_by_key(|(step, _)| match step {
+    steps.order_by_key(|(step, _)| match step {
         Step::Configure(resource, _) if early.contains(resource) => -1,
         // New topics are validated against the defaults.
         Step::Configure(resource, _) if resource.kind == ResourceType::Broker => 0,
@@ -180,12 +181,12 @@ async fn quotas(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<Vec
     }
     let mut steps = Vec::new();
     let none = BTreeMap::new();
-    for entity in BTreeSet::from_iter(file.quotas.keys().chain(present.keys())) {
+    for entity in file.quotas.keys().chain(present.keys()).collect_set() {
         let declared = file.quotas.get(entity);
         let wanted = declared.map_or(&none, |(_, limits)| limits);
         let limits = present.get(entity).unwrap_or(&none);
         let mut changes = Vec::new();
-        for key in BTreeSet::from_iter(wanted.keys().chain(limits.keys())) {
+        for key in wanted.keys().chain(limits.keys()).collect_set() {
             let change = Difference { key: key.clone(), old: limits.get(key).copied(), new: wanted.get(key).copied() };
             if change.old != change.new && (change.new.is_some() || prune.covers_quota(entity)) {
                 changes.push(change);
@@ -207,7 +208,7 @@ async fn acls(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<Vec<P
     if file.acls.is_empty() && !prune.has(Kind::Acls) {
         return Ok(Vec::new());
     }
-    let mut others = BTreeSet::from_iter(acl::all(cluster).await.map_err(|error| error.context("the ACLs"))?);
+    let mut others = acl::all(cluster).await.map_err(|error| error.context("the ACLs"))?.collect_set();
     let mut steps = Vec::new();
     for (acl, place) in &file.acls {
         if !others.remove(acl) {

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use client::cluster::Cluster;
 use config::topic_rule::{TopicRule, check_rule_name};
 use serde::Serialize;
+use sorting::Collect as _;
 
 use super::file::File;
 use super::plan::{Planned, refuse_to_delete_all};
@@ -112,7 +113,7 @@ pub async fn export(cluster: &mut Cluster) -> Result<Vec<ExportedRule>, ToolErro
         };
         let TopicRule { topics, except, is_protected: protected, min_replicas, min_isr, max_partitions, configs } =
             rule;
-        let configs = configs.into_iter().map(|(key, allowed)| (key, allowed.to_string())).collect();
+        let configs = configs.into_iter().map(|(key, allowed)| (key, allowed.to_string())).collect_map();
         rules.push(ExportedRule { name, topics, except, protected, min_replicas, min_isr, max_partitions, configs });
     }
     Ok(rules)

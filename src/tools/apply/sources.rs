@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use sorting::Order as _;
+
 use super::file::File;
 use crate::error::ToolError;
 use crate::input;
@@ -52,7 +54,7 @@ fn walk(folder: &Path, depth: usize, paths: &mut Vec<PathBuf>) -> Result<(), Too
             entries.push(entry.path());
         }
     }
-    entries.sort();
+    entries.order();
     for path in entries {
         // A broken link may stand for a folder, whose topics `--prune` would take for unwanted.
         let metadata = std::fs::metadata(&path).map_err(|error| ToolError::file(&path, error))?;

@@ -18,6 +18,7 @@ use std::path::Path;
 use client::cluster::Cluster;
 use client::leaders;
 use serde::{Deserialize, Serialize};
+use sorting::Collect as _;
 
 use super::current::{self, OwnConfigs};
 use super::file::File;
@@ -51,15 +52,15 @@ impl State {
         let mut entries = BTreeMap::new();
         for (resource, declared) in &file.resources {
             let values = declared.configs.iter().map(|(key, (_, value))| (key.clone(), value.clone()));
-            entries.insert(resource.to_string(), values.collect());
+            entries.insert(resource.to_string(), values.collect_map());
         }
         for (entity, (_, limits)) in &file.quotas {
             let values = limits.iter().map(|(key, limit)| (key.clone(), limit.to_string()));
-            entries.insert(quota_name(entity), values.collect());
+            entries.insert(quota_name(entity), values.collect_map());
         }
         entries.extend(file.acls.keys().map(|acl| (acl_name(acl), Configs::new())));
         for (name, (_, rule)) in &file.rules {
-            entries.insert(format!("rule {name}"), Configs::from([(RULE.to_owned(), rule.to_string())]));
+            entries.insert(format!("rule {name}"), [(RULE.to_owned(), rule.to_string())].collect_map());
         }
         Self { cluster_id, entries, topic_ids: BTreeMap::new() }
     }
@@ -166,7 +167,7 @@ async fn resources(cluster: &mut Cluster, file: &mut File, previous: Option<&Sta
     }
     for (resource, own) in current::configs(cluster, configured).await? {
         let Some(declared) = file.resources.get_mut(&resource) else { continue };
-        let wanted = Configs::from_iter(declared.configs.iter().map(|(key, (_, value))| (key.clone(), value.clone())));
+        let wanted = declared.configs.iter().map(|(key, (_, value))| (key.clone(), value.clone())).collect_map();
         for (key, reason) in held_back(cluster, &resource, &wanted, &own, previous).await? {
             let present = own.get(&key).and_then(Option::as_deref);
             kept.push(format!("{}; {reason}", stays(&resource, &key, present, &wanted[&key])));

@@ -5,6 +5,7 @@ use config::topic_rule::TopicRule;
 use model::ErrorCode;
 use model::acl::Acl;
 use serde::Serialize;
+use sorting::Collect as _;
 
 use crate::configs::{self, Resource};
 use crate::error::ToolError;
@@ -122,9 +123,7 @@ async fn request(
     let in_order =
         |mut outcomes: Outcomes| names.iter().map(|name| outcomes.remove(name).unwrap_or_else(no_result)).collect();
     Ok(match first {
-        Step::CreateTopic { .. } => {
-            in_order(topic::create_all(cluster, topics, is_dry_run).await?.into_iter().collect())
-        }
+        Step::CreateTopic { .. } => in_order(topic::create_all(cluster, topics, is_dry_run).await?.collect_map()),
         Step::AddPartitions { .. } => in_order(topic::grow_all(cluster, &counts, is_dry_run).await?),
         Step::DeleteTopic(_) => in_order(topic::delete_all(cluster, &names, is_dry_run).await?),
         Step::Configure(..) => configs::alter_all(cluster, &configs, is_dry_run).await?,

@@ -3,12 +3,11 @@
 mod partitions;
 mod voters;
 
-use std::collections::BTreeSet;
-
 use client::cluster::Cluster;
 use client::protocol::joined;
 use model::ErrorCode;
 use serde::Serialize;
+use sorting::Collect as _;
 
 use crate::error::ToolError;
 use crate::partition::state;
@@ -57,10 +56,10 @@ impl Obstacle {
 
 pub async fn run(cluster: &mut Cluster, args: &CanStopArgs) -> Result<Report, ToolError> {
     cluster.accept_partial_results();
-    let stopping = BTreeSet::from_iter(args.nodes.iter().copied());
+    let stopping = args.nodes.iter().copied().collect_set();
     let states = state::read_metadata(cluster, None).await?;
     let brokers = super::registered(cluster, &states).await?;
-    let mut known = BTreeSet::from_iter(brokers.iter().map(|broker| broker.broker_id.0));
+    let mut known = brokers.iter().map(|broker| broker.broker_id.0).collect_set();
     known.extend(states.iter().flat_map(|partition| &partition.replicas));
     let mut obstacles = Vec::new();
     match voters::read(cluster, &stopping).await {

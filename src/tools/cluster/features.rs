@@ -9,6 +9,7 @@ use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, UpdateFe
 use metadata::MetadataVersion;
 use metadata::features::{KRAFT_VERSION, SUPPORTED};
 use serde::Serialize;
+use sorting::{Collect as _, Order as _};
 
 use crate::changes::Changes;
 use crate::error::{self, ToolError};
@@ -107,7 +108,12 @@ async fn read(cluster: &mut Cluster) -> Result<ApiVersionsResponse, ToolError> {
 /// # Errors
 /// The broker does not respond.
 pub async fn finalized(cluster: &mut Cluster) -> Result<BTreeMap<String, i16>, ToolError> {
-    Ok(read(cluster).await?.finalized_features.iter().map(|it| (it.name.to_string(), it.max_version_level)).collect())
+    Ok(read(cluster)
+        .await?
+        .finalized_features
+        .iter()
+        .map(|it| (it.name.to_string(), it.max_version_level))
+        .collect_map())
 }
 
 async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
@@ -123,7 +129,7 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
         max_supported: feature.max_version,
     });
     let mut features: Vec<ListedFeature> = features.collect();
-    features.sort_by(|a, b| a.name.cmp(&b.name));
+    features.order_by(|a, b| a.name.cmp(&b.name));
     let mut table = Table::new(["FEATURE", "LEVEL", "SUPPORTED"]);
     for feature in &features {
         let text = |level| level_name(&feature.name, level);

@@ -16,6 +16,7 @@ use client::cluster::Cluster;
 use host::task::compiled_once;
 use model::{ErrorCode, TopicPartition};
 use serde::Serialize;
+use sorting::Order as _;
 use wire::own_fields;
 
 use crate::broker::{ListedBroker, log_dirs, registered};
@@ -170,7 +171,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     problems.extend(transactions::hanging(cluster, served).await);
     problems.extend(transactions::long_open(cluster, &reachable, args.max_transaction_age).await);
     // The sort is stable, so the quorum and the brokers stay ahead of the topics. Offline partitions come first there.
-    problems.sort_by_key(|it| (it.severity, it.subject.starts_with("topic ") && !it.message.ends_with("no leader")));
+    problems.order_by_key(|it| (it.severity, it.subject.starts_with("topic ") && !it.message.ends_with("no leader")));
 
     let (is_healthy, brokers) = (problems.is_empty(), registered.len());
     Ok(Health {

@@ -6,6 +6,7 @@ use client::cluster::Cluster;
 use config::{Default, Scope};
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use serde::Serialize;
+use sorting::{Collect as _, Order as _};
 
 use super::{DEFAULT_CONFIG, Resource, ResourceType, describe_all, source, text};
 use crate::error::ToolError;
@@ -64,7 +65,7 @@ pub async fn compared(cluster: &mut Cluster, resource: &Resource) -> Result<Vec<
         is_sensitive: config.is_sensitive,
     };
     let mut configs: Vec<ComparedConfig> = described.into_iter().flatten().map(config).collect();
-    configs.sort_by(|a, b| a.key.cmp(&b.key));
+    configs.order_by(|a, b| a.key.cmp(&b.key));
     Ok(configs)
 }
 
@@ -104,7 +105,7 @@ fn values(
     configs: &[DescribeConfigsResourceResult],
     value_of: impl Fn(&DescribeConfigsResourceResult) -> Option<String>,
 ) -> Values {
-    configs.iter().map(|config| (config.name.to_string(), value_of(config))).collect()
+    configs.iter().map(|config| (config.name.to_string(), value_of(config))).collect_map()
 }
 
 fn value(config: &DescribeConfigsResourceResult) -> Option<String> {
@@ -136,7 +137,7 @@ fn default(kind: ResourceType, config: &DescribeConfigsResourceResult) -> Option
 /// Returns the keys whose values differ between the two sides.
 fn differences(left: &Values, right: &Values) -> Vec<Difference> {
     let mut keys: Vec<&String> = left.keys().chain(right.keys()).collect();
-    keys.sort_unstable();
+    keys.order();
     keys.dedup();
     let value_of = |side: &Values, key: &String| side.get(key).cloned().flatten();
     let all = keys

@@ -10,6 +10,7 @@ use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourc
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use model::ErrorCode;
+use sorting::Collect as _;
 
 use crate::consequences::ConfigChanges;
 use crate::error::{self, ToolError};
@@ -152,7 +153,7 @@ pub async fn describe_each(
         }
     }
     let results: BTreeMap<(i8, &str), &DescribeConfigsResult> =
-        results.iter().map(|result| ((result.resource_type, &*result.resource_name), result)).collect();
+        results.iter().map(|result| ((result.resource_type, &*result.resource_name), result)).collect_map();
     let configs = |resource: &Resource| {
         if let Some(error) = resource.broker_id()?.and_then(|id| errors.get(&id)) {
             return Err(error.clone());
@@ -186,7 +187,7 @@ pub async fn of_bootstrap_broker(cluster: &mut Cluster, key: &str) -> Option<Des
 /// Returns the values by key, omitting null and secret values.
 pub fn values(configs: Vec<DescribeConfigsResourceResult>) -> Configs {
     let value = |config: DescribeConfigsResourceResult| Some((config.name.to_string(), config.value?.to_string()));
-    configs.into_iter().filter_map(value).collect()
+    configs.into_iter().filter_map(value).collect_map()
 }
 
 /// Sets values, or removes them if they are `None`. The update is atomic.
@@ -232,7 +233,7 @@ pub async fn alter_all(
         Some(id) => cluster.call_broker(id, &request).await?,
         None => cluster.call(&request).await?,
     };
-    let results = BTreeMap::from_iter(response.responses.iter().map(|it| ((it.resource_type, &*it.resource_name), it)));
+    let results = response.responses.iter().map(|it| ((it.resource_type, &*it.resource_name), it)).collect_map();
     let result = |resource: &Resource| match results.get(&(resource.kind as i8, resource.name.as_str())) {
         Some(result) => error::check(result.error_code, result.error_message.as_deref()),
         None => Err(ToolError::Connection(format!("the response lacks {resource}"))),

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use client::cluster::{Address, Dialer};
 use config::{Scope, Settings};
+use sorting::Collect as _;
 
 use super::channel;
 use crate::error::ToolError;
@@ -68,7 +69,7 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
     }
     let all = from_file.iter().chain(&options.settings);
     // Kafka's `ConfigDef` trims every value.
-    let mut settings: Settings = all.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect();
+    let mut settings: Settings = all.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect_map();
     let has_controllers = settings.contains_key("bootstrap.controllers");
     // The other settings of a client's file are for producers and consumers, so their variables need not resolve.
     settings.retain(|key, _| is_used(key));

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
 use model::{ErrorCode, TopicName, TopicPartition};
+use sorting::Collect as _;
 
 use super::extent::Removed;
 use crate::error::ToolError;
@@ -15,7 +16,7 @@ pub type Positions = BTreeMap<TopicName, BTreeMap<String, BTreeMap<i32, i64>>>;
 /// Returns the positions of the groups that the client may describe; `None` if a coordinator does not tell.
 pub async fn positions(cluster: &mut Cluster, removed: &BTreeMap<TopicPartition, Removed>) -> Option<Positions> {
     let losing = removed.iter().filter(|(_, removed)| removed.records() > 0);
-    let topics = BTreeSet::from_iter(losing.map(|(partition, _)| &partition.topic));
+    let topics = losing.map(|(partition, _)| &partition.topic).collect_set();
     let mut all = Positions::new();
     if topics.is_empty() {
         return Some(all);

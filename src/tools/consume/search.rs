@@ -20,6 +20,7 @@ use decoding::{Detail, SchemaRegistry, Stored};
 use host::clock::monotonic;
 use model::TopicPartition;
 use model::batch::Header;
+use sorting::Collect as _;
 
 use super::filter::Filter;
 use super::format::JsonRecord;
@@ -172,7 +173,7 @@ pub async fn search<T>(
         let step = |((partition, at), limit): ((&TopicPartition, &i64), &i64)| {
             (partition.clone(), (*limit).clamp(at.saturating_sub(window), at.saturating_add(window)))
         };
-        let mut next: Offsets = reached.iter().zip(limits.values()).map(step).collect();
+        let mut next: Offsets = reached.iter().zip(limits.values()).map(step).collect_map();
         let (from, to) = if search.is_forward { (&reached, &next) } else { (&next, &reached) };
         let mut fetcher = Fetcher::new(cluster, from.clone(), Some(to.clone()), false);
         let (tally_before, mut cut_short) = (sieve.tally.clone(), BTreeSet::new());
@@ -238,12 +239,12 @@ async fn bounds(
     selected: &BTreeSet<TopicPartition>,
 ) -> Result<Bounds, ToolError> {
     let mut starts = offsets(cluster, selected, EARLIEST).await?;
-    let ends = offsets(cluster, &starts.keys().cloned().collect(), LATEST).await?;
+    let ends = offsets(cluster, &starts.keys().cloned().collect_set(), LATEST).await?;
     starts.retain(|partition, _| ends.contains_key(partition));
     let mut origins = match &search.origin {
         Origin::Position(Position::Latest) => ends.clone(),
-        Origin::Position(position) => position.resolve(cluster, &ends.keys().cloned().collect(), false).await?,
-        Origin::Cursor(cursor) => ends.keys().map(|it| (it.clone(), cursor.offset(it.partition.0))).collect(),
+        Origin::Position(position) => position.resolve(cluster, &ends.keys().cloned().collect_set(), false).await?,
+        Origin::Cursor(cursor) => ends.keys().map(|it| (it.clone(), cursor.offset(it.partition.0))).collect_map(),
     };
     for ((partition, start), end) in starts.iter_mut().zip(ends.values()) {
         *start = search.since.offset(partition.partition.0).max(*start).min(*end);
@@ -260,7 +261,7 @@ async fn offsets(
 ) -> Result<Offsets, ToolError> {
     let results = leaders::list_offsets(cluster, &leaders::at(partitions, time), false).await?;
     let results = results.into_iter().filter(|(_, result)| !result.as_ref().is_err_and(ClientError::is_transient));
-    results.map(|(partition, offset)| Ok((partition, offset?))).collect()
+    results.map(|(partition, offset)| Ok((partition, offset?))).try_collect_map()
 }
 
 impl Search {

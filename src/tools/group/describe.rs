@@ -13,6 +13,7 @@ use kafka_protocol::messages::{
 };
 use model::{ErrorCode, TopicPartition};
 use serde::Serialize;
+use sorting::Collect as _;
 
 use super::events::{self, GroupEvent};
 use super::in_flight::{self, InFlight};
@@ -212,7 +213,7 @@ async fn start_offsets(cluster: &mut Cluster, name: &str, members: &Members) -> 
     let progress: Results<share::Progress> = share::progress(cluster, name).await?;
     cluster.missing().add_partitions("the lag and start offsets", true, leaders::failures(&progress));
     let assigned = members.iter().flat_map(|(_, partitions)| partitions);
-    let partitions: BTreeSet<&TopicPartition> = progress.keys().chain(assigned).collect();
+    let partitions: BTreeSet<&TopicPartition> = progress.keys().chain(assigned).collect_set();
     let mut ends = leaders::list_offsets(cluster, &leaders::at(partitions.clone(), LATEST), false).await?;
     cluster.missing().add_partitions("the end offsets", true, leaders::failures(&ends));
     let offset = |partition: &TopicPartition| {
@@ -232,9 +233,11 @@ async fn start_offsets(cluster: &mut Cluster, name: &str, members: &Members) -> 
 
 async fn committed_offsets(cluster: &mut Cluster, name: &str, members: &Members) -> Result<Offsets, ToolError> {
     let committed = offsets::committed(cluster, name).await?;
-    let assigned: BTreeMap<&TopicPartition, &str> =
-        members.iter().flat_map(|(member, partitions)| partitions.iter().map(|it| (it, member.id.as_str()))).collect();
-    let partitions: BTreeSet<&TopicPartition> = committed.keys().chain(assigned.keys().copied()).collect();
+    let assigned: BTreeMap<&TopicPartition, &str> = members
+        .iter()
+        .flat_map(|(member, partitions)| partitions.iter().map(|it| (it, member.id.as_str())))
+        .collect_map();
+    let partitions: BTreeSet<&TopicPartition> = committed.keys().chain(assigned.keys().copied()).collect_set();
     let mut ends = leaders::list_offsets(cluster, &leaders::at(partitions.clone(), LATEST), false).await?;
     let failures = leaders::failures(&ends);
     let is_lag_known = !committed.is_empty() && !failures.iter().any(|(key, _)| committed.contains_key(key));
@@ -263,7 +266,7 @@ fn known_lag(offsets: &[PartitionOffset]) -> i64 {
 pub(super) type Members = Vec<(Member, BTreeSet<TopicPartition>)>;
 
 pub(super) fn member(member: Member, partitions: BTreeSet<TopicPartition>) -> (Member, BTreeSet<TopicPartition>) {
-    (Member { partitions: partitions.iter().map(TopicPartition::to_string).collect(), ..member }, partitions)
+    (Member { partitions: partitions.iter().map(TopicPartition::to_string).collect_set(), ..member }, partitions)
 }
 
 async fn classic_members(cluster: &mut Cluster, name: &str) -> Result<(String, Members), ToolError> {
@@ -285,7 +288,7 @@ async fn classic_members(cluster: &mut Cluster, name: &str) -> Result<(String, M
             host: found.client_host.to_string(),
             ..Member::default()
         };
-        member(described, partitions.collect())
+        member(described, partitions.collect_set())
     });
     Ok((group.protocol_data.to_string(), members.collect()))
 }
@@ -308,7 +311,7 @@ async fn consumer_members(cluster: &mut Cluster, name: &str) -> Result<(String, 
             host: found.client_host.to_string(),
             ..Member::default()
         };
-        member(described, partitions.collect())
+        member(described, partitions.collect_set())
     });
     Ok((group.assignor_name.to_string(), members.collect()))
 }

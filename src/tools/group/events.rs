@@ -6,6 +6,7 @@ use host::task::compiled_once;
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId};
 use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
+use sorting::Collect as _;
 use wire::messages::share_group_describe::ShareGroupDescribeRequest;
 use wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
 use wire::own_fields::{self, GroupHistory, TaggedFields};
@@ -84,13 +85,13 @@ pub async fn events(cluster: &mut Cluster, group: &DescribedGroup) -> Result<Vec
 }
 
 fn tags(fields: TaggedFields) -> Tags {
-    fields.into_iter().map(|(tag, value)| (tag.cast_unsigned(), value)).collect()
+    fields.into_iter().map(|(tag, value)| (tag.cast_unsigned(), value)).collect_map()
 }
 
 /// Converts the parts of a described group to the types of the codec crate.
 fn entry(code: i16, message: Option<String>, tags: Tags) -> (i16, Option<StrBytes>, TaggedFields) {
     let fields = tags.into_iter().map(|(tag, value)| (tag.cast_signed(), value));
-    (code, message.map(StrBytes::from_string), fields.collect())
+    (code, message.map(StrBytes::from_string), fields.collect_map())
 }
 
 /// Returns a table of events.

@@ -9,6 +9,7 @@ use kafka_protocol::messages::DescribeClusterRequest;
 use model::TopicPartition;
 use serde::Serialize;
 use share_state::in_flight::{InFlightQuery, InFlightRange, InFlightReport};
+use sorting::Collect as _;
 use wire::own_fields;
 
 use super::describe::DescribedGroup;
@@ -83,7 +84,7 @@ pub async fn in_flight(cluster: &mut Cluster, group: &DescribedGroup) -> Result<
     if !group.group.is_share() {
         return Ok(None);
     }
-    let names: BTreeSet<String> = group.offsets.iter().map(|offset| offset.topic.clone()).collect();
+    let names: BTreeSet<String> = group.offsets.iter().map(|offset| offset.topic.clone()).collect_set();
     let mut ids = BTreeSet::new();
     if !names.is_empty() {
         for topic in leaders::topics(cluster, &Vec::from_iter(names)).await? {
@@ -107,7 +108,7 @@ pub async fn in_flight(cluster: &mut Cluster, group: &DescribedGroup) -> Result<
         is_complete = false;
     }
     // A leader loads the records that wait for another delivery only when a worker fetches from it.
-    let covered = BTreeSet::from_iter(all.partitions);
+    let covered = all.partitions.collect_set();
     for offset in group.offsets.iter().filter(|offset| offset.lag != Some(0)) {
         is_complete &= covered.contains(&TopicPartition::new(offset.topic.as_str(), offset.partition).to_string());
     }

@@ -14,6 +14,7 @@ use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
 use model::{ErrorCode, TopicPartition};
+use sorting::Collect as _;
 
 use super::describe::PartitionOffset;
 use super::list::ListedGroup;
@@ -52,7 +53,7 @@ pub async fn lags(
             Err(_) => {}
         }
     }
-    let partitions: BTreeSet<&TopicPartition> = committed.values().flat_map(BTreeMap::keys).collect();
+    let partitions: BTreeSet<&TopicPartition> = committed.values().flat_map(BTreeMap::keys).collect_set();
     let ends = leaders::list_offsets(cluster, &leaders::at(partitions, LATEST), false).await?;
     cluster.missing().add_partitions("the lag and end offsets", true, leaders::failures(&ends));
     let lag = |(partition, offset): (&TopicPartition, &i64)| match ends.get(partition)? {
@@ -101,7 +102,7 @@ pub async fn committed_offsets<'a>(
     let mut found = BTreeMap::new();
     for (id, response) in cluster.call_brokers(requests.iter().map(|(id, it)| (*id, it)).collect()).await {
         let entry = |group: OffsetFetchResponseGroup| (group.group_id.to_string(), offsets_of(group));
-        found.insert(id, response.map(|response| response.groups.into_iter().map(entry).collect::<BTreeMap<_, _>>()));
+        found.insert(id, response.map(|response| response.groups.into_iter().map(entry).collect_map()));
     }
     let mut all = Vec::new();
     for group in groups {

@@ -10,6 +10,7 @@ use kafka_protocol::messages::{
 };
 use model::ErrorCode;
 use serde::Serialize;
+use sorting::Order as _;
 
 use crate::error::{self, ToolError};
 use crate::options::is_selected;
@@ -106,7 +107,7 @@ pub async fn groups(cluster: &mut Cluster) -> Result<Vec<ListedGroup>, ToolError
     let request = ListGroupsRequest::default();
     let responses = cluster.call_coordinators(CoordinatorType::Group, "groups", &request, |it| it.error_code).await?;
     let mut groups: Vec<ListedGroup> = responses.into_iter().flat_map(|(id, response)| listed(id, response)).collect();
-    groups.sort_by(|a, b| a.name.cmp(&b.name));
+    groups.order_by(|a, b| a.name.cmp(&b.name));
     Ok(groups)
 }
 

@@ -6,6 +6,7 @@ use client::ClientError;
 use client::cluster::{Cluster, CoordinatorType};
 use client::leaders::{Results, by_topic};
 use model::{Offset, PartitionIndex, TopicName, TopicPartition};
+use sorting::Collect as _;
 use wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
     AlterShareGroupOffsetsResponse,
@@ -41,7 +42,7 @@ pub async fn members(cluster: &mut Cluster, name: &str) -> Result<(String, Membe
         let topics = found.assignment.topic_partitions.iter();
         let partitions: BTreeSet<TopicPartition> = topics
             .flat_map(|it| it.partitions.iter().map(|index| TopicPartition::new(it.topic_name.clone(), *index)))
-            .collect();
+            .collect_set();
         let described =
             Member { id: found.member_id, client_id: found.client_id, host: found.client_host, ..Member::default() };
         member(described, partitions)

@@ -9,6 +9,7 @@ use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use model::{TopicName, TopicPartition};
 use serde::Serialize;
+use sorting::Collect as _;
 use wire::messages::streams_group_describe::{
     self as described, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse, TaskIds, TopicInfo,
 };
@@ -69,7 +70,7 @@ pub async fn describe(cluster: &mut Cluster, name: &str) -> Result<((String, Mem
     let topology: Vec<Subtopology> = subtopologies.iter().map(Subtopology::from).collect();
     let existing = source_partitions(cluster, &topology).await?;
     let sources: BTreeMap<&str, &[String]> =
-        topology.iter().map(|it| (it.id.as_str(), it.source_topics.as_slice())).collect();
+        topology.iter().map(|it| (it.id.as_str(), it.source_topics.as_slice())).collect_map();
     let members = group.members.into_iter().map(|found| {
         let mut partitions = BTreeSet::new();
         for tasks in &found.assignment.active_tasks {
@@ -104,16 +105,16 @@ async fn source_partitions(
     cluster: &mut Cluster,
     topology: &[Subtopology],
 ) -> Result<BTreeSet<TopicPartition>, ToolError> {
-    let names: BTreeSet<&String> = topology.iter().flat_map(|it| &it.source_topics).collect();
+    let names: BTreeSet<&String> = topology.iter().flat_map(|it| &it.source_topics).collect_set();
     let topics = names.into_iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
     let request = MetadataRequest::default().with_topics(Some(topics.collect())).with_allow_auto_topic_creation(false);
     let response = cluster.metadata(&request).await?;
-    Ok(response.topics.iter().flat_map(leaders::partitions_of).collect())
+    Ok(response.topics.iter().flat_map(leaders::partitions_of).collect_set())
 }
 
 fn task_names(tasks: &[TaskIds]) -> Vec<String> {
     let ids = tasks.iter().flat_map(|it| it.partitions.iter().map(|index| (it.subtopology_id.as_str(), index.0)));
-    ids.collect::<BTreeSet<_>>().into_iter().map(|(subtopology, index)| format!("{subtopology}_{index}")).collect()
+    ids.collect_set().into_iter().map(|(subtopology, index)| format!("{subtopology}_{index}")).collect()
 }
 
 /// Returns a table of the members' tasks.

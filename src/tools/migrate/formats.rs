@@ -13,6 +13,7 @@ use client::protocol::{joined, topic_name};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use model::{ErrorCode, TopicId, TopicName, TopicPartition};
+use sorting::Collect as _;
 use storage::verify::LogDirCheck;
 
 use super::finding::Finding;
@@ -28,7 +29,7 @@ const ADVICE: &str = "which Ottla does not read: see \"Old message formats\" in 
 
 /// Fetches the first batch of each partition that has records.
 pub async fn of_partitions(cluster: &mut Cluster, partitions: &[PartitionState]) -> Result<Vec<Finding>, ToolError> {
-    let ids = BTreeMap::from_iter(partitions.iter().map(|it| (TopicName::from(it.topic.as_str()), it.topic_id)));
+    let ids = partitions.iter().map(|it| (TopicName::from(it.topic.as_str()), it.topic_id)).collect_map();
     let all = Vec::from_iter(partitions.iter().map(|it| TopicPartition::new(it.topic.as_str(), it.partition)));
     let starts = leaders::list_offsets(cluster, &leaders::at(&all, EARLIEST), false).await?;
     let ends = leaders::list_offsets(cluster, &leaders::at(&all, LATEST), false).await?;
@@ -43,7 +44,7 @@ pub async fn of_partitions(cluster: &mut Cluster, partitions: &[PartitionState])
     }
     for (count, max_bytes) in PASSES {
         for starts in pending.chunks(count) {
-            formats.extend(fetch_formats(cluster, &ids, starts.iter().cloned().collect(), max_bytes).await?);
+            formats.extend(fetch_formats(cluster, &ids, starts.iter().cloned().collect_map(), max_bytes).await?);
         }
         pending.retain(|(partition, _)| matches!(formats.get(partition), Some(Ok(None))));
     }
@@ -57,7 +58,7 @@ async fn fetch_formats(
     starts: BTreeMap<TopicPartition, i64>,
     max_bytes: i32,
 ) -> Result<Results<Option<u8>>, ClientError> {
-    let names = BTreeMap::from_iter(starts.keys().map(|it| (ids[&it.topic], it.topic.clone())));
+    let names = starts.keys().map(|it| (ids[&it.topic], it.topic.clone())).collect_map();
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let mut request = FetchRequest::default().with_min_bytes(1).with_max_wait_ms(500);
         for (name, indexes) in topics {

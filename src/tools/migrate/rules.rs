@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use config::{Effect, Scope, Settings, preset};
 use metadata::MetadataVersion;
 use metadata::features::Feature;
+use sorting::Collect as _;
 
 use super::finding::{Finding, Severity};
 use crate::check_config::StartupCheck;
@@ -67,7 +68,7 @@ fn of_tiered_storage(settings: &Settings, startup_check: StartupCheck) -> Option
     const KEYS: [&str; 3] = [SWITCH, "remote.log.storage.manager.class.name", "remote.log.metadata.manager.class.name"];
     settings.get(SWITCH).filter(|value| value.eq_ignore_ascii_case("true"))?;
     let visible = settings.clone().into_iter().filter(|(name, _)| KEYS.contains(&name.as_str()));
-    Some(match startup_check(preset::single_node().into_iter().chain(visible).collect()) {
+    Some(match startup_check(preset::single_node().into_iter().chain(visible).collect_map()) {
         Err(message) => (Severity::Obstacle, message),
         Ok(_) => {
             let message = "tiered storage: only --config checks its options; encrypted segments cannot be read";
@@ -86,7 +87,7 @@ fn check_setting(name: &str, value: &str, startup_check: StartupCheck) -> Result
         || config::keys(Scope::Broker).any(is_refused)
     {
         // The broker's key stores and passwords are out of reach, so the setting is tried on a node that has none.
-        startup_check(preset::single_node().into_iter().chain([(name.to_owned(), value.to_owned())]).collect())
+        startup_check(preset::single_node().into_iter().chain([(name.to_owned(), value.to_owned())]).collect_map())
             .map(drop)
     } else {
         Ok(())

@@ -6,6 +6,7 @@ use client::cluster::Address;
 use client::protocol::joined;
 use mirroring::{Answer, Order, Plan, Refusal, Selection, Settings};
 use serde::Serialize;
+use sorting::Collect as _;
 
 use super::{Target, orders, status};
 use crate::connect::connect;
@@ -180,7 +181,7 @@ pub(super) fn with_hint(mut error: ToolError, has_command_config: bool) -> ToolE
 /// destination, so none of them is used.
 pub(super) fn client_settings(file: &Path) -> Result<config::Settings, ToolError> {
     let all = input::properties(file)?.into_iter().map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()));
-    let mut client: config::Settings = all.collect();
+    let mut client: config::Settings = all.collect_map();
     client.retain(|key, _| {
         ["client.id", "security.protocol", "ssl.", "sasl.", "config.providers"].iter().any(|it| key.starts_with(it))
     });

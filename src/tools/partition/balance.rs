@@ -18,6 +18,7 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{DescribeLogDirsRequest, ElectLeadersRequest};
 use model::ErrorCode;
 use serde::Serialize;
+use sorting::Collect as _;
 
 use super::execute::{ExecuteArgs, METADATA_DELAY, POLL_INTERVAL, execute};
 use super::outcome::Key;
@@ -160,7 +161,7 @@ async fn read_plan(cluster: &mut Cluster, exclude: &[i32], tolerance: Tolerance)
     }
     let states = state::read(cluster, None).await?;
     check_is_settled(&states, &racks)?;
-    let (mut sizes, mut excluded) = (BTreeMap::<Key, i64>::new(), BTreeSet::from_iter(exclude.iter().copied()));
+    let (mut sizes, mut excluded) = (BTreeMap::<Key, i64>::new(), exclude.iter().copied().collect_set());
     let request = DescribeLogDirsRequest::default().with_topics(None);
     for (id, dirs) in cluster.call_each(racks.keys().copied().collect(), &request, |it| it.error_code).await {
         let dirs = dirs?;
@@ -201,7 +202,7 @@ fn check_is_settled(states: &[PartitionState], racks: &Brokers) -> Result<(), To
         return Err(ToolError::kafka(ErrorCode::ReassignmentInProgress, reason));
     }
     let down: BTreeSet<i32> =
-        states.iter().flat_map(|it| &it.replicas).filter(|id| !racks.contains_key(id)).copied().collect();
+        states.iter().flat_map(|it| &it.replicas).filter(|id| !racks.contains_key(id)).copied().collect_set();
     if !down.is_empty() {
         let reason =
             format!("brokers with replicas are down: {}; start them, or `ottla broker drain` them", joined(down));

@@ -9,6 +9,7 @@ use host::clock::monotonic;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
 use model::ErrorCode;
+use sorting::Collect as _;
 
 use super::log_dirs::{self, DirMove};
 use super::outcome::{Errors, Key, MoveState, key, report};
@@ -158,7 +159,7 @@ pub async fn alter(
 /// Waits until no partition of `plan` is being reassigned. With an empty plan, waits for all reassignments.
 pub async fn wait(cluster: &mut Cluster, plan: &[Move]) -> Result<(), ToolError> {
     let mut progress = Progress::new(plan);
-    let awaited: BTreeSet<Key> = plan.iter().map(key).collect();
+    let awaited: BTreeSet<Key> = plan.iter().map(key).collect_set();
     let mut failing_since = None;
     loop {
         let asked_at = monotonic();
@@ -194,14 +195,14 @@ async fn overtaken(cluster: &mut Cluster, plan: &[Move]) -> Result<BTreeMap<Key,
         // Read all topics: asking by name would fail if a topic in the plan has been deleted.
         let current = state::read(cluster, None).await?.into_iter();
         let replicas: BTreeMap<Key, Vec<i32>> =
-            current.map(|it| ((it.topic.clone(), it.partition), it.replicas)).collect();
+            current.map(|it| ((it.topic.clone(), it.partition), it.replicas)).collect_map();
         let error = |planned: &Move| {
             let found = replicas.get(&key(planned));
             let reason = format!("move cancelled or superseded; replicas: {}", joined(found.into_iter().flatten()));
             let error = ToolError::Kafka { code: ErrorCode::NoReassignmentInProgress.code(), message: Some(reason) };
             (found != Some(&planned.to)).then(|| (key(planned), error))
         };
-        let errors: BTreeMap<Key, ToolError> = plan.iter().filter_map(error).collect();
+        let errors: BTreeMap<Key, ToolError> = plan.iter().filter_map(error).collect_map();
         if errors.is_empty() || monotonic() >= deadline {
             return Ok(errors);
         }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sorting::Collect as _;
+
 use super::hosts::Hosts;
 use super::state::PartitionState;
 
@@ -86,7 +88,8 @@ pub fn relocate(
     drained: &BTreeSet<i32>,
     replication_factor: Option<usize>,
 ) -> Result<Plan, String> {
-    let mut load: BTreeMap<i32, usize> = hosts.open().filter(|id| !drained.contains(id)).map(|id| (id, 0)).collect();
+    let mut load: BTreeMap<i32, usize> =
+        hosts.open().filter(|id| !drained.contains(id)).map(|id| (id, 0)).collect_map();
     for id in counted.iter().flat_map(PartitionState::target) {
         load.entry(id).and_modify(|count| *count += 1);
     }
@@ -97,7 +100,7 @@ pub fn relocate(
         let is_in_sync = |id: &i32| partition.isr.contains(id);
         let is_lost = |id: &i32| hosts.is_down(*id) && !is_in_sync(id);
         let leaves = |id: &i32| drained.contains(id) || (partition.adding.contains(id) && is_lost(id));
-        let usable = to.iter().chain(load.keys()).filter(|id| !leaves(id)).collect::<BTreeSet<_>>().len();
+        let usable = to.iter().chain(load.keys()).filter(|id| !leaves(id)).collect_set().len();
         if count > usable {
             let name = partition.name();
             let closed: String = hosts.closed.iter().map(|(id, why)| format!("; broker {id} {why}")).collect();
@@ -142,7 +145,7 @@ pub fn spread(
     replication_factor: Option<usize>,
 ) -> Result<Plan, String> {
     let used = partitions.iter().flat_map(PartitionState::target);
-    let drained: BTreeSet<i32> = used.filter(|id| !brokers.contains_key(id)).collect();
+    let drained: BTreeSet<i32> = used.filter(|id| !brokers.contains_key(id)).collect_set();
     let hosts = Hosts { racks: brokers.clone(), ..Hosts::default() };
     let mut plan = relocate(partitions, partitions, &hosts, &drained, replication_factor)?;
     even_out(&mut plan, brokers);
@@ -162,7 +165,7 @@ pub fn spread(
 /// Balances replica counts: moves a replica whenever another broker has at least two fewer replicas than its current
 /// broker. Skips moves that would leave the partition in fewer racks.
 fn even_out(plan: &mut Plan, brokers: &Brokers) {
-    let mut load: BTreeMap<i32, usize> = brokers.keys().map(|id| (*id, 0)).collect();
+    let mut load: BTreeMap<i32, usize> = brokers.keys().map(|id| (*id, 0)).collect_map();
     for id in plan.iter().flat_map(|planned| &planned.to) {
         *load.entry(*id).or_default() += 1;
     }
@@ -199,7 +202,7 @@ fn best(replicas: &[i32], brokers: &Brokers, load: &BTreeMap<i32, usize>) -> Opt
 /// Returns the number of distinct racks among `replicas` and `new`.
 fn racks(replicas: &[i32], brokers: &Brokers, new: i32) -> usize {
     let rack = |id: &i32| brokers.get(id).and_then(Option::as_deref);
-    replicas.iter().chain([&new]).filter_map(rack).collect::<BTreeSet<_>>().len()
+    replicas.iter().chain([&new]).filter_map(rack).collect_set().len()
 }
 
 #[cfg(test)]

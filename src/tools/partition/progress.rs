@@ -8,6 +8,7 @@ use client::protocol::topic_name;
 use host::task::compiled_once;
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
+use sorting::Collect as _;
 
 use super::plan::Move;
 use super::state::PartitionState;
@@ -74,7 +75,7 @@ async fn sizes(cluster: &mut Cluster, plan: &[Move]) -> Sizes {
     };
     let request = DescribeLogDirsRequest::default().with_topics(Some(topics.into_iter().map(topic).collect()));
     let brokers: BTreeSet<i32> =
-        plan.iter().flat_map(|planned| planned.from.iter().chain(&planned.to)).copied().collect();
+        plan.iter().flat_map(|planned| planned.from.iter().chain(&planned.to)).copied().collect_set();
     let mut sizes = Sizes::new();
     for (id, response) in cluster.call_brokers(brokers.into_iter().map(|id| (id, &request)).collect()).await {
         let Ok(response) = response else { continue };

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use client::cluster::Cluster;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+use sorting::Collect as _;
 
 use super::execute::{self, ExecuteArgs, execute};
 use super::hosts::{Closed, Hosts};
@@ -64,7 +65,7 @@ pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolE
             plan::relocate(&partitions, &partitions, &hosts, &BTreeSet::new(), count).map_err(ToolError::Usage)?
         }
         (None, ids) => {
-            let brokers = ids.iter().map(|id| (*id, hosts.racks.get(id).cloned().flatten())).collect();
+            let brokers = ids.iter().map(|id| (*id, hosts.racks.get(id).cloned().flatten())).collect_map();
             plan::spread(&partitions, &brokers, count).map_err(ToolError::Usage)?
         }
     };
@@ -89,7 +90,7 @@ pub async fn brokers(cluster: &mut Cluster) -> Result<Brokers, ToolError> {
     let metadata = cluster.call(&MetadataRequest::default().with_topics(Some(Vec::new()))).await?;
     let id_and_rack =
         |broker: &MetadataResponseBroker| (broker.node_id.0, broker.rack.as_ref().map(|rack| rack.to_string()));
-    Ok(metadata.brokers.iter().map(id_and_rack).collect())
+    Ok(metadata.brokers.iter().map(id_and_rack).collect_map())
 }
 
 async fn read_partitions(

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use sorting::Collect as _;
 
 use super::log_dirs::DirMove;
 use super::plan::Move;
@@ -70,7 +71,7 @@ impl ReassignmentFile {
             if !seen.insert((topic, partition)) {
                 return Err(format!("{topic}-{partition} is listed twice"));
             }
-            if replicas.is_empty() || replicas.iter().collect::<BTreeSet<_>>().len() < replicas.len() {
+            if replicas.is_empty() || replicas.iter().collect_set().len() < replicas.len() {
                 return Err(format!("{topic}-{partition} has no replicas, or lists a broker twice"));
             }
             if !log_dirs.is_empty() && log_dirs.len() != replicas.len() {
@@ -82,7 +83,7 @@ impl ReassignmentFile {
 
     /// Returns the names of the topics.
     pub fn topics(&self) -> Vec<String> {
-        self.partitions.iter().map(|it| it.topic.clone()).collect::<BTreeSet<_>>().into_iter().collect()
+        self.partitions.iter().map(|it| it.topic.clone()).collect_set().into_iter().collect()
     }
 
     /// Returns a log directory move for each `log_dirs` entry other than `any`.
@@ -106,7 +107,7 @@ impl ReassignmentFile {
     /// A partition does not exist.
     pub fn plan(self, current: &[PartitionState]) -> Result<Vec<Move>, ToolError> {
         let current: BTreeMap<(&str, i32), &PartitionState> =
-            current.iter().map(|it| ((it.topic.as_str(), it.partition), it)).collect();
+            current.iter().map(|it| ((it.topic.as_str(), it.partition), it)).collect_map();
         let to_move = |assignment: Assignment| {
             let Assignment { topic, partition, replicas, .. } = assignment;
             let found = current.get(&(topic.as_str(), partition));

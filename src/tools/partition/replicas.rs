@@ -1,11 +1,12 @@
 //! Questions and orders for single replicas. Only brokers of Ottla understand them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 use model::{ErrorCode, PartitionIndex, TopicId};
 use serde::Serialize;
+use sorting::Collect as _;
 use wire::own_fields::{self, MissingOffsets, PartitionId, ReplicaOrders, ReplicaQuery, ReplicaReport, ReplicaReports};
 
 use super::state::PartitionState;
@@ -50,9 +51,7 @@ impl Reports {
     /// Asks all replicas of `partitions`.
     pub async fn read(cluster: &mut Cluster, partitions: &[&PartitionState]) -> Result<Self, ToolError> {
         let (running, mut requests) = (cluster.broker_ids().await?, Vec::new());
-        for broker in
-            BTreeSet::from_iter(partitions.iter().flat_map(|it| &it.replicas).filter(|id| running.contains(id)))
-        {
+        for broker in partitions.iter().flat_map(|it| &it.replicas).filter(|id| running.contains(id)).collect_set() {
             let partitions = partitions.iter().filter(|it| it.replicas.contains(broker)).map(|it| id_of(it)).collect();
             let fields = own_fields::with(&ReplicaQuery { partitions, ..Default::default() });
             let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
@@ -65,9 +64,9 @@ impl Reports {
                 error::check(response.error_code, None)?;
                 own_fields::get::<ReplicaReports>(&response.unknown_tagged_fields).ok_or_else(unsupported)
             });
-            (broker, reports.map(|all| all.replicas.into_iter().map(|it| (it.log.id.key(), it)).collect()))
+            (broker, reports.map(|all| all.replicas.into_iter().map(|it| (it.log.id.key(), it)).collect_map()))
         });
-        Ok(Self(reports.collect()))
+        Ok(Self(reports.collect_map()))
     }
 
     /// Returns the report of one replica, or why there is none.

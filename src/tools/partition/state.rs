@@ -8,6 +8,7 @@ use host::task::compiled_once;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ListPartitionReassignmentsRequest, MetadataRequest};
 use serde::Serialize;
+use sorting::Order as _;
 
 use crate::error::{self, ToolError};
 
@@ -118,16 +119,16 @@ pub async fn read_metadata(cluster: &mut Cluster, topics: Option<&[String]>) -> 
         .with_topics(topics.map(|topics| topics.iter().map(named).collect()))
         .with_allow_auto_topic_creation(false);
     let mut found = cluster.metadata(&request).await?.topics;
-    found.sort_by(|a, b| a.name.cmp(&b.name));
+    found.order_by(|a, b| a.name.cmp(&b.name));
     found.dedup_by(|a, b| a.name == b.name);
     let mut partitions = Vec::with_capacity(found.iter().map(|topic| topic.partitions.len()).sum());
     for mut topic in found {
-        topic.partitions.sort_by_key(|partition| partition.partition_index);
+        topic.partitions.order_by_key(|partition| partition.partition_index);
         let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
         error::check(topic.error_code, Some(&format!("topic {name}")))?;
         for partition in topic.partitions {
             let mut isr = node_ids(&partition.isr_nodes);
-            isr.sort_unstable();
+            isr.order();
             partitions.push(PartitionState {
                 topic: name.clone(),
                 topic_id: topic.topic_id.into(),

@@ -11,6 +11,7 @@ use client::cluster::Cluster;
 use client::leaders;
 use client::protocol::joined;
 use model::ErrorCode;
+use sorting::Collect as _;
 
 use super::plan::Move;
 use super::state;
@@ -93,7 +94,7 @@ pub async fn remove(cluster: &mut Cluster, previous: &PreviousRates) -> Result<(
     let lists = lists(cluster).await?;
     let running = cluster.broker_ids().await?;
     // Rates first: until they are gone, the marks are needed for another attempt.
-    let ids: BTreeSet<i32> = marked_brokers(&lists).into_iter().chain(previous.0.keys().copied()).collect();
+    let ids: BTreeSet<i32> = marked_brokers(&lists).into_iter().chain(previous.0.keys().copied()).collect_set();
     for id in ids {
         if !running.contains(&id) {
             let command = command_line(cluster, &format!("config unset --broker {id} {}", RATES.join(" ")));
@@ -136,7 +137,7 @@ async fn lists(cluster: &mut Cluster) -> Result<BTreeMap<String, Configs>, ToolE
     let topics = leaders::topics(cluster, &[]).await?;
     let topics: Vec<Resource> = topics.iter().map(|topic| Resource::topic(&leaders::name(topic))).collect();
     let described = configs::describe_visible(cluster, &topics, Some(&REPLICAS)).await?;
-    Ok(topics.into_iter().map(|topic| topic.name).zip(described.into_iter().map(configs::values)).collect())
+    Ok(topics.into_iter().map(|topic| topic.name).zip(described.into_iter().map(configs::values)).collect_map())
 }
 
 /// Returns the rates that are set on each broker.
@@ -148,7 +149,7 @@ async fn rates(cluster: &mut Cluster, ids: &[i32]) -> Result<Vec<(i32, Configs)>
 }
 
 fn marked_brokers(lists: &BTreeMap<String, Configs>) -> BTreeSet<i32> {
-    lists.values().flat_map(Configs::values).flat_map(|list| marks(list)).filter(|id| *id != MARK).collect()
+    lists.values().flat_map(Configs::values).flat_map(|list| marks(list)).filter(|id| *id != MARK).collect_set()
 }
 
 /// Returns the broker ids of the marks in a list.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use sorting::Order as _;
 
 use super::client::{RegistryClient, if_exists};
 use super::settings::{DEFAULT_CONTEXT, GLOBAL_CONTEXT, Settings};
@@ -45,7 +46,7 @@ pub async fn run(registry: &RegistryClient) -> Result<Report, ToolError> {
             exported.versions.push(SchemaVersion { is_deleted: deleted.contains(number), ..version });
         }
     }
-    exported.versions.sort_by_cached_key(SchemaVersion::key);
+    exported.versions.order_by_cached_key(SchemaVersion::key);
     let text = printable_json(&serde_json::to_string_pretty(&exported).unwrap_or_default());
     Ok(Report::new(text, &exported).failed_if(is_partial))
 }

@@ -9,6 +9,7 @@ use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use model::ErrorCode;
 use serde::Serialize;
+use sorting::Collect as _;
 
 use super::client::{RegistryClient, if_exists};
 use crate::error::ToolError;
@@ -81,12 +82,12 @@ pub async fn describable_subjects(cluster: &mut Cluster, mut subjects: Vec<Strin
     fn topic(subject: &str) -> &str {
         subject.strip_suffix("-key").or(subject.strip_suffix("-value")).unwrap_or(subject)
     }
-    let topics = BTreeSet::from_iter(subjects.iter().map(|subject| topic(subject)));
+    let topics = subjects.iter().map(|subject| topic(subject)).collect_set();
     let topics = topics.into_iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
     let request = MetadataRequest::default().with_topics(Some(topics.collect())).with_allow_auto_topic_creation(false);
     let mut answered = cluster.call(&request).await?.topics;
     answered.retain(|topic| topic.error_code != ErrorCode::TopicAuthorizationFailed.code());
-    let allowed = BTreeSet::from_iter(answered.iter().filter_map(|topic| Some(topic.name.as_ref()?.as_str())));
+    let allowed = answered.iter().filter_map(|topic| Some(topic.name.as_ref()?.as_str())).collect_set();
     subjects.retain(|subject| allowed.contains(topic(subject)));
     Ok(subjects)
 }

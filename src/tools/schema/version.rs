@@ -3,6 +3,7 @@
 use decoding::subject::{escaped, referred};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
+use sorting::Order as _;
 
 use super::client::{RegistryClient, if_exists};
 use crate::error::ToolError;
@@ -147,7 +148,7 @@ impl RegistryClient {
     /// Returns the numbers of the versions that are not deleted, and of those that are soft-deleted.
     pub(super) async fn numbers(&self, subject: &str) -> Result<(Vec<i32>, Vec<i32>), ToolError> {
         let mut all: Vec<i32> = self.get(&format!("{}/versions?deleted=true", path(subject))).await?;
-        all.sort_unstable();
+        all.order();
         let live = if_exists(self.get(&format!("{}/versions", path(subject))).await)?;
         let live: std::collections::BTreeSet<i32> = live.unwrap_or_default();
         Ok(all.into_iter().partition(|number| live.contains(number)))

@@ -9,6 +9,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest};
 use model::acl::AclOperation;
 use model::{ErrorCode, InternalTopic};
+use sorting::Collect as _;
 
 use crate::changes::Changes;
 use crate::completion;
@@ -57,7 +58,7 @@ pub type Outcomes = BTreeMap<String, Result<(), ToolError>>;
 /// Changes configurations, then adds partitions. No request does both, so the partitions are validated first: a topic
 /// gets both changes or neither.
 pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, ToolError> {
-    let mut outcomes: Outcomes = args.topics.iter().map(|topic| (topic.clone(), Ok(()))).collect();
+    let mut outcomes: Outcomes = args.topics.iter().map(|topic| (topic.clone(), Ok(()))).collect_map();
     let has_configs = !args.config.is_empty() || !args.delete_config.is_empty();
     let mut forecast = Forecast::default();
     let mut is_any_configured = false;
@@ -80,7 +81,7 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
     };
     let added = match add_partitions(cluster, args.partitions, &succeeded(&outcomes), args.dry_run).await {
         Err(error) if is_half_done => {
-            succeeded(&outcomes).into_iter().map(|topic| (topic, Err(error.clone()))).collect()
+            succeeded(&outcomes).into_iter().map(|topic| (topic, Err(error.clone()))).collect_map()
         }
         added => added?,
     };
@@ -122,7 +123,7 @@ pub async fn grow_all(cluster: &mut Cluster, topics: &[(&str, i32)], is_dry_run:
         .with_timeout_ms(cluster.timeout_ms())
         .with_validate_only(is_dry_run);
     let results = cluster.call(&request).await?.results.into_iter();
-    Ok(results.map(|it| (it.name.to_string(), error::check(it.error_code, it.error_message.as_deref()))).collect())
+    Ok(results.map(|it| (it.name.to_string(), error::check(it.error_code, it.error_message.as_deref()))).collect_map())
 }
 
 fn config_changes(args: &AlterArgs, topics: &[String]) -> ConfigChanges {

@@ -12,6 +12,7 @@ use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, Met
 use kafka_protocol::messages::{BrokerId, DescribeConfigsRequest};
 use model::{ErrorCode, TopicPartition, Uuid};
 use serde::Serialize;
+use sorting::{Collect as _, Order as _};
 
 use super::producers::{self, TopicProducer};
 use super::sizes::{RemotePart, sizes};
@@ -127,7 +128,7 @@ async fn describe_all(
     let mut starts = leaders::list_offsets(cluster, &leaders::at(&to_look_up, EARLIEST), false).await?;
     let mut ends = leaders::list_offsets(cluster, &leaders::at(&to_look_up, LATEST), false).await?;
     let mut sizes = sizes(cluster, to_look_up).await?;
-    let failures: BTreeMap<_, _> = leaders::failures(&starts).into_iter().chain(leaders::failures(&ends)).collect();
+    let failures = leaders::failures(&starts).into_iter().chain(leaders::failures(&ends)).collect_map();
     let mut without_size = leaders::failures(&sizes);
     without_size.retain(|(partition, _)| !failures.contains_key(partition));
     cluster.missing().add_partitions("the offsets", true, failures);
@@ -136,7 +137,7 @@ async fn describe_all(
     let mut described = Vec::new();
     for mut topic in topics {
         let name = leaders::name(&topic);
-        topic.partitions.sort_by_key(|partition| partition.partition_index);
+        topic.partitions.order_by_key(|partition| partition.partition_index);
         let partition = |partition: MetadataResponsePartition| {
             let key = TopicPartition::new(name.clone(), partition.partition_index);
             let size = sizes.remove(&key).and_then(Result::ok);
@@ -187,7 +188,7 @@ async fn configs(
         error::check(topic.error_code, topic.error_message.as_deref())?;
         let overrides = topic.configs.into_iter().filter(|config| config.config_source != DEFAULT_CONFIG);
         let overrides = overrides.map(|config| (config.name.to_string(), config.value.map(|value| value.to_string())));
-        topics.insert(topic.resource_name.to_string(), overrides.collect());
+        topics.insert(topic.resource_name.to_string(), overrides.collect_map());
     }
     Ok(topics)
 }

@@ -10,6 +10,7 @@ use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse};
 use model::{TopicName, TopicPartition};
 use serde::Serialize;
+use sorting::{Collect as _, Order as _};
 use wire::own_fields::{self, TopicProducers};
 
 use super::describe::DescribedTopic;
@@ -43,7 +44,7 @@ pub struct TopicProducer {
 pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<Vec<TopicProducer>, ToolError> {
     // Ask each leader about just one partition: its response covers all partitions of the topic on that broker.
     let leaders = topic.partitions.iter().filter_map(|it| Some((it.leader?, it.partition)));
-    let partitions = leaders.collect::<BTreeMap<i32, i32>>().into_values();
+    let partitions = leaders.collect_map().into_values();
     let partitions = partitions.map(|partition| TopicPartition::new(topic.name.as_str(), partition));
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topic = |(name, partitions): (TopicName, _)| {
@@ -66,7 +67,7 @@ pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<
         }
     }
     let mut clients: Vec<TopicProducer> = clients.into_values().collect();
-    clients.sort_by(|a, b| b.bytes_per_second.total_cmp(&a.bytes_per_second));
+    clients.order_by(|a, b| b.bytes_per_second.total_cmp(&a.bytes_per_second));
     Ok(clients)
 }
 

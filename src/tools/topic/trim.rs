@@ -12,6 +12,7 @@ use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicName, TopicPartition};
 use serde::Deserialize;
+use sorting::Collect as _;
 
 use crate::changes::Changes;
 use crate::completion;
@@ -136,7 +137,7 @@ async fn check(
             false => Err(ToolError::kafka(ErrorCode::OffsetOutOfRange, format!("the partition ends at {end}"))),
         }
     };
-    Ok(ends.into_iter().map(|(partition, end)| (partition.clone(), check(&partition, end))).collect())
+    Ok(ends.into_iter().map(|(partition, end)| (partition.clone(), check(&partition, end))).collect_map())
 }
 
 async fn check_topic(cluster: &mut Cluster, topic: &TopicName) -> Result<(), ToolError> {

@@ -8,6 +8,7 @@ use client::leaders::{self, LATEST};
 use host::task::compiled_once;
 use model::TopicPartition;
 use serde::Serialize;
+use sorting::{Collect as _, Order as _};
 
 use super::hanging::MIN_AGE_MS;
 use super::producers::{self, Producer};
@@ -90,14 +91,14 @@ pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, 
 #[compiled_once]
 pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> Result<BlockingTransactions, ToolError> {
     let selected: BTreeSet<TopicPartition> = match arguments {
-        [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),
+        [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect_set(),
         arguments => selection::select(cluster, arguments).await?,
     };
     let latest_queries = leaders::at(&selected, LATEST);
     let last_stable_offsets = leaders::list_offsets(cluster, &latest_queries, true).await?;
     let high_watermarks = leaders::list_offsets(cluster, &latest_queries, false).await?;
     let failures = leaders::failures(&last_stable_offsets).into_iter().chain(leaders::failures(&high_watermarks));
-    let failures: BTreeMap<&TopicPartition, &ClientError> = failures.collect();
+    let failures: BTreeMap<&TopicPartition, &ClientError> = failures.collect_map();
     let unchecked = failures.keys().map(ToString::to_string).collect();
     cluster.missing().add_partitions("the transactions", false, failures);
     // Keep the partitions whose last stable offset is below the high watermark.
@@ -105,7 +106,7 @@ pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> R
         let high_watermark = *high_watermarks.get(&partition)?.as_ref().ok()?;
         (offset.ok()? < high_watermark).then_some((partition, high_watermark))
     });
-    let behind: BTreeMap<TopicPartition, i64> = behind.collect();
+    let behind: BTreeMap<TopicPartition, i64> = behind.collect_map();
     let mut open = producers::visible_producers(cluster, behind.keys().cloned()).await?;
     open.retain(|producer| producer.start_offset.is_some());
     let (mut ids, are_ids_complete) = producers::transactional_ids(cluster, &open).await?;
@@ -117,6 +118,6 @@ pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> R
         BlockingTransaction { producer, waiting, transactional_id, are_ids_complete }
     };
     let mut transactions: Vec<BlockingTransaction> = open.into_iter().map(transaction).collect();
-    transactions.sort_by_key(|transaction| -transaction.waiting);
+    transactions.order_by_key(|transaction| -transaction.waiting);
     Ok(BlockingTransactions { transactions, unchecked })
 }

@@ -10,6 +10,7 @@ use kafka_protocol::messages::{
 };
 use model::TopicPartition;
 use serde::Serialize;
+use sorting::{Collect as _, Order as _};
 
 use crate::error::{self, ToolError};
 use crate::options::is_selected;
@@ -116,7 +117,7 @@ pub async fn transactions(
             state: transaction.transaction_state.to_string(),
         }));
     }
-    transactions.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+    transactions.order_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
     Ok(transactions)
 }
 
@@ -168,7 +169,7 @@ pub async fn describe_id(cluster: &mut Cluster, id: &str) -> Result<DescribedTra
         producer_epoch: described.producer_epoch,
         timeout_ms: described.transaction_timeout_ms,
         start_ms: Some(described.transaction_start_time_ms).filter(|start| *start >= 0),
-        partitions: partitions.collect(),
+        partitions: partitions.collect_set(),
     })
 }
 

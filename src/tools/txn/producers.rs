@@ -10,6 +10,7 @@ use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ListTransactionsRequest};
 use model::{ErrorCode, TopicName, TopicPartition};
 use serde::Serialize;
+use sorting::Collect as _;
 
 use super::list;
 use crate::completion;
@@ -162,7 +163,7 @@ pub async fn transactional_ids(
         return Ok((ids, true));
     }
     let gaps = cluster.missing().gaps();
-    let producer_ids: BTreeSet<i64> = producers.iter().map(|producer| producer.producer_id).collect();
+    let producer_ids: BTreeSet<i64> = producers.iter().map(|producer| producer.producer_id).collect_set();
     let request = ListTransactionsRequest::default()
         .with_producer_id_filters(producer_ids.into_iter().map(Into::into).collect())
         .with_duration_filter(-1);

@@ -11,6 +11,7 @@ use model::acl::{AclOperation, ResourceType};
 use model::{ErrorCode, TopicId, TopicName};
 use requests::FileSlice;
 use requests::text::{ids, topic_name};
+use sorting::Collect as _;
 use wire::{Context, Handle, HandlerResponse};
 
 use super::metadata::{is_online, is_reachable};
@@ -26,9 +27,9 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
         let image = &published.image;
         let all_topics = request.topics.is_empty();
         let mut names: BTreeSet<TopicName> = if all_topics {
-            image.topics().map(|topic| topic.name.clone()).collect()
+            image.topics().map(|topic| topic.name.clone()).collect_set()
         } else {
-            request.topics.iter().map(|topic| TopicName::from(topic.name.to_string())).collect()
+            request.topics.iter().map(|topic| TopicName::from(topic.name.to_string())).collect_set()
         };
         if let Some(cursor) = &request.cursor {
             let start = TopicName::from(cursor.topic_name.to_string());

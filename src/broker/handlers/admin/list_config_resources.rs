@@ -9,6 +9,7 @@ use model::ErrorCode;
 use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::text::text;
+use sorting::Collect as _;
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -33,9 +34,9 @@ impl Handle<ListConfigResourcesRequest> for Node {
             return ListConfigResourcesResponse::default().with_error_code(error).into();
         }
         let requested: BTreeSet<i8> = match context.lists_client_metrics_only() {
-            true => [ResourceType::CLIENT_METRICS.0].into(),
-            false if request.resource_types.is_empty() => RESOURCE_TYPES.map(|kind| kind.0).into(),
-            false => request.resource_types.iter().copied().collect(),
+            true => [ResourceType::CLIENT_METRICS.0].collect_set(),
+            false if request.resource_types.is_empty() => RESOURCE_TYPES.map(|kind| kind.0).collect_set(),
+            false => request.resource_types.iter().copied().collect_set(),
         };
         if requested.iter().any(|kind| !RESOURCE_TYPES.contains(&ResourceType(*kind))) {
             return ListConfigResourcesResponse::default().with_error_code(ErrorCode::UnsupportedVersion.code()).into();

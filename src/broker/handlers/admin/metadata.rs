@@ -12,6 +12,7 @@ use model::acl::{AclOperation, ResourceType};
 use model::{ErrorCode, NodeId, TopicId, TopicName};
 use requests::FileSlice;
 use requests::text::{ids, text, text_or_null, topic_name};
+use sorting::Collect as _;
 use wire::{Context, Handle, HandlerResponse, MetadataNull};
 
 use crate::handlers::auto_topic_creation::auto_create;
@@ -43,8 +44,11 @@ impl Handle<MetadataRequest> for Node {
                 topics.extend(image.topics().filter(is_visible).map(|topic| describe_topic(image, topic, context)));
             }
             Some(requested) => {
-                let by_id: BTreeSet<TopicId> =
-                    requested.iter().map(|topic| TopicId::from(topic.topic_id)).filter(|id| !id.is_zero()).collect();
+                let by_id: BTreeSet<TopicId> = requested
+                    .iter()
+                    .map(|topic| TopicId::from(topic.topic_id))
+                    .filter(|id| !id.is_zero())
+                    .collect_set();
                 let invalid = !context.may_request_topics_by_id() && !by_id.is_empty();
                 if invalid || (by_id.is_empty() && requested.iter().any(|topic| topic.name.is_none())) {
                     return self.reject_topics(&requested).into();
@@ -61,7 +65,7 @@ impl Handle<MetadataRequest> for Node {
                 }
                 if by_id.is_empty() {
                     let names: BTreeSet<TopicName> =
-                        requested.iter().flatten_name().map(|name| TopicName::from(name.to_string())).collect();
+                        requested.iter().flatten_name().map(|name| TopicName::from(name.to_string())).collect_set();
                     let (names, forbidden): (Vec<_>, Vec<_>) =
                         names.into_iter().partition(|name| rights.topic(AclOperation::Describe, name));
                     let error = ErrorCode::TopicAuthorizationFailed;

@@ -13,6 +13,7 @@ use requests::Authorization;
 use requests::FileSlice;
 use requests::list_response::{ListResponse, TOO_LARGE};
 use requests::text::{text, text_or_null, topic_name};
+use sorting::Collect as _;
 use wire::own_fields::{self, GroupHistory};
 use wire::{Context, Handle, HandlerResponse};
 
@@ -75,7 +76,7 @@ impl Handle<ConsumerGroupDescribeRequest> for Node {
 fn may_describe_topics(group: &DescribedGroup, rights: &Authorization) -> bool {
     let assignments = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
     let topics: BTreeSet<&str> =
-        assignments.flat_map(|it| &it.topic_partitions).map(|topic| topic.topic_name.as_str()).collect();
+        assignments.flat_map(|it| &it.topic_partitions).map(|topic| topic.topic_name.as_str()).collect_set();
     !rights.is_restricted() || topics.into_iter().all(|topic| rights.topic(AclOperation::Describe, topic))
 }
 

@@ -1,6 +1,6 @@
 //! AlterShareGroupOffsets v0: sets the offsets at which an empty share group continues.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use coordinator_runtime::coordinator_result;
 use groups::share::{AlterShareGroupOffsets, PartitionErrors};
@@ -9,6 +9,7 @@ use model::acl::AclOperation;
 use model::{ApiError, ErrorCode, TopicId};
 use requests::FileSlice;
 use requests::audit::Caller;
+use sorting::Collect as _;
 use wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestTopic as RequestTopic, AlterShareGroupOffsetsResponse,
     AlterShareGroupOffsetsResponsePartition as Partition, AlterShareGroupOffsetsResponseTopic as Topic,
@@ -54,8 +55,8 @@ impl Handle<AlterShareGroupOffsetsRequest> for Node {
             // As in Kafka, the response has the id even of a topic that the client may not read.
             topics.push((topic, found.unwrap_or_default(), id.err()));
         }
-        let names = BTreeMap::from_iter(topics.iter().map(|(topic, id, _)| (*id, topic.topic_name.clone())));
-        let wanted = BTreeSet::from_iter(names.values());
+        let names = topics.iter().map(|(topic, id, _)| (*id, topic.topic_name.clone())).collect_map();
+        let wanted = names.values().collect_set();
         let old = share_offsets(self, &group, |name| wanted.contains(name)).await;
         let alter = AlterShareGroupOffsets { group: group.clone(), offsets: offsets.clone() };
         let pending = self.groups.send(&group, alter);

@@ -8,6 +8,7 @@ use model::acl::AclOperation;
 use model::{ApiError, ErrorCode, TopicId};
 use requests::FileSlice;
 use requests::audit::Caller;
+use sorting::Collect as _;
 use wire::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic as Topic,
 };
@@ -45,7 +46,7 @@ impl Handle<DeleteShareGroupOffsetsRequest> for Node {
                     return failed(error);
                 }
             };
-            let deleted = BTreeSet::from_iter(results.iter().filter(|it| it.error.is_none()).map(|it| &it.name));
+            let deleted = results.iter().filter(|it| it.error.is_none()).map(|it| &it.name).collect_set();
             old.retain(|(name, _), _| deleted.contains(name));
             if !deleted.is_empty() {
                 log_deletion(&caller, ErrorCode::None, &group, &old);

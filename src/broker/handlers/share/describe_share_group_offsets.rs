@@ -1,6 +1,5 @@
 //! DescribeShareGroupOffsets v0 to v1: the start offsets of share groups, and from v1 on their lag (KIP-1226).
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use coordinator_runtime::coordinator_result;
@@ -10,6 +9,7 @@ use model::{ApiError, ErrorCode, Offset, PartitionIndex, TopicId, TopicName};
 use requests::list_response::{Element, ListResponse, TOO_LARGE};
 use requests::{Authorization, FileSlice};
 use share_state::Summary;
+use sorting::Collect as _;
 use wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as RequestGroup,
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as Group,
@@ -108,12 +108,12 @@ impl Node {
         let each =
             || topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it.partition_index)));
         let existing = each().filter(|(topic, index)| has_partition(&self.metadata, topic.topic_id, *index));
-        let existing: BTreeSet<_> = existing.map(|(topic, index)| (topic.topic_id, index)).collect();
+        let existing = existing.map(|(topic, index)| (topic.topic_id, index)).collect_set();
         let summaries = self.share.persister.summarize(&group.into(), &Vec::from_iter(existing)).await;
         let summary = |topic: TopicId, index| summaries.get(&(topic, index))?.as_ref().ok();
         let has_lag =
             |(topic, index): &(&Topic, _)| summary(topic.topic_id, *index).and_then(Summary::lag_starts_at).is_some();
-        let with_lag = each().filter(has_lag).map(|(topic, index)| (topic.topic_name.clone(), index)).collect();
+        let with_lag = each().filter(has_lag).map(|(topic, index)| (topic.topic_name.clone(), index)).collect_set();
         let ends = end_offsets(&self.replicas, &self.share.leaders, with_lag, LEADER_TIMEOUT).await;
         for topic in topics {
             for partition in &mut topic.partitions {

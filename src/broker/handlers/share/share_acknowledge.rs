@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use model::{ApiError, ErrorCode};
 use requests::FileSlice;
 use share::{Acknowledgement, FINAL_EPOCH, SessionPartition};
+use sorting::Collect as _;
 use wire::messages::share_acknowledge::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
     ShareAcknowledgeTopicResponse,
@@ -48,7 +49,7 @@ fn parse(request: &ShareAcknowledgeRequest) -> Parsed {
         let batches = batches.map(|it| (it.first_offset.0, it.last_offset.0, &it.acknowledge_types[..]));
         ((topic, partition.partition_index), Acknowledgement::parse(batches, request.is_renew_ack))
     });
-    parsed.collect()
+    parsed.collect_map()
 }
 
 fn response(

@@ -9,13 +9,14 @@ use model::{ApiError, ErrorCode};
 use replicas::read::Batches;
 use requests::FileSlice;
 use share::{Acknowledgement, Demand, FINAL_EPOCH, INITIAL_EPOCH, SessionPartition};
+use sorting::Collect as _;
 use wire::messages::share_fetch::{
     AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchRequest, ShareFetchResponse,
     ShareFetchableTopicResponse,
 };
 use wire::{Chunk, Context, Handle, HandlerResponse};
 
-use super::share_request::{Acknowledging, LeaderHints, Parsed, ShareRequest, by_topic};
+use super::share_request::{Acknowledging, LeaderHints, ShareRequest, by_topic};
 use crate::node::Node;
 use crate::share::delivery::{Delivered, FetchLimits, ShareFetch};
 
@@ -98,7 +99,7 @@ fn begin(node: &Node, context: &Context, request: &ShareFetchRequest) -> Result<
         let batches = batches.map(|it| (it.first_offset.0, it.last_offset.0, &it.acknowledge_types[..]));
         ((topic, partition.partition_index), Acknowledgement::parse(batches, request.is_renew_ack))
     });
-    let acknowledging = begun.acknowledge(parsed.collect::<Parsed>());
+    let acknowledging = begun.acknowledge(parsed.collect_map());
     let settings = begun.settings;
     if epoch == FINAL_EPOCH {
         delivery.close_session(&begun.key);

@@ -1,13 +1,12 @@
 //! AddOffsetsToTxn v0 to v4: adds a group's partition of `__consumer_offsets` to a transaction, before TxnOffsetCommit
 //! (KIP-98). Clients with transaction version 2 do not send AddOffsetsToTxn.
 
-use std::collections::BTreeSet;
-
 use coordinator_runtime::coordinator_response;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch};
 use requests::FileSlice;
+use sorting::Collect as _;
 use transactions::{AddPartitions, Partitions, TransactionVersion};
 use wire::{Context, Handle, HandlerResponse};
 
@@ -37,7 +36,7 @@ impl Handle<AddOffsetsToTxnRequest> for Node {
                     id: ProducerId(request.producer_id.0),
                     epoch: ProducerEpoch(request.producer_epoch),
                 },
-                partitions: BTreeSet::from([partition]),
+                partitions: [partition].collect_set(),
                 version: TransactionVersion::V0,
             };
             self.transactions.send(id, AddPartitions(partitions))

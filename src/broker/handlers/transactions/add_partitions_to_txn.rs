@@ -17,6 +17,7 @@ use model::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdAndE
 use requests::Authorization;
 use requests::FileSlice;
 use requests::text::topic_name;
+use sorting::Collect as _;
 use transactions::{AddPartitions, Partitions, TransactionVersion, VerifyPartitions};
 use wire::{Context, Handle, HandlerResponse};
 
@@ -91,14 +92,14 @@ impl Node {
         let partitions = partitions(&transaction.topics);
         if rights.is_some_and(|it| !it.transactional_id(AclOperation::Write, &transaction.transactional_id)) {
             let error = ErrorCode::TransactionalIdAuthorizationFailed;
-            return Pending::Rejected(partitions.into_iter().map(|at| (at, error)).collect());
+            return Pending::Rejected(partitions.into_iter().map(|at| (at, error)).collect_map());
         }
         let denied: BTreeSet<TopicName> = match rights {
             // Deny internal topics too: a client can add a `__consumer_offsets` partition only with AddOffsetsToTxn.
             Some(rights) => {
-                let topics: BTreeSet<&TopicName> = partitions.iter().map(|at| &at.topic).collect();
+                let topics: BTreeSet<&TopicName> = partitions.iter().map(|at| &at.topic).collect_set();
                 let is_denied = |it: &&TopicName| it.is_internal() || !rights.topic(AclOperation::Write, it);
-                topics.into_iter().filter(is_denied).cloned().collect()
+                topics.into_iter().filter(is_denied).cloned().collect_set()
             }
             None => BTreeSet::new(),
         };
@@ -115,7 +116,7 @@ impl Node {
                 };
                 (at, error)
             };
-            return Pending::Rejected(partitions.into_iter().map(reject).collect());
+            return Pending::Rejected(partitions.into_iter().map(reject).collect_map());
         }
         let request = Partitions {
             id: transaction.transactional_id.as_str().into(),
@@ -148,7 +149,7 @@ impl Pending {
             },
         };
         let error = client_error(context, error);
-        partitions.into_iter().map(|at| (at, error)).collect()
+        partitions.into_iter().map(|at| (at, error)).collect_map()
     }
 }
 
@@ -170,7 +171,7 @@ fn partitions(topics: &[AddPartitionsToTxnTopic]) -> BTreeSet<TopicPartition> {
             .iter()
             .map(move |index| TopicPartition { topic: name.clone(), partition: PartitionIndex(*index) })
     });
-    partitions.collect()
+    partitions.collect_set()
 }
 
 fn respond(is_batched: bool, results: Vec<(TransactionalId, Results)>) -> AddPartitionsToTxnResponse {

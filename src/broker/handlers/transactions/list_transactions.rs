@@ -12,6 +12,7 @@ use model::{ErrorCode, ProducerId, Timestamp};
 use requests::Authorization;
 use requests::FileSlice;
 use requests::text::text;
+use sorting::Collect as _;
 use transactions::{List, State, Transaction};
 use wire::{Context, Handle, HandlerResponse};
 
@@ -81,8 +82,8 @@ impl Filter {
             Some(pattern) => Some(Pattern::new(pattern, Alphabet::Unicode).ok()?),
         };
         Some(Self {
-            producer_ids: request.producer_id_filters.iter().map(|id| ProducerId(id.0)).collect(),
-            states: request.state_filters.iter().map(ToString::to_string).collect(),
+            producer_ids: request.producer_id_filters.iter().map(|id| ProducerId(id.0)).collect_set(),
+            states: request.state_filters.iter().map(ToString::to_string).collect_set(),
             started_before: (request.duration_filter >= 0).then(|| now.plus_ms(-request.duration_filter)),
             id,
         })

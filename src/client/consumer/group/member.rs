@@ -7,6 +7,7 @@ use std::time::Duration;
 use host::clock::{Instant, monotonic};
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use model::{ErrorCode, TopicPartition, Uuid};
+use sorting::Collect as _;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::membership::{Assignment, Membership};
@@ -201,7 +202,7 @@ impl Task {
     async fn find_topics(&mut self) -> Result<(), ClientError> {
         match leaders::topics(&mut self.cluster, self.membership.topics()).await {
             Ok(topics) => {
-                self.membership.set_ids(topics.iter().map(|it| (leaders::name(it), Uuid(it.topic_id))).collect());
+                self.membership.set_ids(topics.iter().map(|it| (leaders::name(it), Uuid(it.topic_id))).collect_map());
                 Ok(())
             }
             // A topic may be in the middle of being deleted or created. Keep the ids from the last lookup. `heartbeat`

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use model::TopicPartition;
+use sorting::Order as _;
 use wire::messages::share_fetch::PartitionData;
 
 use crate::consumer::{ConsumedRecord, Fetched};
@@ -21,7 +22,7 @@ pub fn visit(
 ) -> Result<Vec<Range<i64>>, ClientError> {
     let ranges = data.acquired_records.iter().map(|it| it.first_offset.0..it.last_offset.0.saturating_add(1));
     let mut acquired: Vec<Range<i64>> = ranges.collect();
-    acquired.sort_by_key(|range| range.start);
+    acquired.order_by_key(|range| range.start);
     let mut first_left_out = i64::MAX;
     let mut visit = |record: ConsumedRecord<'_>| {
         let next = acquired.partition_point(|range| range.end <= record.offset);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use host::clock::{Instant, monotonic};
 use host::task::JoinHandle;
 use model::{ErrorCode, TopicName};
+use sorting::Collect as _;
 use tokio::sync::{oneshot, watch};
 use wire::messages::share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
@@ -116,7 +117,7 @@ impl Task {
         (self.epoch, self.failing_since) = (response.member_epoch, None);
         if let Some(assignment) = &response.assignment {
             let topics = assignment.topic_partitions.iter();
-            self.publish(topics.flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index))).collect());
+            self.publish(topics.flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index))).collect_set());
         }
         let interval = Duration::from_millis(response.heartbeat_interval_ms.max(1).unsigned_abs().into());
         let is_unassigned = self.publisher.borrow().is_empty();

@@ -12,6 +12,7 @@ use model::ErrorCode;
 use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::text::{owned_or_none, text, text_or_null};
+use sorting::Collect as _;
 use wire::{Context, Handle, HandlerResponse};
 
 use super::submit_error;
@@ -64,14 +65,14 @@ impl Handle<AlterClientQuotasRequest> for ControllerNode {
 }
 
 fn entity(parts: &[alter_client_quotas_request::EntityData]) -> QuotaEntity {
-    parts.iter().map(|part| (part.entity_type.to_string(), owned_or_none(part.entity_name.clone()))).collect()
+    parts.iter().map(|part| (part.entity_type.to_string(), owned_or_none(part.entity_name.clone()))).collect_map()
 }
 
 /// Returns the invalid names of `ip` entities. A valid name is an IP address or a resolvable host name.
 async fn unknown_hosts(alterations: &[QuotaAlteration]) -> BTreeSet<String> {
     let names = alterations.iter().filter_map(|alteration| alteration.entity.get("ip")?.as_deref());
-    let hosts: BTreeSet<&str> = names.filter(|name| name.parse::<IpAddr>().is_err()).collect();
-    let mut unknown: BTreeSet<String> = hosts.into_iter().map(str::to_owned).collect();
+    let hosts: BTreeSet<&str> = names.filter(|name| name.parse::<IpAddr>().is_err()).collect_set();
+    let mut unknown: BTreeSet<String> = hosts.into_iter().map(str::to_owned).collect_set();
     let mut lookups = JoinSet::new();
     for host in unknown.iter().take(MAX_LOOKUPS).cloned() {
         lookups

@@ -12,6 +12,7 @@ use metadata::{ConfigResource, ResourceType};
 use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
+use sorting::Collect as _;
 use wire::{Context, Handle, HandlerResponse};
 
 use super::submit_error;
@@ -103,7 +104,7 @@ impl ControllerNode {
         let rights = self.authorization(context);
         let mut seen = BTreeSet::new();
         let duplicates: BTreeSet<ConfigResource> =
-            resources.iter().map(|(resource, _)| resource).filter(|it| !seen.insert(*it)).cloned().collect();
+            resources.iter().map(|(resource, _)| resource).filter(|it| !seen.insert(*it)).cloned().collect_set();
         // Record each resource's authorization error, if any, so that these errors and the controller's results can be
         // merged in the order of the request.
         let mut errors = Vec::with_capacity(resources.len());

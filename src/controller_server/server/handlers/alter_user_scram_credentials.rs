@@ -1,7 +1,5 @@
 //! AlterUserScramCredentials v0: creates, replaces and deletes the SCRAM credentials of users (KIP-554).
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use controller::{AlterScramCredentials, ApiError, Event, Reply, ScramDeletion, ScramUpsertion};
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
@@ -11,6 +9,7 @@ use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use security::scram::SaltedPassword;
+use sorting::Collect as _;
 use wire::{Context, Handle, HandlerResponse};
 
 use super::submit_error;
@@ -26,7 +25,7 @@ impl Handle<AlterUserScramCredentialsRequest> for ControllerNode {
         let users: Vec<StrBytes> = users.cloned().collect();
         let reject_all = |error: ApiError| {
             let users = users.iter().map(|name| (name.to_string(), Err(error.clone())));
-            BTreeMap::from_iter(users).into_iter().collect()
+            users.collect_map().into_iter().collect()
         };
         let results = match self.authorization(context).check_cluster(AclOperation::Alter) {
             Err(error) => reject_all(error),

@@ -5,6 +5,7 @@ use controller::{BrokerHeartbeat, BrokerReport, Event, Reply};
 use model::acl::AclOperation;
 use model::{ErrorCode, InternalTopic};
 use requests::FileSlice;
+use sorting::Collect as _;
 use wire::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use wire::own_fields::{self, AwaitsPeers, BrokerState, Doubts, PartitionId, RequiredStart, Rulings, UnreachedBrokers};
 use wire::{Context, Handle, HandlerResponse};
@@ -102,18 +103,18 @@ fn doubts(request: &BrokerHeartbeatRequest) -> Option<controller::Doubts> {
         broker: request.broker_id,
         epoch: request.broker_epoch,
         short: doubts.short.iter().map(PartitionId::key).collect(),
-        objections: doubts.objections.iter().map(|log| (log.id.key(), (log.leader_epoch, log.summary()))).collect(),
+        objections: doubts.objections.iter().map(|log| (log.id.key(), (log.leader_epoch, log.summary()))).collect_map(),
     })
 }
 
 fn report(request: &BrokerHeartbeatRequest) -> Option<BrokerReport> {
-    let fields = request.unknown_tags.iter().map(|(tag, bytes)| (*tag as i32, bytes.clone())).collect();
+    let fields = request.unknown_tags.iter().map(|(tag, bytes)| (*tag as i32, bytes.clone())).collect_map();
     let state: BrokerState = own_fields::get(&fields)?;
     let wanted = state.internal_topics.iter();
     Some(BrokerReport {
         broker: request.broker_id,
         epoch: request.broker_epoch,
-        leaderless: state.leaderless.iter().map(|log| (log.id.key(), (log.leader_epoch, log.summary()))).collect(),
+        leaderless: state.leaderless.iter().map(|log| (log.id.key(), (log.leader_epoch, log.summary()))).collect_map(),
         usable_bytes: state.usable_bytes.try_into().ok(),
         wanted_replicas: wanted
             .filter_map(|it| {
@@ -121,6 +122,6 @@ fn report(request: &BrokerHeartbeatRequest) -> Option<BrokerReport> {
                 let count = it.replicas.try_into().ok()?;
                 Some((topic, controller::WantedReplicas { count, commits_meanwhile: it.commits_meanwhile }))
             })
-            .collect(),
+            .collect_map(),
     })
 }

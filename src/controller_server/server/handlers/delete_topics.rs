@@ -11,6 +11,7 @@ use model::acl::AclOperation;
 use model::{ErrorCode, TopicId};
 use requests::FileSlice;
 use requests::text::text_or_null;
+use sorting::Collect as _;
 use wire::{Context, Handle, HandlerResponse};
 
 use super::{not_controller, submit_error};
@@ -86,7 +87,7 @@ impl ControllerNode {
         let is_active = self.is_active();
         let (image, mut denied) = (self.image(), Vec::new());
         let mut seen = BTreeSet::new();
-        let duplicates: BTreeSet<TopicRef> = topics.iter().filter(|topic| !seen.insert(*topic)).cloned().collect();
+        let duplicates: BTreeSet<TopicRef> = topics.iter().filter(|topic| !seen.insert(*topic)).cloned().collect_set();
         let unauthorized = |name: Option<String>, id| {
             let error = ApiError::new(ErrorCode::TopicAuthorizationFailed, "Topic authorization failed.");
             DeleteTopicResult { name, id, result: Err(error) }

@@ -11,6 +11,7 @@ use model::{DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp};
 use quorum::{Description, Endpoint, VoterState};
 use requests::FileSlice;
 use requests::text::text;
+use sorting::Collect as _;
 use wire::own_fields::{self, ConfirmedQuorum};
 use wire::{Context, Handle, HandlerResponse};
 
@@ -61,7 +62,7 @@ impl Handle<DescribeQuorumRequest> for ControllerNode {
         requests::troubles::answer(&request.unknown_tagged_fields, &mut partition.unknown_tagged_fields);
         let topic = TopicData::default().with_topic_name(text(METADATA_TOPIC).into()).with_partitions(vec![partition]);
         // Unlike Kafka, list the controllers that are observers too, so that a tool can add one by its id alone.
-        let controllers: BTreeSet<NodeId> = quorum.voters.iter().chain(&quorum.observers).map(|it| it.id).collect();
+        let controllers: BTreeSet<NodeId> = quorum.voters.iter().chain(&quorum.observers).map(|it| it.id).collect_set();
         let nodes = match has_v2_fields {
             true => controllers.into_iter().map(|id| self.quorum_node(id)).collect(),
             false => Vec::new(),

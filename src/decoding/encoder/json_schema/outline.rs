@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jsonschema::Registry;
 use serde_json::Value;
+use sorting::Collect as _;
 
 use crate::schema::SchemaError;
 
@@ -36,7 +37,7 @@ impl Outline {
         let base = jsonschema::uri::from_str(super::BASE_URI).map_err(SchemaError::invalid)?;
         let (root, resolver, draft) = registry.resolver(base).lookup("#").map_err(SchemaError::invalid)?.into_inner();
         let resolver = resolver.in_subresource(draft.create_resource_ref(root)).map_err(SchemaError::invalid)?;
-        let (mut found, mut indexes) = (vec![(root, resolver, draft)], BTreeMap::from([(std::ptr::from_ref(root), 0)]));
+        let (mut found, mut indexes) = (vec![(root, resolver, draft)], [(std::ptr::from_ref(root), 0)].collect_map());
         let (mut nodes, mut patterns) = (Vec::new(), BTreeSet::new());
         while let Some((schema, resolver, draft)) = found.get(nodes.len()).cloned() {
             let mut node = Node { passes: 1, ..Node::default() };

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{PartitionIndex, TopicId};
+use sorting::{Collect as _, Order as _};
 
 use super::{GroupAssignment, GroupSpec};
 use balancer::Balancer;
@@ -139,7 +140,7 @@ impl Builder {
     /// first), and topic id (as Java's `Uuid.compareTo` orders them).
     fn in_order(&self, wanted: impl Fn(&Topic) -> bool) -> Vec<TopicId> {
         let mut topics: Vec<_> = self.topics.iter().filter(|(_, topic)| wanted(topic)).collect();
-        topics.sort_by(|(id, topic), (other_id, other)| {
+        topics.order_by(|(id, topic), (other_id, other)| {
             let per_subscriber = |topic: &Topic| topic.owners.len() as f64 / topic.subscribers.len() as f64;
             let by_ratio = per_subscriber(other).partial_cmp(&per_subscriber(topic)).unwrap_or(Ordering::Equal);
             by_ratio
@@ -158,7 +159,7 @@ impl Builder {
                 }
             }
         }
-        spec.members.keys().cloned().zip(shares.into_iter().map(Arc::new)).collect()
+        spec.members.keys().cloned().zip(shares.into_iter().map(Arc::new)).collect_map()
     }
 }
 

@@ -3,10 +3,10 @@
 //! Members keep their partitions up to a fair quota. The remaining partitions go to members that are below quota.
 //! Balance comes before stickiness: partition counts differ by at most one between members.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{PartitionIndex, TopicId};
+use sorting::Collect as _;
 
 use super::{GroupAssignment, GroupSpec, Subscriber};
 
@@ -52,7 +52,7 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
 
 /// Returns the unassigned partitions, in the order of the topics.
 fn unassigned(spec: &GroupSpec, topics: impl Iterator<Item = TopicId>) -> Vec<(TopicId, PartitionIndex)> {
-    let mut taken: BTreeMap<_, _> = topics.map(|topic| (topic, vec![false; spec.count(topic) as usize])).collect();
+    let mut taken = topics.map(|topic| (topic, vec![false; spec.count(topic) as usize])).collect_map();
     for (topic, partitions) in spec.members.values().flat_map(|member| member.current.iter()) {
         let Some(taken) = taken.get_mut(topic) else { continue };
         for partition in partitions {

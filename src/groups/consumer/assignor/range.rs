@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::PartitionIndex;
+use sorting::{Collect as _, Order as _};
 
 use super::{GroupAssignment, GroupSpec, Subscriber};
 use crate::consumer::partitions::Partitions;
@@ -25,13 +26,13 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
     for topic in spec.members.values().flat_map(|member| member.topics.iter()) {
         *subscriber_counts.entry(*topic).or_insert(0) += 1;
     }
-    let mut topics: BTreeMap<_, _> = subscriber_counts
+    let mut topics = subscriber_counts
         .into_iter()
         .map(|(topic, subscribers)| {
             let partitions = spec.count(topic);
             (topic, Topic { partitions, next: 0, quota: partitions / subscribers, extra: partitions % subscribers })
         })
-        .collect();
+        .collect_map();
     let mut assignments = GroupAssignment::new();
     for (member_id, member) in in_order(spec) {
         let mut assigned = Partitions::new();
@@ -42,7 +43,7 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
             let range = topic.next..topic.partitions.min(topic.next + quota);
             topic.next = range.end;
             if !range.is_empty() {
-                assigned.insert(*topic_id, range.map(PartitionIndex).collect());
+                assigned.insert(*topic_id, range.map(PartitionIndex).collect_set());
             }
         }
         assignments.insert(member_id.clone(), Arc::new(assigned));
@@ -54,7 +55,7 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
 /// rejoins under another member id thus keeps its position and its ranges.
 fn in_order(spec: &GroupSpec) -> Vec<(&Arc<str>, &Subscriber)> {
     let mut members: Vec<_> = spec.members.iter().collect();
-    members.sort_by_key(|(id, member)| match &member.instance {
+    members.order_by_key(|(id, member)| match &member.instance {
         Some(instance) => (false, instance.clone()),
         None => (true, (*id).clone()),
     });

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::{ErrorCode, Timestamp};
+use sorting::Collect as _;
 
 use crate::consumer::ApiError;
 use crate::consumer::embedded::{self, Subscription};
@@ -141,7 +142,7 @@ fn update_member(member: &mut Member, request: &JoinGroup, subscription: &Subscr
     if request.rebalance_timeout_ms != -1 {
         member.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }
-    member.topics = Arc::new(subscription.topics.iter().cloned().collect());
+    member.topics = Arc::new(subscription.topics.iter().cloned().collect_set());
     member.regex = None;
     member.client_id.clone_from(&request.client_id);
     member.client_host.clone_from(&request.client_host);

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sorting::Collect as _;
+
 use super::flow::Cost;
 use super::{Candidate, Workload};
 use crate::streams::tasks::{Role, SubtopologyId, TaskId};
@@ -61,7 +63,7 @@ impl Past {
     /// Returns the cost for each process that has the task or its state.
     pub(super) fn costs(&self) -> BTreeMap<usize, Cost> {
         let idle = self.offsets.iter().filter(|(process, _)| !self.holders.contains_key(process));
-        let offsets: BTreeSet<i64> = idle.clone().map(|(_, offset)| *offset).collect();
+        let offsets: BTreeSet<i64> = idle.clone().map(|(_, offset)| *offset).collect_set();
         let mut costs = BTreeMap::new();
         for (process, offset) in idle {
             let ahead = offsets.range(offset..).take(ON_DISK.len()).count() - 1;

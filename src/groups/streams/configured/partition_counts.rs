@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{TopicName, java_order};
+use sorting::Collect as _;
 
 use super::{Failure, incorrectly_partitioned};
 use crate::ClusterView;
@@ -24,8 +25,7 @@ impl<'a> PartitionCounts<'a> {
         let mut subtopologies: Vec<_> = topology.subtopologies.iter().collect();
         java_order::java_map_filled(&mut subtopologies, topology.subtopologies.len(), |it| &*it.id);
         let repartitioned = || topology.subtopologies.iter().flat_map(|it| &it.repartition_sources);
-        let fixed: BTreeMap<_, _> =
-            repartitioned().filter(|it| it.partitions != 0).map(|it| (&it.name, it.partitions)).collect();
+        let fixed = repartitioned().filter(|it| it.partitions != 0).map(|it| (&it.name, it.partitions)).collect_map();
         let mut counts = Self { cluster, decided: fixed.clone() };
 
         counts.derive_repartition_topics(subtopologies.clone())?;
@@ -35,9 +35,9 @@ impl<'a> PartitionCounts<'a> {
                  is never used as a sink topic.",
             )));
         }
-        let repartition_topics = repartitioned().map(|topic| &topic.name).collect();
-        let fixed_counts = fixed.keys().map(|topic| counts.of(topic)).collect();
-        let fixed = Fixed { topics: fixed.into_keys().collect(), counts: fixed_counts };
+        let repartition_topics = repartitioned().map(|topic| &topic.name).collect_set();
+        let fixed_counts = fixed.keys().map(|topic| counts.of(topic)).collect_set();
+        let fixed = Fixed { topics: fixed.into_keys().collect_set(), counts: fixed_counts };
         for subtopology in &subtopologies {
             for group in &subtopology.copartition_groups {
                 counts.copartition(subtopology.copartitioned(group).flatten(), &repartition_topics, &fixed)?;
@@ -110,7 +110,7 @@ impl<'a> PartitionCounts<'a> {
         let Some(largest) = internal.values().chain(external.values()).max() else { return Ok(()) };
         let (candidates, named) = match external.is_empty() {
             true => (&fixed.counts, &internal),
-            false => (&external.values().copied().collect(), &external),
+            false => (&external.values().copied().collect_set(), &external),
         };
         if candidates.len() > 1 {
             let named: Vec<_> = named.iter().map(|(topic, count)| format!("{topic}={count}")).collect();

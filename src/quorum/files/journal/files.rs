@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use host::fs::File;
 use model::Timestamp;
+use sorting::Order as _;
 
 use crate::files::codec::{Malformed, Reader, Writer};
 use crate::files::entry::{self, Entry};
@@ -223,7 +224,7 @@ pub(crate) fn set_aside(dir: &Path, now: Timestamp) -> io::Result<()> {
 pub(super) fn names(dir: &Path) -> io::Result<Vec<(FileOrder, PathBuf)>> {
     let list = host::fs::list_dir(dir)?;
     let mut found: Vec<_> = list.into_iter().filter_map(|file| Some((FileOrder::of(&file.name)?, file.path))).collect();
-    found.sort();
+    found.order();
     Ok(found)
 }
 

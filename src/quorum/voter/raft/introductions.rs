@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use host::task::{self, JoinSet};
 use model::NodeId;
+use sorting::Order as _;
 
 use super::contact::Contact;
 use super::{Message, Peers, Raft, serve};
@@ -100,7 +101,7 @@ pub(crate) async fn run(peers: &Arc<Peers>, raft: &Raft, bootstrap: &[Address]) 
             });
         }
         let mut failures: Vec<String> = round.join_all().await.into_iter().flatten().collect();
-        failures.sort();
+        failures.order();
         let reason = if failures.is_empty() { "no leader sends it the log".to_owned() } else { failures.join("; ") };
         if !seeks || peers.roster.is_voter() {
             wait.end();

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use host::clock::{self, Instant};
 use host::sync::Mutex;
 use model::{ClusterId, NodeId, Timestamp};
+use sorting::{Collect as _, Order as _};
 use tokio::sync::RwLock;
 
 use super::contact::Contact;
@@ -264,7 +265,7 @@ impl Peers {
     /// This voter counts toward the majority.
     fn for_majority(&self, response_ms: impl Fn(LinkStats) -> u64) -> u64 {
         let mut times: Vec<u64> = self.others().map(|node| response_ms(self.link(node))).collect();
-        times.sort_unstable();
+        times.order();
         times.get(self.majority().saturating_sub(2)).copied().unwrap_or(0)
     }
 
@@ -399,7 +400,7 @@ impl Peers {
     pub(crate) fn granted(&self, term: u64) -> Vec<NodeId> {
         let state = self.state.lock();
         let others = state.granted.1.iter().copied().filter(|_| state.granted.0 == term);
-        others.chain([self.me]).collect::<BTreeSet<_>>().into_iter().collect()
+        others.chain([self.me]).collect_set().into_iter().collect()
     }
 
     /// Records the vote of another voter for this one.

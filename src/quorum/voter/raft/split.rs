@@ -13,6 +13,7 @@ use std::time::Duration;
 use host::task::{self, JoinSet};
 use host::troubles::Trouble;
 use model::{NodeId, Offset, Timestamp};
+use sorting::Collect as _;
 
 use super::{History, Message, MessageError, Peers, Probes, serve};
 use crate::error::StartError;
@@ -121,7 +122,7 @@ pub(crate) async fn watch(peers: &Arc<Peers>, probes: &Arc<Probes>, config: &Quo
 
 /// Returns the configured addresses of other controllers.
 fn configured(config: &QuorumConfig) -> BTreeSet<Address> {
-    let mut all = BTreeSet::from_iter(config.bootstrap_servers.iter().filter(|_| config.has_company).cloned());
+    let mut all = config.bootstrap_servers.iter().filter(|_| config.has_company).cloned().collect_set();
     for own in &config.endpoints {
         all.remove(&(own.host.clone(), own.port));
     }

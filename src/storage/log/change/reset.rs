@@ -12,6 +12,7 @@ use model::{Offset, Timestamp};
 use replication::head::{Beginning, Head};
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
+use sorting::Order as _;
 
 use crate::checkpoints::Limit;
 use crate::log::error::corrupt;
@@ -88,7 +89,7 @@ pub(in crate::log) fn finish(
     }
     let mut found = temporary::tidy(&options.dir)?;
     // The records go first, from the newest on: without their `.txnindex`, Kafka would show aborted ones.
-    found.sort_by_key(|entry| entry.name.ends_with(files::LOG));
+    found.order_by_key(|entry| entry.name.ends_with(files::LOG));
     for entry in found.iter().rev() {
         if let Some((_, suffix)) = files::parse(&entry.name)
             && (suffix == SNAPSHOT || files::OF_SEGMENT.contains(&suffix))

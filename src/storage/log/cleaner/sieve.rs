@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use model::batch::{Batch, BatchError, Batches, empty_batch_header, for_each_record};
 use model::{Offset, Timestamp};
+use sorting::Collect as _;
 
 use super::rewrite::{MAX_BYTES, rebuild};
 use super::{CleanError, CleanStep, SegmentGroup, SegmentReader, aborted, checked, output};
@@ -101,7 +102,7 @@ impl Sieve {
         let segments = self.log.view.segments_from(self.removed[0].start);
         let [segment, next, ..] = &segments[..] else { return Err(CleanError::Interrupted) };
         let transactions = aborted(&self.log, segment.base, next.base)?;
-        self.aborted = transactions.into_iter().map(|txn| (txn.last_offset, txn)).collect();
+        self.aborted = transactions.into_iter().map(|txn| (txn.last_offset, txn)).collect_map();
         let mut group = SegmentGroup::begin(&self.log, vec![segment.clone()], output::MAX_POSITION, self.now)?;
         group.bounds = segment.base..next.base;
         group.reader = Some(SegmentReader::new(segment.file_uncached()?, 0, segment.size()));

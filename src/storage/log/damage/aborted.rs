@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use model::{Offset, ProducerId};
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
+use sorting::Collect as _;
 
 use crate::log::AbortedTxn;
 
@@ -24,7 +25,7 @@ pub(crate) struct AbortedCheck {
 impl AbortedCheck {
     /// `producers` is the state at the segment's base offset.
     pub(crate) fn new(producers: Producers, is_exact: bool, stored: &[AbortedTxn]) -> Self {
-        let stored = stored.iter().map(|txn| (txn.last_offset, *txn)).collect();
+        let stored = stored.iter().map(|txn| (txn.last_offset, *txn)).collect_map();
         Self { producers, is_exact, stored, open: BTreeMap::new(), last_markers: BTreeMap::new() }
     }
 

@@ -12,6 +12,7 @@ use host::clock::{Instant, monotonic};
 use host::fs::File;
 use model::Offset;
 use model::batch::Batch;
+use sorting::Order as _;
 
 use super::aside::SetAside;
 use super::survey::STEP_BYTES;
@@ -80,7 +81,7 @@ impl Log {
         let first = earlier.map_or(monotonic(), |miss| miss.first);
         let mut miss = Miss { first, last: monotonic(), resume: offsets.end, error: None };
         let mut files = self.unreadable_files();
-        files.sort();
+        files.order();
         for file in files.iter().rev() {
             match self.read_aside(file, &offsets, &mut miss) {
                 Ok(None) => {}

@@ -9,6 +9,7 @@ use model::batch::Batch;
 use model::{LeaderEpoch, Offset, Timestamp};
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
+use sorting::Order as _;
 
 use super::aborted::AbortedCheck;
 use super::walk::{Expected, Found, Walk, mended};
@@ -70,7 +71,7 @@ impl Survey {
         let (offsets, times) = entries.unwrap_or_default();
         let is_wrong = is_unreadable || !offsets.is_sorted_by_key(|entry| entry.last_offset);
         let mut starts = Vec::from_iter(offsets.iter().map(|entry| entry.position));
-        starts.sort_unstable();
+        starts.order();
         let is_exact = producers.is_some();
         Ok(Self {
             walk: Walk::new(window, expected, 0, segment.base),

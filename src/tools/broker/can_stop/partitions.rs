@@ -9,6 +9,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{DescribeLogDirsResponse, MetadataRequest};
 use model::{ErrorCode, InternalTopic};
 use regex::Regex;
+use sorting::Collect as _;
 
 use super::Obstacle;
 use crate::configs::{self, Resource};
@@ -140,7 +141,7 @@ async fn hidden_topics(
     dirs: &DescribeLogDirsResponse,
     states: &[PartitionState],
 ) -> Result<Option<Obstacle>, ToolError> {
-    let mut unlisted = BTreeSet::from_iter(dirs.results.iter().flat_map(|dir| &dir.topics).map(|it| it.name.as_str()));
+    let mut unlisted = dirs.results.iter().flat_map(|dir| &dir.topics).map(|it| it.name.as_str()).collect_set();
     for partition in states {
         unlisted.remove(partition.topic.as_str());
     }

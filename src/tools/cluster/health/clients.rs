@@ -3,6 +3,7 @@
 use client::cluster::Cluster;
 use kafka_protocol::messages::DescribeClusterRequest;
 use serde::Serialize;
+use sorting::Order as _;
 use wire::own_fields::{self, BusiestClients, GroupWarnings, OwnField};
 
 use super::problem::{Problem, Severity, problem};
@@ -93,7 +94,7 @@ pub async fn group_warnings(cluster: &mut Cluster, brokers: &[i32]) -> Vec<Group
             cluster.missing().add_detail(what, &"there are too many");
         }
     }
-    warnings.sort_by_key(|warning| (warning.kind != "lost", warning.kind != "retention"));
+    warnings.order_by_key(|warning| (warning.kind != "lost", warning.kind != "retention"));
     warnings
 }
 
@@ -111,7 +112,7 @@ pub async fn busiest_clients(cluster: &mut Cluster, brokers: &[i32]) -> Vec<Busy
             is_storm: client.is_storm,
         }));
     }
-    clients.sort_by_key(|client| std::cmp::Reverse((client.is_storm, client.count)));
+    clients.order_by_key(|client| std::cmp::Reverse((client.is_storm, client.count)));
     clients
 }
 

@@ -4,6 +4,7 @@
 
 use kafka_protocol::messages::DescribeLogDirsResponse;
 use serde::Serialize;
+use sorting::Order as _;
 use wire::own_fields;
 
 use super::problem::{Problem, Severity, problem};
@@ -38,7 +39,7 @@ pub fn of(response: &DescribeLogDirsResponse) -> impl Iterator<Item = DroppedRec
 
 /// Sorts the reports. Of those that replicas give of the same loss, keeps the one that knows the most.
 pub fn merge(all: &mut Vec<DroppedRecords>) {
-    all.sort();
+    all.order();
     all.reverse();
     all.dedup_by(|a, b| a.topic == b.topic && a.partition == b.partition && a.first == b.first);
     all.reverse();

@@ -1,6 +1,7 @@
 //! Problems of topics and their partitions.
 
 use client::protocol::joined;
+use sorting::Order as _;
 
 use super::problem::Severity::{Degraded, Outage, Risk};
 use super::problem::{Problem, problem};
@@ -113,7 +114,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
 /// Returns distinct broker ids, sorted. The closure `of` supplies the ids for each partition.
 fn brokers_of(partitions: &[&PartitionState], of: impl Fn(&PartitionState) -> Vec<i32>) -> Vec<i32> {
     let mut ids: Vec<i32> = partitions.iter().flat_map(|partition| of(partition)).collect();
-    ids.sort_unstable();
+    ids.order();
     ids.dedup();
     ids
 }

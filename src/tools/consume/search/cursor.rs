@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use client::consumer::Position;
+use sorting::Collect as _;
 
 use crate::consume::position;
 
@@ -29,7 +30,7 @@ impl Cursor {
 
 impl FromIterator<(i32, i64)> for Cursor {
     fn from_iter<T: IntoIterator<Item = (i32, i64)>>(offsets: T) -> Self {
-        Self(offsets.into_iter().filter(|(_, offset)| *offset > 0).collect())
+        Self(offsets.into_iter().filter(|(_, offset)| *offset > 0).collect_map())
     }
 }
 

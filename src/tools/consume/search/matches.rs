@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use sorting::Order as _;
 
 use super::{FoundHeader, FoundRecord};
 
@@ -90,7 +91,7 @@ impl Matches {
     pub fn into_newest_first(self) -> Vec<FoundRecord> {
         let mut partitions: Vec<Vec<FoundRecord>> =
             self.kept.into_values().map(|it| it.into_values().collect()).collect();
-        partitions.iter_mut().for_each(|records| records.sort_by_key(|record| record.offset));
+        partitions.iter_mut().for_each(|records| records.order_by_key(|record| record.offset));
         let mut merged = Vec::with_capacity(self.count);
         let newest = |records: &&mut Vec<FoundRecord>| records.last().map(|it| (it.timestamp_ms, it.offset));
         while let Some(record) = partitions.iter_mut().max_by_key(newest).and_then(Vec::pop) {

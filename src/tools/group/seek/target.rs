@@ -7,6 +7,7 @@ use client::cluster::Cluster;
 use client::leaders::{self, EARLIEST, LATEST};
 use host::clock::now;
 use model::TopicPartition;
+use sorting::Collect as _;
 
 use super::{current_offsets, parse_list, read_file};
 use crate::error::ToolError;
@@ -73,7 +74,7 @@ impl Target {
             }
             _ => None,
         };
-        let selected = selected.unwrap_or_else(|| source.as_ref().unwrap_or(committed).keys().cloned().collect());
+        let selected = selected.unwrap_or_else(|| source.as_ref().unwrap_or(committed).keys().cloned().collect_set());
         let source = source.as_ref().unwrap_or(committed);
         let timestamp = match (self.to_datetime, self.by_duration) {
             (Some(time), _) => Some(time),

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use decoding::subject::split;
 use model::ErrorCode;
 use serde_json::{Map, Value};
+use sorting::Collect as _;
 
 use super::IMPORT;
 use crate::error::ToolError;
@@ -82,7 +83,7 @@ impl<'a> Plan<'a> {
         let of_file = |scope: &str| file.settings.get(scope).cloned().unwrap_or_default();
         let mut modes = Vec::new();
         let subjects = file.versions.iter().map(|version| &version.subject);
-        for scope in BTreeSet::from_iter(subjects.chain(file.settings.keys())) {
+        for scope in subjects.chain(file.settings.keys()).collect_set() {
             let (wanted, current) = (of_file(scope), registry.settings(scope).await?);
             let Settings { mut config, mut mode } = wanted.beyond(&current);
             if scope == DEFAULT_CONTEXT && file.settings.contains_key(GLOBAL_CONTEXT) {

@@ -5,6 +5,7 @@ use groups::streams::{
     CopartitionGroup, Endpoint, InternalTopic, MAX_ID_BYTES, StreamsGroupHeartbeat, Subtopology, Topology,
 };
 use model::{ApiError, ErrorCode};
+use sorting::Collect as _;
 use wire::Context;
 use wire::messages::streams_group_heartbeat::{self as sent, StreamsGroupHeartbeatRequest, TaskIds, TaskOffset};
 
@@ -31,7 +32,7 @@ pub(super) fn heartbeat(
         topology,
         process: request.process_id,
         endpoint: request.user_endpoint.map(|it| Endpoint { host: it.host, port: it.port }),
-        tags: request.client_tags.map(|tags| tags.into_iter().map(|tag| (tag.key, tag.value)).collect()),
+        tags: request.client_tags.map(|tags| tags.into_iter().map(|tag| (tag.key, tag.value)).collect_map()),
         shutdown_application: request.shutdown_application,
         client_id: context.client_id().to_owned(),
         client_host: format!("/{}", context.session().host()),

@@ -9,6 +9,8 @@
 //! The most loaded members form a second range at the other end of the list. Its level falls as its members give up
 //! partitions. When the two levels differ by at most one, the balance cannot improve.
 
+use sorting::Order as _;
+
 /// The subscribers of one topic, sorted by load. Tracks the range of the least loaded members and the range of the most
 /// loaded members.
 pub(super) struct Balancer {
@@ -26,7 +28,7 @@ pub(super) struct Balancer {
 impl Balancer {
     pub(super) fn new(subscribers: &[usize], loads: &[usize]) -> Self {
         let mut members = subscribers.to_vec();
-        members.sort_by_key(|member| (load(loads, Some(member)), *member));
+        members.order_by_key(|member| (load(loads, Some(member)), *member));
         let end = members.len();
         Self {
             least_end: 0,
