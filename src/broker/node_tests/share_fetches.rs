@@ -171,6 +171,25 @@ async fn a_dead_letter_queue_is_created_on_first_use() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_that_leaves_records_behind_does_not_wait_for_its_minimum() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, SETTINGS).await;
+    let topic = create_queue(&running, &[EARLIEST]).await;
+    for _ in 0..3 {
+        produce(&running, 1).await;
+    }
+    let mut worker = Worker::new(&running, topic, "a").await;
+    worker.request.min_bytes = 1 << 20;
+    assert_eq!(worker.fetch(1, &[]).await, [(0, 0, 1)], "the limit of records leaves two behind");
+    worker.request.max_bytes = 100;
+    assert_eq!(worker.fetch(500, &[]).await, [(1, 1, 1)], "the limit of bytes leaves one behind");
+    worker.park(&running).await;
+    produce(&running, 1).await;
+    assert_eq!(worker.records().await, [(2, 2, 1)]);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_parked_fetch_gets_new_released_and_abandoned_records() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, SETTINGS).await;

@@ -89,6 +89,42 @@ fn a_read_has_the_same_boundaries_in_a_file_and_in_memory() {
     }
 }
 
+#[test]
+fn a_fetch_waits_for_its_minimum_only_if_it_leaves_no_records_behind() {
+    let broker = TestBroker::new();
+    let partition = broker.create("t", &[1, 2], &[1]);
+    for _ in 0..3 {
+        broker.produce(&partition, 1);
+    }
+    let limit = batch(1).len() * 5 / 2;
+    for reader in [CONSUMER, FOLLOWER] {
+        for (of_partition, of_response) in [(limit, usize::MAX), (limit * 10, limit), (1, usize::MAX)] {
+            let params = FetchParams { min_bytes: limit, max_bytes: of_response, ..params(reader) };
+            let is_answered = |offset| {
+                let requested =
+                    at(&partition, offset).map(|it| FetchPartition { max_bytes: of_partition as i32, ..it });
+                broker.replicas.read_now(&requested, &params).is_enough(&params)
+            };
+            assert_eq!([0, 2].map(is_answered), [true, false], "{reader:?}, limits {of_partition} and {of_response}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_parked_fetch_is_answered_when_a_batch_does_not_fit() {
+    let broker = TestBroker::new();
+    let partition = broker.create("t", &[1], &[1]);
+    let size = batch(1).len();
+    let requested = at(&partition, 0).map(|it| FetchPartition { max_bytes: size as i32, ..it });
+    let params = FetchParams { min_bytes: size * 100, ..params(CONSUMER) };
+    let mut fetch = pin!(broker.replicas.read_when_ready(&requested, &params, None, || false));
+    for _ in 0..2 {
+        assert!(host::task::timeout(LONG / 10, fetch.as_mut()).await.is_err(), "all records fit so far");
+        broker.produce(&partition, 1);
+    }
+    assert_eq!(host::task::timeout(LONG / 10, fetch).await.unwrap().bytes(), size);
+}
+
 #[tokio::test]
 async fn a_read_below_the_local_start_differs_from_one_past_the_end() {
     let broker = TestBroker::new();

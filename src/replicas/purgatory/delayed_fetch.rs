@@ -2,7 +2,8 @@
 //! once on each of its partitions. It does not poll the partitions while it waits.
 //!
 //! An append to a partition counts the new bytes towards each fetch that is parked there. It wakes only the fetches
-//! that now have enough bytes. The cost of an append therefore does not depend on the number of partitions in a fetch.
+//! that now have enough bytes, or no room for these. The cost of an append therefore does not depend on the number of
+//! partitions in a fetch.
 
 #[cfg(test)]
 mod tests;
@@ -62,6 +63,8 @@ pub struct DelayedFetch {
 struct DelayedPartition {
     /// Records below this offset have already been counted towards `min_bytes`.
     counted: AtomicI64,
+    /// True if the read has reached the partition's end. New records do not help one that was held back, as by a throttle.
+    awaits_records: AtomicBool,
     /// Number of bytes that the partition may still add to the response.
     room: AtomicU32,
     /// True if the partition has added records to the response.
@@ -94,12 +97,13 @@ impl DelayedFetch {
     }
 
     /// Stores the result of reading the partition at index `at`: the read ended at offset `end`, and `room` more
-    /// bytes of the partition fit into the response.
-    pub fn record_read(&self, at: usize, end: Offset, has_records: bool, room: usize) {
+    /// bytes of the partition fit into the response. It is `None` if the read has not reached the partition's end.
+    pub fn record_read(&self, at: usize, end: Offset, has_records: bool, room: Option<usize>) {
         if let Some(partition) = self.partitions.get(at) {
             partition.has_records.store(has_records, Ordering::Relaxed);
             partition.counted.store(end.0, Ordering::Relaxed);
-            partition.room.store(u32::try_from(room).unwrap_or(u32::MAX), Ordering::Relaxed);
+            partition.awaits_records.store(room.is_some(), Ordering::Relaxed);
+            partition.room.store(u32::try_from(room.unwrap_or(0)).unwrap_or(u32::MAX), Ordering::Relaxed);
         }
     }
 
@@ -131,7 +135,7 @@ impl DelayedFetch {
         let Some(partition) = self.partitions.get(at as usize) else { return };
         let (room, end) = (partition.room.load(Ordering::Relaxed), self.isolation.end_offset(log));
         let counted = Offset(partition.counted.load(Ordering::Relaxed));
-        if room == 0 || end <= counted {
+        if !partition.awaits_records.load(Ordering::Relaxed) || end <= counted {
             return;
         }
         if missing <= SMALLEST_BATCH {
@@ -141,7 +145,9 @@ impl DelayedFetch {
         if partition.has_records.swap(true, Ordering::Relaxed) && begins_segment {
             return self.woken.notify_one();
         }
-        let bytes = bytes.min(room);
+        if bytes > room {
+            return self.woken.notify_one();
+        }
         partition.counted.store(end.0, Ordering::Relaxed);
         partition.room.store(room - bytes, Ordering::Relaxed);
         if self.missing.fetch_sub(bytes.into(), Ordering::AcqRel) <= bytes.into() {

@@ -93,7 +93,7 @@ impl ShareFetch {
         // Other errors do not end the wait, as in Kafka: the client would meet them again at once.
         let is_hopeless = self.woken.is_none() && self.targets.iter().all(Target::has_failed);
         let is_due = is_last || has_lost_leadership || is_hopeless;
-        if is_due || self.has_min_bytes() {
+        if is_due || self.has_enough() {
             for at in 0..self.targets.len() {
                 let target = &self.targets[at];
                 if let Some(led) = target.led.clone().filter(|_| !target.has_failed() && !self.is_full()) {
@@ -176,18 +176,22 @@ impl ShareFetch {
         if self.has_records { host::fs::only_cached(locate) } else { locate() }
     }
 
-    fn has_min_bytes(&self) -> bool {
+    /// Returns true if there are `min_bytes`, or more records than the response can take.
+    fn has_enough(&self) -> bool {
         if self.limits.min_bytes <= SMALLEST_BATCH {
             return true;
         }
         let mut bytes = 0;
         for led in self.targets.iter().filter_map(|target| target.led.as_deref()) {
-            let Some(Range { start, .. }) = self.wanted(led).filter(|it| self.is_readable(led, it.start)) else {
+            let Some(Range { start, end }) = self.wanted(led).filter(|it| self.is_readable(led, it.start)) else {
                 continue;
             };
+            if self.is_readable(led, end) {
+                return true;
+            }
             match self.locate(led, start..start) {
                 Ok(Search::Nothing | Search::Busy) => {}
-                Ok(Search::Found(located)) if !located.ends_segment => bytes += located.available_bytes(),
+                Ok(Search::Found(located)) if !located.has_left_records => bytes += located.available_bytes(),
                 Ok(Search::Found(_)) | Err(_) => return true,
             }
             if bytes >= self.limits.min_bytes {

@@ -24,8 +24,8 @@ pub enum Search {
 /// Batches of a log, of which only the headers have been read.
 pub struct Located {
     pub read: LogRead,
-    /// True if more bytes cannot be had by waiting, because the next ones are in another segment.
-    pub ends_segment: bool,
+    /// True if more bytes cannot be had by waiting, because the next ones exceed the limit or are in another segment.
+    pub has_left_records: bool,
     batches: Batches,
     /// The place of each batch of `read` in `batches`.
     places: Vec<Range<usize>>,
@@ -71,7 +71,8 @@ pub fn locate(
     });
     let (headers, places) = split.unzip();
     let read = LogRead { from: offsets.start, batches: headers, aborted };
-    Ok(Search::Found(Located { read, ends_segment: next_offset.is_none(), batches, places }))
+    let has_left_records = next_offset.is_none_or(|next| next < end);
+    Ok(Search::Found(Located { read, has_left_records, batches, places }))
 }
 
 /// Returns the offset at which a group starts in a partition that is new to it.

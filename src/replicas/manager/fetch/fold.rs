@@ -34,7 +34,7 @@ impl ReplicaManager {
             params.client_rack.as_ref().map(|client_rack| self.metadata.with_image(|it| client_rack.selector(it)));
         let copies = storage::log::are_files_scarce();
         let limit = if copies { params.max_bytes.min(COPIED_BYTES) } else { params.max_bytes };
-        let mut response = ResponseSize { limit, bytes: 0, is_full: false };
+        let mut response = ResponseSize { limit, bytes: 0, has_left_records: false, is_full: false };
         for (at, requested) in requested.iter().enumerate() {
             let delayed = delayed.map(|delayed| (delayed, at));
             let context = ReadContext { params, selector: selector.as_ref(), delayed };
@@ -66,6 +66,7 @@ impl ReplicaManager {
             }
             result.partitions.push(read);
         }
+        result.urgent |= response.has_left_records;
         result
     }
 
@@ -157,13 +158,14 @@ impl ReplicaManager {
             Found::Nothing => from < wanted.offsets.end,
             _ => false,
         };
-        if has_left_records && bytes_left < own_max && response.bytes >= params.min_bytes.max(1) {
-            response.is_full = true;
+        // A response without records must wait, or its reader would ask again at once and get no further.
+        if has_left_records && response.bytes > 0 {
+            response.has_left_records = true;
+            response.is_full |= bytes_left < own_max;
         }
         if let Some((delayed, at)) = delayed {
-            // Tell the parked fetch how many more bytes this partition can contribute. That is 0 if the read hit a limit,
-            // because later appends then cannot add to the response.
-            let room = if next_offset >= end { own_max.saturating_sub(size) } else { 0 };
+            // Later appends can add to the response only if this read has reached the end.
+            let room = if next_offset >= end { Some(own_max.saturating_sub(size)) } else { None };
             delayed.record_read(at, next_offset, size > 0, room);
         }
         if let Reader::Follower(follower, broker_epoch) = params.reader {
@@ -195,6 +197,9 @@ impl ReplicaManager {
 struct ResponseSize {
     limit: usize,
     bytes: usize,
+    /// True if records did not fit, within this limit or their partition's. Whole batches may never add up to
+    /// `min_bytes` then, so the response is sent at once. Kafka reaches the limit with a part of a batch.
+    has_left_records: bool,
     /// True once the limit has cut a partition's records short. Kafka fills the rest with a part of a batch, so it sends
     /// nothing of later partitions either.
     is_full: bool,

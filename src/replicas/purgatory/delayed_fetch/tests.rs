@@ -39,7 +39,7 @@ impl Case {
     /// Simulates a read of this partition up to the log end offset, leaving space for `room` more bytes. `at` is the
     /// partition's position in the fetch.
     fn plan(&self, fetch: &DelayedFetch, at: usize, room: usize) {
-        fetch.record_read(at, self.log.end_offset(), false, room);
+        fetch.record_read(at, self.log.end_offset(), false, Some(room));
     }
 }
 
@@ -66,18 +66,20 @@ fn a_fetch_is_woken_when_its_partitions_together_reach_min_bytes() {
 }
 
 #[test]
-fn only_bytes_that_fit_into_the_response_count_towards_min_bytes() {
+fn bytes_that_do_not_fit_into_the_response_wake_a_fetch_unless_it_is_held_back() {
     let partition = Case::new(1 << 20);
     let fetch = DelayedFetch::new(FetchIsolation::LogEnd, 1);
     partition.fetches.park(&fetch, 0);
     partition.plan(&fetch, 0, 250);
     fetch.set_missing(400);
-    (0..10).for_each(|_| partition.append(200));
+    partition.append(250);
     assert!(!fetch.is_woken());
+    partition.append(100);
+    assert!(fetch.is_woken());
     partition.fetches.wake();
     assert!(fetch.is_woken(), "changes other than appends should wake the fetch");
-    // Leave no room in the response. An append must then not wake the fetch, although the fetch lacks only one byte.
-    partition.plan(&fetch, 0, 0);
+    // An append must not wake a throttled fetch, although it lacks only one byte.
+    fetch.record_read(0, Offset(0), false, None);
     fetch.set_missing(1);
     partition.append(200);
     assert!(!fetch.is_woken());
