@@ -27,6 +27,7 @@ pub const RELEASES: &[Release] = &[
     Release { format: 2, commit: "d19583a038cdd5bd149ed6b74fd7a5d36315e5bf" },
     Release { format: 3, commit: "0c15748f1aa944065e569389e1185132aeeaff90" },
     Release { format: 4, commit: "d947ef7d7c4be434ecee95d531fc891f5623da84" },
+    Release { format: 5, commit: "c856eed75fdba279a75314d9a08c8ad8e1d48be3" },
 ];
 
 /// The number of nodes of a stored cluster.
@@ -57,6 +58,10 @@ impl Release {
     /// Returns true if the release turns damage into holes.
     pub fn has_holes(&self) -> bool {
         self.format >= 4
+    }
+
+    pub fn has_topic_rules(&self) -> bool {
+        self.format >= 5
     }
 
     /// Returns the release's `ottla`, which is built from the git history on first use.

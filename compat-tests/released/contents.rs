@@ -29,7 +29,7 @@ const FUTURE: i64 = 4_000_000_000_000;
 pub const PLAIN: BatchOptions = BatchOptions { codec: Codec::None, producer: None, is_transactional: false };
 
 /// Stores topics, records, configurations and a group. If the release has them, adds transactions, an ACL, a user, a
-/// quota, and [`QueuesAndTiers`].
+/// quota, a rule for topics, and [`QueuesAndTiers`].
 pub fn fill(cluster: &Cluster, release: &Release) -> Result<()> {
     // All partitions get the same leader, so that one connection serves all requests.
     let ids: Vec<i32> = cluster.nodes().iter().map(|node| node.layout().node_id).collect();
@@ -70,6 +70,10 @@ pub fn fill(cluster: &Cluster, release: &Release) -> Result<()> {
     }
     if release.has_queues_and_tiers() {
         queues_and_tiers(cluster).fill(&ids)?;
+    }
+    if release.has_topic_rules() {
+        let rule = "topics=compacted,pay-*;protected=true;max-partitions=96";
+        succeed(connection, 1, &requests::set(4, "", &[("ottla.rule.kept", 0, Some(rule))]))?;
     }
     Ok(())
 }
