@@ -160,6 +160,7 @@ const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("ottla", &["telemetry"]),
     ("console", &["broker"]),
     ("controller", &["replication"]),
+    ("host", &["host"]),
     ("quorum", &["config"]),
     ("transactions", &["replication"]),
 ];
