@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use host::sync::{Mutex, RwLock, Sharded};
 use model::{ErrorCode, PartitionIndex, TopicId, TopicPartition};
-use sorting::Order as _;
 use storage::log::{ReadError, StorageError};
 use storage::manager::LogManager;
 use tokio::sync::Notify;
@@ -15,7 +14,8 @@ use crate::partition::Partition;
 use crate::room::Room;
 use crate::unfit::UnfitLeaders;
 
-const SHARDS: usize = 256;
+/// The simulation lists the partitions after each step, and would spend most of its time on empty shards.
+const SHARDS: usize = if cfg!(debug_assertions) { 4 } else { 256 };
 
 type Hosted = BTreeMap<(TopicId, PartitionIndex), Arc<Partition>>;
 
@@ -175,7 +175,7 @@ impl Partitions {
         for shard in self.hosted.iter() {
             all.extend(shard.read().iter().map(|(key, partition)| (*key, partition.clone())));
         }
-        all.order_by_key(|(key, _)| *key);
+        all.sort_by_key(|(key, _)| *key);
         all.into_iter().map(|(_, partition)| partition).collect()
     }
 
