@@ -24,16 +24,26 @@ pub struct TestBinary {
 }
 
 impl Build {
-    /// Builds everything in the dev profile: the Rust tests, `ottla` and `judge`. It is one call of cargo, so that all
-    /// share the same features of their dependencies, and nothing is compiled twice. Incremental compilation would make
-    /// the first build slower and twice as large, so it is off unless CARGO_INCREMENTAL is 1.
+    /// Builds everything in the dev profile: the Rust tests, `ottla` and `judge`.
     pub fn dev() -> Result<Self> {
-        Self::default().and(&["--workspace", "--all-targets", "--config", "profile.dev.incremental=false"])
+        Self::workspace(&["--all-targets"])
+    }
+
+    /// As [`Build::dev`], without the unit tests of the targets that say `test = false`.
+    pub fn quick() -> Result<Self> {
+        Self::workspace(&["--bins", "--tests"])
+    }
+
+    /// It is one call of cargo, so that all share the same features of their dependencies, and nothing is compiled twice.
+    /// Incremental compilation would make the first build slower and twice as large, so it is off unless
+    /// CARGO_INCREMENTAL is 1.
+    fn workspace(targets: &[&str]) -> Result<Self> {
+        Self::default().and(&[&["--workspace", "--config", "profile.dev.incremental=false"], targets].concat())
     }
 
     /// Builds the Rust tests of these packages, as `cargo test --package` does.
     pub fn tests_of(packages: &BTreeSet<String>) -> Result<Self> {
-        let mut args = vec!["--tests"];
+        let mut args = vec![if packages.contains("compat-tests") { "--all-targets" } else { "--tests" }];
         for package in packages {
             args.extend(["--package", package]);
         }

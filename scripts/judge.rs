@@ -11,8 +11,8 @@ use crate::artifacts::Build;
 /// Builds what a suite needs, and runs it. `args` are the words that `suite` was parsed from.
 pub fn build_and_run(suite: &Suite, args: &[&str]) -> Result<Tally> {
     let build = match suite {
-        Suite::Compat(it) if it.dev || it.list || it.record || it.tier.is_some() => Build::dev()?,
-        Suite::Compat(it) if it.address.is_some() || it.against == Kind::Kafka && !it.all => Build::dev()?,
+        Suite::Compat(it) if it.dev || it.list || it.record || it.tier.is_some() => Build::quick()?,
+        Suite::Compat(it) if it.address.is_some() || it.against == Kind::Kafka && !it.all => Build::quick()?,
         Suite::Compat(it) if it.all => release_with_kerberos()?,
         Suite::Compat(it) if it.wants_kerberos() => {
             need::require(&[Need::Kerberos])?;

@@ -24,6 +24,8 @@ use checks::options::Suite;
 use checks::{Need, need};
 use clap::{Parser, ValueEnum};
 
+use crate::rust_tests::Form;
+
 /// The development commands of Ottla. OTTLA_SEED sets the seed of all random tests, and OTTLA_CACHE the folder for
 /// downloads (~/.cache/ottla).
 #[derive(Parser)]
@@ -38,6 +40,9 @@ enum Command {
         /// Only the test with this name, or else those whose names contain it. If it starts with a crate, as
         /// storage::log does, only that crate is built
         names: Vec<String>,
+        /// Runs the slow searches in their long form
+        #[arg(long)]
+        long: bool,
     },
     /// Formats, and lets clippy fix what it can
     Fix,
@@ -107,7 +112,10 @@ fn run(command: Command) -> Result<bool> {
         Command::Test(options) if options.all => all::all(&options)?,
         Command::Test(_) => tiers::test(),
         Command::Ci => tiers::ci(),
-        Command::Unit { names } => rust_tests::run(&rust_tests::build_for(&names)?, &names, None)?.is_green(),
+        Command::Unit { names, long } => {
+            let form = if long { Form::Long } else { Form::Short };
+            rust_tests::run(&rust_tests::build_for(&names)?, &names, form, None)?.is_green()
+        }
         Command::Fix => lints::fix()?,
         Command::Tidy => tidy::tidy()?.is_green(),
         Command::Schemas { check: true } => schemas::check()?.is_green(),

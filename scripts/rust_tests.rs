@@ -16,6 +16,13 @@ const LIMIT_SECONDS: u64 = 300;
 /// The tests that run a second time, as `portable::NAME`, with the calls that macOS uses (`host/os.rs`).
 const PORTABLE: [&str; 3] = ["host::", "net::", "cli::run::a_test_kills"];
 
+/// How far the slow searches go: see [`seed::short_or_long`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Form {
+    Short,
+    Long,
+}
+
 /// Builds the tests that `names` select: only those of the crates that they start with, if all of them do.
 pub fn build_for(names: &[String]) -> Result<Build> {
     match packages::named_in(names, &packages::by_folder()?) {
@@ -25,7 +32,7 @@ pub fn build_for(names: &[String]) -> Result<Build> {
 }
 
 /// Runs the tests that `names` select, or all. A test's name is its crate and its path: `storage::log::tests::NAME`.
-pub fn run(build: &Build, names: &[String], journal: Option<&Journal>) -> Result<Tally> {
+pub fn run(build: &Build, names: &[String], form: Form, journal: Option<&Journal>) -> Result<Tally> {
     let mut checks = Vec::new();
     for binary in &build.test_binaries {
         let list = shell::output(shell::program(&binary.path, &["--list", "--format", "terse"])?)?;
@@ -33,9 +40,9 @@ pub fn run(build: &Build, names: &[String], journal: Option<&Journal>) -> Result
             let name = format!("{}::{test}", binary.crate_name);
             if PORTABLE.iter().any(|start| name.starts_with(start)) {
                 let test = test.clone();
-                checks.push(Check::new(format!("portable::{name}"), move || run_one(binary, &test, true)));
+                checks.push(Check::new(format!("portable::{name}"), move || run_one(binary, &test, form, true)));
             }
-            checks.push(Check::new(name, move || run_one(binary, &test, false)));
+            checks.push(Check::new(name, move || run_one(binary, &test, form, false)));
         }
     }
     checks.sort_by(|one, other| one.name.cmp(&other.name));
@@ -43,19 +50,23 @@ pub fn run(build: &Build, names: &[String], journal: Option<&Journal>) -> Result
     if let Some(journal) = journal {
         checks = journal.pending(checks, |check| &check.name)?;
     }
-    let report = Report::of("cargo x unit").quiet_below(Duration::from_secs(5)).noting(journal);
+    let command = if form == Form::Long { "cargo x unit --long" } else { "cargo x unit" };
+    let report = Report::of(command).quiet_below(Duration::from_secs(5)).noting(journal);
     // Many tests wait for timers, so run more tests than there are cores.
     report.run(&checks, 2 * std::thread::available_parallelism()?.get());
     Ok(report.conclude())
 }
 
-fn run_one(binary: &TestBinary, test: &str, is_portable: bool) -> Result<String> {
+fn run_one(binary: &TestBinary, test: &str, form: Form, is_portable: bool) -> Result<String> {
     let (mut reader, writer) = std::io::pipe()?;
     let mut command = shell::program(&binary.path, &["--exact", test, "--nocapture"])?;
     command.current_dir(&binary.crate_dir);
     // The limit also holds for the brokers that a test has started.
     let _limit = TimeLimit::on(&mut command, Duration::from_secs(LIMIT_SECONDS))?;
     command.env("CARGO_MANIFEST_DIR", &binary.crate_dir).env(seed::VARIABLE, seed::get().to_string());
+    if form == Form::Long {
+        command.env(seed::LONG_VARIABLE, "1");
+    }
     command.envs(is_portable.then_some(("OTTLA_PORTABLE", "1")));
     let mut child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
     drop(command);

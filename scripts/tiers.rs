@@ -6,6 +6,7 @@ use anyhow::{Context, Result};
 use checks::{Need, Stopwatch, Tally, need};
 
 use crate::artifacts::Build;
+use crate::rust_tests::Form;
 use crate::usage::Usage;
 use crate::{judge, lints, rust_tests, schemas, sim, tidy};
 
@@ -33,9 +34,9 @@ pub fn test() -> bool {
     run(&[
         ("format", "cargo fmt --all --check", &lints::format),
         ("tidy", "cargo x tidy", &tidy::tidy),
-        ("build", "cargo build --workspace --all-targets", &|| Ok(dev.set(Build::dev()?))),
-        ("Rust tests", "cargo x unit", &|| rust_tests::run(dev.get()?, &[], None)),
-        ("simulation", "cargo x sim --minutes 1", &|| sim::run(dev.get()?, &["--minutes", "1"])),
+        ("build", "cargo build --workspace --bins --tests", &|| Ok(dev.set(Build::quick()?))),
+        ("Rust tests", "cargo x unit", &|| rust_tests::run(dev.get()?, &[], Form::Short, None)),
+        ("simulation", "cargo x sim --seeds 4", &|| sim::run(dev.get()?, &["--seeds", "4"])),
         ("two clusters", "cargo x sim --mirror --seeds 2", &|| sim::run(dev.get()?, &["--mirror", "--seeds", "2"])),
         ("system checks", "cargo x compat --tier test", &|| judge::run(dev.get()?, &["compat", "--tier", "test"])),
     ])
@@ -50,6 +51,9 @@ pub fn ci() -> bool {
         ("schemas", "cargo x schemas --check", &schemas),
         ("clippy", "cargo clippy --workspace --all-targets", &lints::clippy),
         ("build", "cargo build --workspace --all-targets", &|| Ok(dev.set(Build::dev()?))),
+        ("tests of the checks", "cargo x unit compat-tests::", &|| {
+            rust_tests::run(dev.get()?, &["compat-tests::".to_owned()], Form::Short, None)
+        }),
         ("system checks", "cargo x compat --tier ci", &|| judge::run(dev.get()?, &["compat", "--tier", "ci"])),
     ])
 }

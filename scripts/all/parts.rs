@@ -7,6 +7,7 @@ use checks::journal::Journal;
 use checks::{Need, SystemPart, Tally, need, paths};
 
 use crate::artifacts::Build;
+use crate::rust_tests::Form;
 use crate::{fuzz, judge, lints, rust_tests, sim, tidy, tiers};
 
 /// Steps that take at most about 30 minutes together, on two cores.
@@ -61,7 +62,9 @@ pub fn all() -> Vec<Part> {
     let before_system = [
         Step::new("advisories", "cargo deny check advisories", |_| lints::advisories()),
         Step::new("macos", "cargo x macos", |_| lints::macos()).building(&["macos"]),
-        Step::new("unit", "cargo x unit", |place| rust_tests::run(&Build::dev()?, &[], Some(place.journal))),
+        Step::new("unit", "cargo x unit --long", |place| {
+            rust_tests::run(&Build::dev()?, &[], Form::Long, Some(place.journal))
+        }),
         Step::new("simulation", "cargo x sim --minutes 25", |_| sim::build_and_run(&["--minutes", "25"])),
         Step::new("two-clusters", "cargo x sim --mirror --minutes 5", |_| {
             sim::build_and_run(&["--mirror", "--minutes", "5"])

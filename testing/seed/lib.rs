@@ -10,6 +10,9 @@ pub use dice::Dice;
 /// The environment variable that sets the seed.
 pub const VARIABLE: &str = "OTTLA_SEED";
 
+/// The environment variable that selects the long form of the slow searches.
+pub const LONG_VARIABLE: &str = "OTTLA_LONG";
+
 /// Any number would do. Another one gives the gate other histories, and another slice of the system checks.
 const DEFAULT: u64 = 3_061_209_407;
 
@@ -20,6 +23,14 @@ const DEFAULT: u64 = 3_061_209_407;
 pub fn get() -> u64 {
     static SEED: OnceLock<u64> = OnceLock::new();
     *SEED.get_or_init(|| number(VARIABLE).unwrap_or(DEFAULT))
+}
+
+/// Returns `short`, or `long` if `OTTLA_LONG` is 1, as it is in `cargo x test --all`.
+///
+/// # Panics
+/// `OTTLA_LONG` is not a number.
+pub fn short_or_long<T>(short: T, long: T) -> T {
+    if number(LONG_VARIABLE).unwrap_or(0) == 0 { short } else { long }
 }
 
 /// Returns consecutive seeds from [`get`] on, for a test that plays several histories. `OTTLA_SEEDS` overrides `count`.

@@ -3,7 +3,7 @@ use crate::run::play;
 
 #[test]
 fn a_seed_repeats_its_history_on_another_thread() {
-    let plan = Plan::draw_with_mirror(seed::get());
+    let plan = seed::short_or_long(Plan::draw(seed::get()), Plan::draw_with_mirror(seed::get()));
     let (one, other) = std::thread::scope(|scope| {
         let beside = scope.spawn(|| play(&plan, None));
         (play(&plan, None), beside.join().unwrap())

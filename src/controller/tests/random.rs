@@ -326,7 +326,7 @@ fn restore_all_brokers(script: &mut Script, model: &mut Model) {
 }
 
 proptest! {
-    #![proptest_config(seed::cases(64))]
+    #![proptest_config(seed::cases(seed::short_or_long(16, 64)))]
 
     #[test]
     fn random_histories_keep_the_image_consistent(steps in proptest::collection::vec(step(), 1..120)) {

@@ -169,7 +169,7 @@ async fn history(seed: u64) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn no_acknowledged_topic_is_lost_while_the_voters_change() {
-    for seed in seed::series(4) {
+    for seed in seed::series(seed::short_or_long(1, 4)) {
         eprintln!("seed {seed}");
         eprintln!("{} changes of the voters", history(seed).await);
     }

@@ -344,7 +344,7 @@ async fn history(seed: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn random_logs_of_another_quorum_converge() {
-    for seed in seed::series(20) {
+    for seed in seed::series(seed::short_or_long(5, 20)) {
         eprintln!("seed {seed}");
         history(seed).await;
     }

@@ -90,7 +90,7 @@ async fn history(seed: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn no_acknowledged_topic_is_lost() {
-    for seed in seed::series(6) {
+    for seed in seed::series(seed::short_or_long(2, 6)) {
         eprintln!("seed {seed}");
         history(seed).await;
     }

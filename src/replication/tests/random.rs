@@ -55,7 +55,7 @@ fn play(cluster: &mut Cluster, events: &[Event]) {
 }
 
 proptest! {
-    #![proptest_config(seed::cases(1_000))]
+    #![proptest_config(seed::cases(seed::short_or_long(250, 1_000)))]
 
     #[test]
     fn committed_records_are_never_lost(min_insync in 1..3usize, events in prop::collection::vec(event(), 0..400)) {

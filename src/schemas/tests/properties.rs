@@ -24,7 +24,7 @@ fn damage(dice: &mut Dice, text: &str, donor: &str) -> String {
 
 fn check(format: Format, samples: &[&str]) {
     let [recorded, _] = recordings::matrix(format);
-    for seed in seed::series(1500) {
+    for seed in seed::series(seed::short_or_long(300, 1500)) {
         let dice = &mut Dice::new(seed);
         let [sample, donor] = [(); 2].map(|()| match dice.below(2) {
             0 => samples[dice.index(samples.len())],

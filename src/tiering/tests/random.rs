@@ -102,7 +102,7 @@ impl World {
 
 #[test]
 fn no_record_is_lost_and_no_upload_is_left_over() {
-    for seed in seed::series(100) {
+    for seed in seed::series(seed::short_or_long(25, 100)) {
         let (mut world, dice) = (World::default(), &mut Dice::new(seed));
         for _ in 0..150 {
             world.step(dice);

@@ -200,7 +200,7 @@ fn step() -> impl Strategy<Value = (u8, u8, i64, Fault)> {
 }
 
 proptest! {
-    #![proptest_config(seed::cases(64))]
+    #![proptest_config(seed::cases(seed::short_or_long(16, 64)))]
 
     #[test]
     fn partitions_have_one_owner_and_members_reach_their_targets(steps in proptest::collection::vec(step(), 1..80)) {

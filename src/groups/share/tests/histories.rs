@@ -196,7 +196,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    #![proptest_config(seed::cases(300))]
+    #![proptest_config(seed::cases(seed::short_or_long(75, 300)))]
 
     #[test]
     fn assigned_partitions_have_state_and_all_are_assigned_in_the_end(steps in prop::collection::vec(step(), 1..100)) {

@@ -217,7 +217,7 @@ fn a_new_coordinator_repeats_an_assignment_that_the_old_one_has_put_off() {
 }
 
 proptest! {
-    #![proptest_config(seed::cases(64))]
+    #![proptest_config(seed::cases(seed::short_or_long(16, 64)))]
 
     #[test]
     fn a_task_is_active_on_one_member_and_all_tasks_run_in_the_end(steps in prop::collection::vec(step(), 1..150)) {

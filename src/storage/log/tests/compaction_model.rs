@@ -233,7 +233,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(seed::cases(150))]
+    #![proptest_config(seed::cases(seed::short_or_long(40, 150)))]
 
     #[test]
     fn the_last_record_of_each_key_is_always_readable(steps in steps()) {

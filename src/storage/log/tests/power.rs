@@ -337,7 +337,7 @@ fn play(seed: u64) -> Result<(), String> {
 
 #[test]
 fn a_power_cut_loses_no_synced_record() {
-    let failed: Vec<String> = seed::series(300).filter_map(|seed| play(seed).err()).collect();
+    let failed: Vec<String> = seed::series(seed::short_or_long(75, 300)).filter_map(|seed| play(seed).err()).collect();
     let first_lines: Vec<&str> = failed.iter().filter_map(|history| history.lines().next()).collect();
     assert!(failed.is_empty(), "{} histories failed: {first_lines:#?}\nthe first:\n{}", failed.len(), failed[0]);
 }

@@ -165,7 +165,9 @@ fn assert_heals_each_byte(restart: Restart, base: i64, suffix: &str) {
     let path = file(base, suffix);
     let size = in_memory(|| (filled("/bad"), fs::metadata_len(&path).unwrap()).1);
     let mut dice = seed::Dice::new(seed::get());
-    for bit in (0..size).map(|byte| byte * 8 + dice.next_u64() % 8) {
+    // Every third byte still reaches nearly each field of a header.
+    let step = if suffix == "log" { seed::short_or_long(3, 1) } else { 1 };
+    for bit in (0..size).step_by(step).map(|byte| byte * 8 + dice.next_u64() % 8) {
         assert_heals(restart, &format!("bit {bit} of {path:?}"), || flip(&path, bit));
     }
 }

@@ -242,7 +242,7 @@ impl Node {
 
 #[test]
 fn any_flipped_bit_affects_only_its_own_partition() {
-    for seed in seed::series(15) {
+    for seed in seed::series(seed::short_or_long(5, 15)) {
         let mut dice = Dice::new(seed);
         let mut node = Node::start(dice.below(2) == 0);
         // How to restart before and after the bit flip: 0 = not at all, 1 = cleanly, 2 = uncleanly.
