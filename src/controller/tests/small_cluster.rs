@@ -88,7 +88,8 @@ fn two_kills_with_forks() {
 fn three_kills_with_forks_and_a_lost_disk() {
     // It takes the third for the branch of the earlier epoch to be the committed one.
     let forks = Bounds { has_first_record: false, writes: 2, trims: 0, exits: &[Exit::Kill], ..TWO_FAULTS };
-    check(Bounds { faults: 3, remembers_last_commit: true, kinds_of_loss: &[Loss::Wiped], ..forks });
+    let losses = seed::short_or_long(0, 1);
+    check(Bounds { faults: 3, losses, remembers_last_commit: true, kinds_of_loss: &[Loss::Wiped], ..forks });
 }
 
 #[test]
