@@ -101,7 +101,7 @@ pub fn fetch_in_epoch(
 /// # Errors
 /// The same as for [`fetch`].
 pub fn fetch_endless(topic: &str, partitions: &[i32]) -> Result<Vec<u8>> {
-    let partition = |it: &i32| FetchPartition::default().with_partition(*it).with_partition_max_bytes(1 << 20);
+    let partition = |it: &i32| FetchPartition::default().with_partition(*it).with_partition_max_bytes(50 << 20);
     let topic = FetchTopic::default().with_topic(TopicName(StrBytes::from_string(topic.to_owned())));
     let request = FetchRequest::default()
         .with_max_wait_ms(i32::MAX)
