@@ -4,7 +4,6 @@ mod logical;
 
 use indexmap::IndexMap;
 use schemas::avro_layout::{Field, Layout, Type};
-use sorting::Order as _;
 
 use super::tree::Json;
 use super::{EncodeError, Encoded, check_size, write_zigzag};
@@ -179,7 +178,7 @@ impl<'a> Writer<'a> {
         let mut order = Vec::from_iter(0..branches.len());
         if !self.is_in_default {
             // These would round a number, or take text for bytes, which another branch may keep as it is.
-            order.order_by_key(|index| match layout.resolved(&branches[*index]) {
+            order.sort_by_key(|index| match layout.resolved(&branches[*index]) {
                 Type::Double | Type::Bytes | Type::Fixed(_) => 1,
                 Type::Float => 2,
                 _ => 0,

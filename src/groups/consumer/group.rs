@@ -6,7 +6,6 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use model::{PartitionIndex, Timestamp, TopicId, TopicName};
-use sorting::Collect as _;
 
 use super::member::Member;
 use super::partitions::{AssignedPartitions, Partitions, each};
@@ -166,8 +165,8 @@ impl ModernGroup for ConsumerGroup {
                     .set_target_epoch(value.as_ref().map(|it| (it.assignment_epoch, it.assignment_timestamp)));
             }
             Record::ConsumerGroupTargetAssignmentMember(key, value) => {
-                let topic = |it: &TopicPartition| (it.topic_id, it.partitions.iter().copied().collect_set());
-                let target = value.as_ref().map(|value| value.topic_partitions.iter().map(topic).collect_map());
+                let topic = |it: &TopicPartition| (it.topic_id, it.partitions.iter().copied().collect());
+                let target = value.as_ref().map(|value| value.topic_partitions.iter().map(topic).collect());
                 self.membership.set_target(&key.member_id, target);
             }
             Record::ConsumerGroupCurrentMemberAssignment(key, Some(value)) => {
@@ -194,7 +193,7 @@ impl ConsumerGroup {
             self.resolved_regexes.remove_mut(regex);
         }
         let Some(value) = value else { return };
-        let topics = value.topics.iter().cloned().collect_set();
+        let topics: BTreeSet<_> = value.topics.iter().cloned().collect();
         topics.iter().for_each(|topic| self.count_topic(topic, |it| it.by_regex += 1));
         let resolved_regex = ResolvedRegex { topics, version: value.version, at: value.timestamp };
         self.resolved_regexes.insert_mut(regex.into(), Arc::new(resolved_regex));

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{PartitionIndex, TopicName};
-use sorting::Collect as _;
 
 use super::partitions::AssignedPartitions;
 use crate::MemberId;
@@ -95,7 +94,7 @@ impl Member {
         self.rack = value.rack_id.clone();
         self.client_id = value.client_id.clone();
         self.client_host = value.client_host.clone();
-        self.topics = Arc::new(value.subscribed_topic_names.iter().cloned().collect_set());
+        self.topics = Arc::new(value.subscribed_topic_names.iter().cloned().collect());
         self.regex = value.subscribed_topic_regex.as_deref().filter(|regex| !regex.is_empty()).map(Arc::from);
         self.rebalance_timeout_ms = value.rebalance_timeout_ms;
         self.assignor = value.server_assignor.clone();
@@ -172,10 +171,10 @@ fn from_record(partitions: &[TopicPartitions], member_epoch: i32) -> AssignedPar
     let topic = |it: &TopicPartitions| {
         let epochs = it.assignment_epochs.as_ref().filter(|epochs| epochs.len() == it.partitions.len());
         let assigned: BTreeMap<PartitionIndex, i32> = match epochs {
-            Some(epochs) => it.partitions.iter().copied().zip(epochs.iter().copied()).collect_map(),
-            None => it.partitions.iter().map(|partition| (*partition, member_epoch.max(0))).collect_map(),
+            Some(epochs) => it.partitions.iter().copied().zip(epochs.iter().copied()).collect(),
+            None => it.partitions.iter().map(|partition| (*partition, member_epoch.max(0))).collect(),
         };
         (it.topic_id, assigned)
     };
-    partitions.iter().map(topic).collect_map()
+    partitions.iter().map(topic).collect()
 }

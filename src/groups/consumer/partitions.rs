@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{PartitionIndex, TopicId};
-use sorting::Collect as _;
 
 /// Partitions by topic id. Topics without partitions are left out.
 pub type Partitions = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
@@ -13,13 +12,13 @@ pub type AssignedPartitions = BTreeMap<TopicId, BTreeMap<PartitionIndex, i32>>;
 
 /// Gives all partitions the same assignment epoch.
 pub fn with_epoch(partitions: &Partitions, epoch: i32) -> AssignedPartitions {
-    let with_epoch = |indexes: &BTreeSet<_>| indexes.iter().map(|partition| (*partition, epoch)).collect_map();
-    partitions.iter().map(|(topic, indexes)| (*topic, with_epoch(indexes))).collect_map()
+    let with_epoch = |indexes: &BTreeSet<_>| indexes.iter().map(|partition| (*partition, epoch)).collect();
+    partitions.iter().map(|(topic, indexes)| (*topic, with_epoch(indexes))).collect()
 }
 
 /// Removes the assignment epochs.
 pub fn without_epochs(assigned: &AssignedPartitions) -> Partitions {
-    assigned.iter().map(|(topic, assigned)| (*topic, assigned.keys().copied().collect_set())).collect_map()
+    assigned.iter().map(|(topic, assigned)| (*topic, assigned.keys().copied().collect())).collect()
 }
 
 /// Returns the epoch in which `partition` was assigned, or `None` if it is not in `assigned`.
