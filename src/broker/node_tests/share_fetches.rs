@@ -44,10 +44,14 @@ pub(crate) const SETTINGS: &[(&str, &str)] = &[
 
 /// Creates the topic, and the group's share partition with these group configs.
 async fn create_queue(running: &Running, configs: &[(&str, &str)]) -> TopicId {
+    create_queue_of(running, 1, configs).await
+}
+
+async fn create_queue_of(running: &Running, partitions: i32, configs: &[(&str, &str)]) -> TopicId {
     let address = running.addresses()[0];
     let keep = CreatableTopicConfig::default().with_name(text("retention.ms")).with_value(Some(text("-1")));
     let topic = CreatableTopic::default().with_name(text(TOPIC).into()).with_configs(vec![keep]);
-    let topics = vec![topic.with_num_partitions(1).with_replication_factor(1)];
+    let topics = vec![topic.with_num_partitions(partitions).with_replication_factor(1)];
     let id = send(address, 7, CreateTopicsRequest::default().with_topics(topics)).await.topics[0].topic_id;
     let config =
         |(key, value): &(&str, &str)| AlterableConfig::default().with_name(text(*key)).with_value(Some(text(*value)));
@@ -73,9 +77,13 @@ async fn create_queue(running: &Running, configs: &[(&str, &str)]) -> TopicId {
 }
 
 async fn produce(running: &Running, records: usize) {
+    produce_to(running, 0, records).await;
+}
+
+async fn produce_to(running: &Running, partition: i32, records: usize) {
     let mut batch = BatchBuilder::new(BatchSettings::default());
     (0..records).for_each(|_| batch.append(None, Some(b"job"), &[], model::Timestamp(1)));
-    let data = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
+    let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch.build().unwrap()));
     let topic = TopicProduceData::default().with_name(text(TOPIC).into()).with_partition_data(vec![data]);
     let response =
         send(running.addresses()[0], 12, ProduceRequest::default().with_acks(-1).with_topic_data(vec![topic])).await;
@@ -186,6 +194,22 @@ async fn a_fetch_that_leaves_records_behind_does_not_wait_for_its_minimum() {
     worker.park(&running).await;
     produce(&running, 1).await;
     assert_eq!(worker.records().await, [(2, 2, 1)]);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_records_of_all_partitions_together_end_the_wait_for_a_minimum() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, SETTINGS).await;
+    let topic = create_queue_of(&running, 2, &[EARLIEST]).await;
+    for partition in [0, 1] {
+        produce_to(&running, partition, 2).await;
+    }
+    let mut worker = Worker::new(&running, topic, "a").await;
+    let second = FetchPartition { partition_index: PartitionIndex(1), ..Default::default() };
+    worker.request.topics[0].partitions.push(second);
+    worker.request.min_bytes = 1 << 20;
+    assert_eq!(worker.fetch(2, &[]).await, [(0, 1, 1)]);
     running.stop().await.unwrap();
 }
 

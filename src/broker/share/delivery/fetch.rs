@@ -163,9 +163,13 @@ impl ShareFetch {
 
     /// Returns true if the log has a record at or after `offset` that the group may see.
     fn is_readable(&self, led: &LedPartition, offset: Offset) -> bool {
+        offset < self.readable_end(led)
+    }
+
+    fn readable_end(&self, led: &LedPartition) -> Offset {
         let isolation =
             if self.settings.committed_only { FetchIsolation::TxnCommitted } else { FetchIsolation::HighWatermark };
-        offset < isolation.end_offset(&led.replica.log())
+        isolation.end_offset(&led.replica.log())
     }
 
     /// A fetch that holds records does not wait for a disk, because their locks run meanwhile. The next fetch starts
@@ -176,17 +180,20 @@ impl ShareFetch {
         if self.has_records { host::fs::only_cached(locate) } else { locate() }
     }
 
-    /// Returns true if there are `min_bytes`, or more records than the response can take.
+    /// Returns true if there are `min_bytes`, or more offsets than the response may take.
     fn has_enough(&self) -> bool {
         if self.limits.min_bytes <= SMALLEST_BATCH {
             return true;
         }
         let mut bytes = 0;
+        let mut records = 0;
         for led in self.targets.iter().filter_map(|target| target.led.as_deref()) {
             let Some(Range { start, end }) = self.wanted(led).filter(|it| self.is_readable(led, it.start)) else {
                 continue;
             };
-            if self.is_readable(led, end) {
+            let readable_end = self.readable_end(led);
+            records += readable_end.0 - start.0;
+            if readable_end > end || records > self.limits.demand.max_records {
                 return true;
             }
             match self.locate(led, start..start) {
