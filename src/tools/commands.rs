@@ -2,6 +2,7 @@
 
 use clap::Parser as _;
 use client::cluster::Cluster;
+use host::task::compiled_once;
 
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
@@ -42,6 +43,7 @@ pub(crate) enum Command {
 ///
 /// # Errors
 /// The arguments are invalid, or the command fails as a whole. Per-resource failures are in the report.
+#[compiled_once]
 pub async fn run(cluster: Cluster, args: &[String]) -> Result<Report, ToolError> {
     run_until(cluster, args, std::future::pending()).await
 }
@@ -51,6 +53,7 @@ pub async fn run(cluster: Cluster, args: &[String]) -> Result<Report, ToolError>
 ///
 /// # Errors
 /// As for [`run`].
+#[compiled_once]
 pub async fn run_while_awaited(cluster: Cluster, args: &[String]) -> Result<Report, ToolError> {
     let (_waiting, has_left) = tokio::sync::oneshot::channel::<()>();
     run_until(cluster, args, async { drop(has_left.await) }).await
