@@ -1,7 +1,7 @@
 //! Leader epochs of a log with their start offsets (KIP-101, `LeaderEpochFileCache`), and their checkpoint file.
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::sync::Arc;
 
 use model::{LeaderEpoch, Offset};
 
@@ -10,7 +10,8 @@ use model::{LeaderEpoch, Offset};
 /// Mutating methods that return `bool` return true if the cache changed. The caller must then write the checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EpochCache {
-    starts: BTreeMap<LeaderEpoch, Offset>,
+    /// Shared by clones, because each check of a read takes one, and a compacted log never forgets an epoch.
+    starts: Arc<Vec<(LeaderEpoch, Offset)>>,
 }
 
 /// An unreadable `leader-epoch-checkpoint`.
@@ -43,16 +44,12 @@ impl EpochCache {
         if self.latest().is_some_and(|(latest, from)| epoch == latest && start >= from) {
             return false;
         }
-        while let Some(last) = self.starts.last_entry() {
-            if *last.key() < epoch && *last.get() < start {
-                break;
-            }
-            last.remove();
-        }
-        self.starts.insert(epoch, start);
+        let starts = Arc::make_mut(&mut self.starts);
+        starts.truncate(starts.partition_point(|(known, from)| *known < epoch && *from < start));
+        starts.push((epoch, start));
         debug_assert!(
             self.latest_epoch() == Some(epoch)
-                && self.starts.values().rev().nth(1).is_none_or(|before| *before < start),
+                && self.starts.iter().rev().nth(1).is_none_or(|(_, before)| *before < start),
             "leader epochs and their start offsets should rise together"
         );
         true
@@ -60,7 +57,7 @@ impl EpochCache {
 
     /// Returns the latest epoch and its start offset.
     pub fn latest(&self) -> Option<(LeaderEpoch, Offset)> {
-        self.starts.last_key_value().map(|(e, o)| (*e, *o))
+        self.starts.last().copied()
     }
 
     /// Returns the latest epoch, or `None` if the cache is empty.
@@ -70,12 +67,12 @@ impl EpochCache {
 
     /// Returns the oldest epoch that still has offsets in the log, and its start offset.
     pub fn earliest(&self) -> Option<(LeaderEpoch, Offset)> {
-        self.starts.first_key_value().map(|(e, o)| (*e, *o))
+        self.starts.first().copied()
     }
 
     /// Returns the largest epoch below `epoch`.
     pub fn previous_epoch(&self, epoch: LeaderEpoch) -> Option<LeaderEpoch> {
-        self.starts.range(..epoch).next_back().map(|(e, _)| *e)
+        self.epoch_before(self.starts.partition_point(|(known, _)| *known < epoch))
     }
 
     /// Returns the largest known epoch at or below `epoch`, and its exclusive end offset
@@ -90,66 +87,65 @@ impl EpochCache {
         if self.latest_epoch() == Some(epoch) {
             return (epoch, log_end);
         }
-        let after = (std::ops::Bound::Excluded(epoch), std::ops::Bound::Unbounded);
-        match self.starts.range(after).next() {
+        let after = self.starts.partition_point(|(known, _)| *known <= epoch);
+        match self.starts.get(after) {
             None => (LeaderEpoch::NONE, Offset::NONE),
-            Some((_, end)) => {
-                let floor = self.starts.range(..=epoch).next_back().map_or(epoch, |(e, _)| *e);
-                (floor, *end)
-            }
+            Some((_, end)) => (self.epoch_before(after).unwrap_or(epoch), *end),
         }
     }
 
     /// Makes `epoch` that of `offsets`, against the entries that say otherwise. Later epochs then begin after them.
     pub fn correct(&mut self, epoch: LeaderEpoch, offsets: std::ops::Range<Offset>) {
         let known = std::mem::take(&mut self.starts);
-        for (earlier, start) in known.range(..=epoch).filter(|(_, start)| **start <= offsets.start) {
+        for (earlier, start) in known.iter().filter(|(earlier, start)| *earlier <= epoch && *start <= offsets.start) {
             self.assign(*earlier, *start);
         }
         self.assign(epoch, offsets.start);
-        for (later, start) in known.iter().filter(|(later, _)| **later > epoch) {
+        for (later, start) in known.iter().filter(|(later, _)| *later > epoch) {
             self.assign(*later, offsets.end.max(*start));
         }
     }
 
     /// Returns the epoch of the record at `offset`, or `None` if no known epoch starts at or before `offset`.
     pub fn epoch_for_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
-        self.starts.iter().take_while(|(_, start)| **start <= offset).last().map(|(epoch, _)| *epoch)
+        self.epoch_before(self.starts.partition_point(|(_, start)| *start <= offset))
+    }
+
+    /// Returns the epoch of the entry before the one at `index`.
+    fn epoch_before(&self, index: usize) -> Option<LeaderEpoch> {
+        let (epoch, _) = self.starts.get(index.checked_sub(1)?)?;
+        Some(*epoch)
     }
 
     /// Removes epochs that lie entirely below `start`, the new log start offset. The epoch that contains this offset is
     /// trimmed to begin there.
     pub fn truncate_from_start(&mut self, start: Offset) -> bool {
-        let mut spanning = None;
-        let mut changed = false;
-        while let Some(first) = self.starts.first_entry().filter(|first| *first.get() <= start) {
-            changed |= spanning.is_some() || *first.get() != start;
-            spanning = Some(first.remove_entry().0);
+        let begun = self.starts.partition_point(|(_, from)| *from <= start);
+        let Some(spanning) = self.epoch_before(begun) else { return false };
+        if self.earliest() == Some((spanning, start)) {
+            return false;
         }
-        if let Some(epoch) = spanning {
-            self.starts.insert(epoch, start);
-        }
+        Arc::make_mut(&mut self.starts).splice(..begun, [(spanning, start)]);
         debug_assert!(
             self.earliest().is_none_or(|(_, first)| first >= start),
             "no leader epoch should start below the log start offset"
         );
-        changed
+        true
     }
 
     /// Removes epochs that start at or above the new log end offset.
     pub fn truncate_from_end(&mut self, end: Offset) -> bool {
-        let before = self.starts.len();
-        if end.0 >= 0 {
-            while let Some(last) = self.starts.last_entry().filter(|last| *last.get() >= end) {
-                last.remove();
-            }
+        let kept = self.starts.partition_point(|(_, start)| *start < end);
+        if end.0 < 0 || kept == self.starts.len() {
+            return false;
         }
-        self.starts.len() != before
+        Arc::make_mut(&mut self.starts).truncate(kept);
+        true
     }
 
     /// Removes all entries.
     pub fn clear(&mut self) {
-        self.starts.clear();
+        self.starts = Arc::default();
     }
 
     /// Returns true if there are no entries.
@@ -159,13 +155,13 @@ impl EpochCache {
 
     /// Returns all epochs with their start offsets, oldest first.
     pub fn entries(&self) -> impl Iterator<Item = (LeaderEpoch, Offset)> + '_ {
-        self.starts.iter().map(|(e, o)| (*e, *o))
+        self.starts.iter().copied()
     }
 
     /// Encodes the content of `leader-epoch-checkpoint` (`LeaderEpochCheckpointFile`, version 0).
     pub fn to_checkpoint(&self) -> String {
         let mut text = format!("0\n{}\n", self.starts.len());
-        for (epoch, start) in &self.starts {
+        for (epoch, start) in self.entries() {
             // Ignore the result: writing to a String cannot fail.
             let _ = writeln!(text, "{epoch} {start}");
         }

@@ -124,3 +124,17 @@ mod properties {
         }
     }
 }
+
+#[test]
+fn a_clone_shares_the_entries_until_one_of_the_two_changes() {
+    let mut epochs = EpochCache::default();
+    for epoch in 0..1_000 {
+        epochs.assign(LeaderEpoch(epoch), Offset(i64::from(epoch) * 10));
+    }
+    let clone = epochs.clone();
+    assert!(!epochs.truncate_from_start(Offset(0)) && !epochs.truncate_from_end(Offset(9_991)));
+    assert!(Arc::ptr_eq(&epochs.starts, &clone.starts));
+    assert!(epochs.truncate_from_end(Offset(5_000)));
+    assert_eq!(epochs.epoch_for_offset(Offset(7_777)), Some(LeaderEpoch(499)));
+    assert_eq!(clone.epoch_for_offset(Offset(7_777)), Some(LeaderEpoch(777)));
+}
