@@ -19,6 +19,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod xerial;
+mod zstandard;
 
 pub use builder::{BatchBuilder, BatchSettings};
 pub use control::{ControlRecord, ControlRecordType, EndTransactionMarker};

@@ -5,7 +5,7 @@
 
 use std::io::{Read, Write};
 
-use super::{BatchError, Compression, gzip, lz4, xerial};
+use super::{BatchError, Compression, gzip, lz4, xerial, zstandard};
 
 /// Compresses `bytes`. `level` is specific to the codec (`compression.gzip.level`, ...); `None` selects the default.
 /// The level is ignored for snappy, which has no levels, and for lz4, which always uses fast mode here.
@@ -24,7 +24,7 @@ pub(super) enum Encoder {
     Gzip(flate2::write::GzEncoder<Vec<u8>>),
     Snappy(Box<xerial::Writer>),
     Lz4(Box<lz4_flex::frame::FrameEncoder<Vec<u8>>>),
-    Zstd(zstd::stream::write::Encoder<'static, Vec<u8>>),
+    Zstd(zstandard::Writer),
 }
 
 impl Encoder {
@@ -46,7 +46,7 @@ impl Encoder {
                 Self::Lz4(Box::new(FrameEncoder::with_frame_info(info, out)))
             }
             Compression::Zstd => {
-                let encoder = zstd::stream::write::Encoder::new(out, level.unwrap_or(3));
+                let encoder = zstandard::Writer::new(out, level.unwrap_or(3));
                 Self::Zstd(encoder.map_err(|_| BatchError::Compress(codec))?)
             }
         })
@@ -109,14 +109,10 @@ pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn 
         Compression::Snappy => Box::new(xerial::Reader::new(bytes)),
         Compression::Lz4 => Box::new(lz4::Reader::new(bytes)),
         Compression::Zstd => {
-            let failed = |_| BatchError::Decompress(codec);
-            let mut decoder = zstd::stream::read::Decoder::with_buffer(bytes).map_err(failed)?;
-            if !has_wide_window(bytes) {
-                // The first frame's window is at most 8 MiB, so `streaming_limit` does not lower the output limit. It
-                // never looks at later frames, so make the decoder reject any of them that has a larger window.
-                decoder.window_log_max(WINDOW_LOG).map_err(failed)?;
-            }
-            Box::new(decoder)
+            // If the first frame's window is at most 8 MiB, `streaming_limit` does not lower the output limit. It never
+            // looks at later frames, so make the decoder reject any of them that has a larger window.
+            let max_window_log = if has_wide_window(bytes) { None } else { Some(WINDOW_LOG) };
+            Box::new(zstandard::Reader::new(bytes, max_window_log).map_err(|_| BatchError::Decompress(codec))?)
         }
     })
 }
