@@ -6,8 +6,9 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes};
 
 use crate::buffer_pool::BufferPool;
-use crate::limits::INITIAL_LARGE_BUFFER;
-use crate::memory_pool::{MemoryPool, Permit};
+use crate::limits::{INITIAL_LARGE_BUFFER, ORDINARY_FRAME};
+use crate::memory_pool::Permit;
+use crate::registry::Registry;
 
 /// A complete request without its length prefix.
 #[derive(Debug)]
@@ -19,18 +20,26 @@ pub struct Frame {
     pub permit: Permit,
 }
 
-/// A large frame that is being read. Its buffer grows as bytes arrive. Each increase is first reserved in the
-/// [`MemoryPool`].
+/// A large frame that is being read. Its buffer grows as bytes arrive. Each increase is first reserved in a
+/// `MemoryPool`.
 pub(crate) struct LargeFrame {
     bytes: Vec<u8>,
     len: usize,
     permit: Permit,
+    /// What an ordinary frame has taken from the pool that is kept for such frames.
+    ordinary_permit: Permit,
     buffer_pool: Arc<BufferPool>,
 }
 
 impl LargeFrame {
-    pub(crate) fn new(len: usize, pool: &Arc<MemoryPool>, buffer_pool: &Arc<BufferPool>) -> Self {
-        Self { bytes: Vec::new(), len, permit: Permit::empty(pool), buffer_pool: Arc::clone(buffer_pool) }
+    pub(crate) fn new(len: usize, registry: &Registry) -> Self {
+        Self {
+            bytes: Vec::new(),
+            len,
+            permit: Permit::empty(&registry.large),
+            ordinary_permit: Permit::empty(&registry.ordinary),
+            buffer_pool: Arc::clone(&registry.buffer_pool),
+        }
     }
 
     /// Returns the number of bytes still to be received.
@@ -61,7 +70,12 @@ impl LargeFrame {
         let capacity = self.bytes.capacity();
         let target = self.len.min(largest_received.max(INITIAL_LARGE_BUFFER).max(capacity * 2));
         let size = BufferPool::size_for(target);
-        self.permit.grow((size - capacity.min(size)) as u64).await;
+        let more = (size - capacity.min(size)) as u64;
+        tokio::select! {
+            biased;
+            () = self.permit.grow(more) => {}
+            () = self.ordinary_permit.grow(more), if self.len <= ORDINARY_FRAME => {}
+        }
         self.buffer_pool.resize(&mut self.bytes, size);
     }
 

@@ -12,6 +12,8 @@ pub type SharedLimits = Arc<ArcSwap<Limits>>;
 /// A frame (a length-prefixed request) counts as small up to this size, and as large above it. Small frames share read
 /// buffers and have their own memory pool.
 pub(crate) const SMALL_FRAME: usize = 64 << 10;
+/// A large frame of up to this size counts as ordinary: it is twice what clients send by default.
+pub(crate) const ORDINARY_FRAME: usize = 2 << 20;
 /// Size of the first read on a connection that was idle.
 pub(crate) const FIRST_READ: usize = 16 << 10;
 /// Smallest read size, used after a large frame. If another large frame follows, a small read leaves fewer bytes to
@@ -34,8 +36,9 @@ pub struct Limits {
     /// `socket.request.max.bytes`: a connection is closed if a frame's length prefix exceeds this.
     pub socket_request_max_bytes: i32,
     /// `queued.max.request.bytes`: memory for the requests of all connections; -1 means 256 MiB, not unlimited as in
-    /// Kafka. Read once, at startup. A quarter of the memory is the pool for small frames, and the rest is the pool for
-    /// large ones. In each pool, one frame at a time may exceed the limit, so that some frame always makes progress.
+    /// Kafka. Read once, at startup. A quarter of the memory is the pool for small frames, an eighth is kept for
+    /// ordinary ones, and the rest is the pool for all large ones.
+    /// In each pool, one frame at a time may exceed the limit, so that some frame always makes progress.
     pub queued_max_request_bytes: i64,
     /// `max.connections`: at the limit no connection is accepted, except on the inter-broker listener.
     pub max_connections: u32,
@@ -138,9 +141,8 @@ impl Limits {
             || !self.connection_creation_rate_per_ip.is_empty()
     }
 
-    /// Returns the sizes in bytes of the memory pools for large frames and for small frames.
-    pub(crate) fn request_memory(&self) -> (u64, u64) {
-        let all = u64::try_from(self.queued_max_request_bytes).ok().filter(|n| *n > 0).unwrap_or(DEFAULT_POOL_BYTES);
-        (all - all / 4, all / 4)
+    /// Returns the size of all memory pools for frames together, in bytes.
+    pub(crate) fn request_memory(&self) -> u64 {
+        u64::try_from(self.queued_max_request_bytes).ok().filter(|n| *n > 0).unwrap_or(DEFAULT_POOL_BYTES)
     }
 }

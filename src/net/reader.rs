@@ -235,7 +235,7 @@ impl<S: Service> Reader<S> {
         self.buffer.advance(PREFIX);
         let login_deadline = self.login_deadline();
         let registry = &self.shared.registry;
-        let mut frame = LargeFrame::new(len, &registry.large, &registry.buffer_pool);
+        let mut frame = LargeFrame::new(len, registry);
         let mut time_slice = host::task::TimeSlice::default();
         while frame.missing() > 0 {
             // Let other connections run: reading a huge frame from a fast client never blocks, but takes a long time.

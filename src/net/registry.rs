@@ -26,6 +26,8 @@ pub(crate) struct Registry {
     /// Memory for request frames. Small frames have a separate pool, so that large ones cannot starve them.
     pub(crate) large: Arc<MemoryPool>,
     pub(crate) small: Arc<MemoryPool>,
+    /// Ordinary frames use this while `large` is full, so that a few huge ones cannot stop all producers.
+    pub(crate) ordinary: Arc<MemoryPool>,
     pub(crate) buffer_pool: Arc<BufferPool>,
     /// Memory held by small request frames that have been only partly received.
     pub(crate) partial_bytes: AtomicU64,
@@ -94,13 +96,16 @@ impl ResponseMemory {
 
 impl Registry {
     pub(crate) fn new(limits: SharedLimits) -> Arc<Self> {
-        let (large, small) = limits.load().request_memory();
+        let all = limits.load().request_memory();
+        let (small, ordinary) = (all / 4, all / 8);
+        let large = all - small - ordinary;
         Arc::new(Self {
             connection_rates: ConnectionRates::new(&limits.load()),
             limits,
             large: MemoryPool::new(large),
             small: MemoryPool::new(small),
-            buffer_pool: Arc::new(BufferPool::new(usize::try_from(large / 8).unwrap_or(usize::MAX))),
+            ordinary: MemoryPool::new(ordinary),
+            buffer_pool: Arc::new(BufferPool::new(usize::try_from((large + ordinary) / 8).unwrap_or(usize::MAX))),
             partial_bytes: AtomicU64::new(0),
             max_partial_bytes: small / 2,
             response_bytes: Arc::default(),
@@ -241,7 +246,10 @@ impl Registry {
     pub(crate) fn stats(&self) -> Stats {
         Stats {
             connections: self.inner.lock().total,
-            request_bytes: self.large.used() + self.small.used() + self.partial_bytes.load(Relaxed),
+            request_bytes: self.large.used()
+                + self.ordinary.used()
+                + self.small.used()
+                + self.partial_bytes.load(Relaxed),
             response_bytes: self.response_bytes.load(Relaxed),
         }
     }

@@ -83,11 +83,14 @@ async fn small_requests_are_read_while_the_memory_for_large_ones_is_used_up() {
     assert_eq!(client.response().await.unwrap(), "");
     assert_eq!(setup.server.stats().request_bytes, 4 << 20, "the held frame should use up the request memory");
     let mut other = setup.client().await;
-    other.raw(&request(ECHO, &vec![7; 100_000])).await;
-    assert!(setup.client().await.echo(&[7; 60_000]).await);
-    assert_eq!(*setup.service.handled.borrow(), 2, "the other large request should wait");
+    let huge = host::task::spawn(async move { other.echo(&vec![7; 3 << 20]).await });
+    setup.until(|stats| stats.connections == 2).await;
+    for ordinary in [60_000, 100_000, 1 << 20] {
+        assert!(setup.client().await.echo(&vec![7; ordinary]).await);
+    }
+    assert_eq!(*setup.service.handled.borrow(), 4, "the other huge request should wait");
     setup.service.held.lock().clear();
-    assert_eq!(other.response().await.unwrap().len(), 100_001);
+    assert!(huge.await.unwrap());
     setup.until(|stats| stats.request_bytes == 0).await;
 }
 
