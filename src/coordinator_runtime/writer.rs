@@ -1,5 +1,7 @@
 //! Writes the records of a coordinator to its partition.
 
+use std::sync::Arc;
+
 use bytes::{Bytes, BytesMut};
 use host::task::Turn;
 use machine::{Append, RejectedAppend};
@@ -46,7 +48,7 @@ impl Writer {
     pub fn append<M: CoordinatorShard>(
         &mut self,
         turn: &Turn,
-        partition: &Partition,
+        partition: &Arc<Partition>,
         append: &Append<M::Record>,
         transaction: TransactionCheck,
         now: Timestamp,
@@ -62,7 +64,7 @@ impl Writer {
     fn write<M: CoordinatorShard>(
         &mut self,
         turn: &Turn,
-        partition: &Partition,
+        partition: &Arc<Partition>,
         append: &Append<M::Record>,
         transaction: TransactionCheck,
         now: Timestamp,
@@ -146,7 +148,7 @@ enum BatchError {
 
 fn write(
     turn: &Turn,
-    partition: &Partition,
+    partition: &Arc<Partition>,
     epoch: LeaderEpoch,
     bytes: Bytes,
     transaction: TransactionCheck,

@@ -53,7 +53,7 @@ impl Handovers {
 
     /// Looks at the disk, without touching it. Call it twice a second.
     pub fn check(&mut self, replicas: &ReplicaManager) {
-        let waited_ms = self.dir.disk().writes.longest_ms();
+        let waited_ms = self.dir.disk().longest_write_ms();
         self.calm_checks = if waited_ms < STALL_MS / 2 { self.calm_checks.saturating_add(1) } else { 0 };
         if waited_ms >= STALL_MS {
             self.begin_handovers(replicas, waited_ms);

@@ -5,12 +5,14 @@ mod following;
 mod future_replica;
 mod health;
 mod invariants;
+mod leading;
 mod mirrored;
 mod queries;
 mod rest;
 mod role_lock;
 mod space;
 mod standing;
+mod syncs;
 #[cfg(test)]
 mod tests;
 
@@ -20,28 +22,25 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use host::sync::Mutex;
-use host::task::Turn;
-use model::{ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp, TopicId, TopicPartition};
+use model::{ErrorCode, LeaderEpoch, NodeId, Timestamp, TopicId, TopicPartition};
 use replication::follower::TopicIdPartition;
 use replication::leader::{
     FollowerFetch, IsrChange, IsrChangeResult, IsrConfig, Leader, LeaderEffects, PartitionLeadership,
 };
-use replication::validate::{Rules, Validated, Writers};
-use storage::log::{AppendError, Log, LogAppendInfo, StorageError};
-use storage::space::Writer;
+use replication::validate::Rules;
+use storage::log::{Log, StorageError};
 use telemetry::TopicMetrics;
 
 use crate::brokers::Brokers;
 use crate::purgatory::{Alarms, DelayedFetches, Watchers};
 pub use following::{FetchedRecords, FollowerError};
 pub use future_replica::{FutureReplica, ReplaceLogError};
+pub use leading::{LeaderAppend, LeaderAppendError};
 pub use mirrored::Copied;
 use role_lock::RoleLock;
 pub use space::Membership;
 pub use standing::Standing;
 
-/// How often a request that waits for a stalled disk checks whether the leadership has moved.
-const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
 /// How long a change of the role waits for the writes in progress, before it suspends the replica instead.
 const ROLE_PATIENCE: Duration = Duration::from_millis(500);
 /// The same on a disk that is slow already, so that the waits of its replicas do not add up.
@@ -96,6 +95,7 @@ pub struct Partition {
     standing: AtomicUsize,
     /// True while `role` is outdated, and cannot be changed because a write to this replica's log holds it.
     is_suspended: AtomicBool,
+    syncs: syncs::Syncs,
     /// Appends hold this lock, so that no append is in progress when the role changes or the log is replaced.
     role: RoleLock,
     log: ArcSwap<Log>,
@@ -126,24 +126,6 @@ enum Role {
     },
 }
 
-/// The result of an append by the leader.
-pub struct LeaderAppend {
-    /// The offsets that the log assigned.
-    pub appended: LogAppendInfo,
-    /// The outcome for acks=all, or `None` if the high watermark has not passed the records yet.
-    pub acknowledged: Option<Result<(), ErrorCode>>,
-    /// The leader term of the append, for [`Partition::acknowledged`].
-    pub leader_term: u64,
-}
-
-/// The error of an append by the leader; nothing was appended, unless the leadership ended during the write.
-pub enum LeaderAppendError {
-    /// This broker does not lead the partition, the ISR is smaller than `min.insync.replicas`, or the disk is full.
-    Rejected(ErrorCode),
-    /// The log rejected the records.
-    Log(AppendError),
-}
-
 impl Partition {
     /// Creates a follower with its log.
     pub fn new(id: TopicPartition, topic_id: TopicId, log: Arc<Log>, rules: Rules, brokers: Arc<Brokers>) -> Self {
@@ -170,6 +152,7 @@ impl Partition {
             membership: Mutex::default(),
             standing: AtomicUsize::new(Standing::Serving as usize),
             is_suspended: AtomicBool::new(false),
+            syncs: syncs::Syncs::default(),
             role: RoleLock::new(Role::Follower { last_term: 0 }),
             brokers,
             leader_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
@@ -218,6 +201,11 @@ impl Partition {
             self.suspend();
             return Ok(());
         };
+        // If another broker may have led meanwhile, the new epoch must start at the log's very end.
+        if self.syncs.are_pending() && epoch.0 - 1 > self.leader_epoch().0 {
+            self.suspend();
+            return Ok(());
+        }
         if epoch > self.leader_epoch() || matches!(*role, Role::Follower { .. }) {
             // Start the epoch now, not with its first record, so that OffsetForLeaderEpoch can return where the
             // previous epoch ended.
@@ -257,6 +245,10 @@ impl Partition {
             return self.wake();
         }
         let Some(mut role) = self.role.try_write(self.role_patience()) else { return self.suspend() };
+        // A follower's fetch vouches for its whole log, so the leader's last sync must end first.
+        if self.syncs.are_pending() {
+            return self.suspend();
+        }
         if let Role::Leader { leader_term, .. } = *role {
             *role = Role::Follower { last_term: leader_term };
             self.log().set_leading(false, host::clock::now());
@@ -292,98 +284,6 @@ impl Partition {
     /// Returns true if a change of the role is waiting for a write to the log.
     pub fn is_suspended(&self) -> bool {
         self.is_suspended.load(Ordering::Acquire)
-    }
-
-    /// Waits for a turn at the log's disk. A task holds it while it changes the log as the leader. Returns `None` if
-    /// the leadership ends first, so that the change is rejected.
-    pub async fn write_turn(&self) -> Option<Turn> {
-        if let Some(turn) = self.try_write_turn() {
-            return Some(turn);
-        }
-        let writes = self.log().disk().writes.clone();
-        Box::pin(async {
-            let mut turn = std::pin::pin!(writes.take());
-            while self.is_leader() && !self.refuses_writes(true) {
-                if let Ok(turn) = host::task::timeout(LEADERSHIP_CHECK, &mut turn).await {
-                    return Some(turn);
-                }
-            }
-            None
-        })
-        .await
-    }
-
-    /// Takes a turn at the log's disk if one is free.
-    pub fn try_write_turn(&self) -> Option<Turn> {
-        self.log.load().disk().writes.try_take()
-    }
-
-    /// As the leader, appends records from a client or a coordinator (`Partition.appendRecordsToLeader`). With
-    /// `acks_all`, the ISR must have at least `min.insync.replicas` members (`NotEnoughReplicasException`).
-    ///
-    /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER if this broker is not the leader, or if a given `epoch` is not the current leader epoch;
-    /// NOT_ENOUGH_REPLICAS; POLICY_VIOLATION if a mirror copies the partition; and the errors of the log.
-    pub fn append(
-        &self,
-        _turn: &Turn,
-        validated: &Validated,
-        epoch: Option<LeaderEpoch>,
-        acks_all: bool,
-        now: Timestamp,
-    ) -> Result<LeaderAppend, LeaderAppendError> {
-        let role = self.role.hold();
-        let Role::Leader { leader, leader_term, acknowledged_early } = &*role else {
-            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
-        };
-        let current = self.leader_epoch();
-        if self.refuses_writes(acks_all) || epoch.is_some_and(|epoch| epoch != current) {
-            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
-        }
-        match self.writers() {
-            Writers::Clients => {}
-            Writers::Mirror => return Err(LeaderAppendError::Rejected(ErrorCode::PolicyViolation)),
-            Writers::EndingMirror => return Err(LeaderAppendError::Rejected(ErrorCode::NotEnoughReplicas)),
-        }
-        if acks_all {
-            leader.lock().check_min_isr().map_err(LeaderAppendError::Rejected)?;
-        }
-        if !self.has_room_for(Writer::Coordinator) {
-            return Err(LeaderAppendError::Rejected(ErrorCode::NotEnoughReplicas));
-        }
-        let log = self.log();
-        log.set_mirrored_tail(false).map_err(|error| LeaderAppendError::Log(error.into()))?;
-        let appended = log.append_as_leader(validated, current, now).map_err(LeaderAppendError::Log)?;
-        // The log's end may be further on, at records whose sync has not ended. Those must not be committed yet.
-        let end = appended.last_offset.plus(1);
-        let mut leader = leader.lock();
-        let effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
-        let acknowledged = leader.acknowledged(end);
-        drop(leader);
-        self.apply_effects(&log, &effects);
-        self.follower_fetches.on_new_records(&log);
-        self.follower_alarms.ring(self.key());
-        self.log_dir_move.wake();
-        if !acks_all {
-            // Either a handover sees this offset, or the check below sees the handover.
-            acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
-        }
-        if self.is_suspended() || (!acks_all && self.refuses_writes(acks_all)) {
-            // The write may have outlasted the leadership, and be truncated. With acks=all, the followers decide that.
-            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
-        }
-        Ok(LeaderAppend { appended, acknowledged, leader_term: *leader_term })
-    }
-
-    /// Returns the outcome of an acks=all append that ends at `end_offset` (exclusive), or `None` while it is still
-    /// being replicated.
-    pub fn acknowledged(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
-        match &*self.role.read() {
-            Role::Leader { leader, leader_term: current, .. } if *current == leader_term && !self.is_suspended() => {
-                leader.lock().acknowledged(end_offset)
-            }
-            _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
-        }
     }
 
     /// Handles a follower's fetch. `claimed` is the leader epoch in the request. Returns an ISR change for the

@@ -200,7 +200,7 @@ impl Leader {
         self.required_start = self.required_start.max(start);
     }
 
-    /// Updates the log end offset after an append.
+    /// Updates the log end offset after an append, and after its sync if it needs one.
     pub fn on_appended(&mut self, end: Offset, now: Timestamp, brokers: &impl BrokerView) -> LeaderEffects {
         self.end = self.end.max(end);
         self.advance_high_watermark(now, brokers)
@@ -248,6 +248,11 @@ impl Leader {
     /// Returns the partition epoch that this leader knows.
     pub fn partition_epoch(&self) -> PartitionEpoch {
         self.partition_epoch
+    }
+
+    /// Returns the highest offset that was passed to [`Leader::new`] or [`Leader::on_appended`].
+    pub fn end(&self) -> Offset {
+        self.end
     }
 
     /// Returns the high watermark. All records below it are committed.

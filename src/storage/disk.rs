@@ -20,6 +20,8 @@ pub const STALL_MS: i64 = 5_000;
 pub struct Disk {
     /// A task takes one of these before it changes a log.
     pub writes: Arc<Turns>,
+    /// A task takes one of these to sync for a leader, so that the appends to other logs do not queue behind syncs.
+    pub syncs: Arc<Turns>,
     /// A task takes one of these before a read that may miss the page cache.
     pub reads: Arc<Turns>,
     /// The appended records that should go to the disk now.
@@ -52,6 +54,7 @@ impl Default for Disk {
         let write_back = WriteBack::default();
         Self {
             writes,
+            syncs: Turns::new(Turns::per_disk()),
             reads,
             write_back,
             volume: Arc::default(),
@@ -69,14 +72,19 @@ impl Default for Disk {
 }
 
 impl Disk {
+    /// Returns for how many milliseconds the oldest write or sync has lasted.
+    pub fn longest_write_ms(&self) -> i64 {
+        self.writes.longest_ms().max(self.syncs.longest_ms())
+    }
+
     /// Returns true while a write has lasted for longer than usual. The disk's other logs may be written as ever.
     pub fn is_slow(&self) -> bool {
-        self.writes.longest_ms() >= SLOW_MS
+        self.longest_write_ms() >= SLOW_MS
     }
 
     /// Returns true while a write has lasted for so long that clients are better served elsewhere.
     pub fn is_stalled(&self) -> bool {
-        self.writes.longest_ms() >= STALL_MS
+        self.longest_write_ms() >= STALL_MS
     }
 
     /// Returns true if a log may have found damage since the last call.

@@ -19,6 +19,7 @@ mod names;
 mod open_transactions;
 mod own_fields;
 mod secure_cluster;
+mod shared_syncs;
 mod simulated;
 mod slow_disks;
 mod starts;

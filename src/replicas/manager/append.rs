@@ -1,5 +1,7 @@
 //! Validates a producer's records and appends them to a leader's log (`ReplicaManager.appendRecords`).
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use host::task::Turn;
 use model::{ErrorCode, TransactionCheck};
@@ -50,7 +52,7 @@ impl ReplicaManager {
     pub fn append(
         &self,
         turn: &Turn,
-        partition: &Partition,
+        partition: &Arc<Partition>,
         records: &Bytes,
         params: AppendParams,
     ) -> Result<LeaderAppend, ProduceError> {
@@ -67,7 +69,7 @@ impl ReplicaManager {
     fn validate_and_append(
         &self,
         turn: &Turn,
-        partition: &Partition,
+        partition: &Arc<Partition>,
         records: &Bytes,
         params: AppendParams,
     ) -> Result<LeaderAppend, ProduceError> {

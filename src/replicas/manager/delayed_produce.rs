@@ -1,5 +1,4 @@
-//! Waits for the ISR to replicate appends (`DelayedProduce`). Used for Produce requests with acks=all, and for
-//! transaction markers.
+//! Waits until appends are synced, if they have to be, and until the ISR has those with acks=all (`DelayedProduce`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,36 +8,55 @@ use tokio::sync::Notify;
 
 use crate::partition::{LeaderAppend, Partition};
 
-/// An append that has not yet reached all in-sync replicas.
+/// An append that cannot be acknowledged yet.
 pub struct DelayedProduce<P> {
     /// The position of the partition in the response.
     at: P,
     partition: Arc<Partition>,
     end_offset: Offset,
     leader_term: u64,
+    acks_all: bool,
+    needs_sync: bool,
 }
 
 impl<P> DelayedProduce<P> {
     /// Tracks an append that the leader has written to `partition`, but has not acknowledged yet.
     pub fn new(at: P, partition: Arc<Partition>, append: &LeaderAppend) -> Self {
         let end_offset = append.appended.last_offset.plus(1);
-        Self { at, partition, end_offset, leader_term: append.leader_term }
+        let LeaderAppend { leader_term, acks_all, needs_sync, .. } = *append;
+        Self { at, partition, end_offset, leader_term, acks_all, needs_sync }
+    }
+
+    /// Returns `None` while the append waits.
+    fn outcome(&mut self) -> Option<Result<(), ErrorCode>> {
+        if self.needs_sync {
+            if let Err(error) = self.partition.synced(self.end_offset, self.leader_term)? {
+                return Some(Err(error));
+            }
+            self.needs_sync = false;
+        }
+        if self.acks_all {
+            self.partition.acknowledged(self.end_offset, self.leader_term)
+        } else {
+            Some(self.partition.acknowledged_alone(self.end_offset, self.leader_term))
+        }
     }
 }
 
-/// Waits until the ISR has replicated all appends. Calls `fail` for each append that fails or times out.
+/// Waits until all appends can be acknowledged. Calls `fail` for each that fails or times out. As in Kafka, the time
+/// counts from the end of the syncs.
 pub async fn wait_for_isr<P>(
     mut delayed: Vec<DelayedProduce<P>>,
     timeout: Duration,
     mut fail: impl FnMut(&P, ErrorCode),
 ) {
-    let deadline = host::clock::monotonic().plus(timeout);
+    let mut deadline = None;
     let watcher = Arc::new(Notify::new());
     delayed.iter().for_each(|delayed| delayed.partition.delayed_produces.park(&watcher));
     let mut in_time = true;
     loop {
         // Check the appends only after the watcher is registered, so that no wakeup is missed.
-        delayed.retain(|delayed| match delayed.partition.acknowledged(delayed.end_offset, delayed.leader_term) {
+        delayed.retain_mut(|delayed| match delayed.outcome() {
             None => true,
             Some(Ok(())) => false,
             Some(Err(error)) => {
@@ -52,6 +70,11 @@ pub async fn wait_for_isr<P>(
         if delayed.is_empty() || !in_time {
             return;
         }
-        in_time = host::task::timeout_at(deadline, watcher.notified()).await.is_ok();
+        if delayed.iter().any(|delayed| delayed.needs_sync) {
+            watcher.notified().await;
+        } else {
+            let deadline = *deadline.get_or_insert_with(|| host::clock::monotonic().plus(timeout));
+            in_time = host::task::timeout_at(deadline, watcher.notified()).await.is_ok();
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Appends, reads and changes of role, without a node.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -58,7 +59,7 @@ fn only(mut result: FetchResult) -> Result<Found, ReadFailure> {
 }
 
 impl TestBroker {
-    fn produce(&self, partition: &Partition, records: usize) -> LeaderAppend {
+    fn produce(&self, partition: &Arc<Partition>, records: usize) -> LeaderAppend {
         self.replicas.append(&partition.try_write_turn().unwrap(), partition, &batch(records), ACKS_ALL).unwrap()
     }
 

@@ -147,7 +147,7 @@ impl Partition {
         self.apply_effects(&log, &effects);
         self.wake_followers();
         self.log_dir_move.wake();
-        Ok(LeaderAppend { appended, acknowledged, leader_term: *leader_term })
+        Ok(LeaderAppend { appended, acknowledged, acks_all: true, needs_sync: false, leader_term: *leader_term })
     }
 }
 

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use metadata::Image;
 use metadata::records::RegisterBrokerRecord;
 use model::batch::{BatchBuilder, BatchSettings};
-use model::{BrokerEpoch, PartitionEpoch, PartitionIndex};
+use model::{BrokerEpoch, Offset, PartitionEpoch, PartitionIndex};
 use replication::fetch_sessions::{PartitionKey, Quiet, SessionPartition, TopicKey};
-use replication::validate::validate;
+use replication::validate::{Validated, Writers, validate};
 use storage::log::{LogConfig, OpenOptions};
 use tokio::sync::Notify;
 
@@ -18,7 +18,7 @@ const EPOCH: LeaderEpoch = LeaderEpoch(3);
 /// Broker 1 leads and is alone in the ISR. Broker 2 has caught up and may join the ISR, so the high watermark waits for
 /// broker 2 as well.
 struct Case {
-    partition: Partition,
+    partition: Arc<Partition>,
     brokers: Arc<Brokers>,
     _dir: tempfile::TempDir,
 }
@@ -46,7 +46,7 @@ impl Case {
         let log = Log::open(OpenOptions::new(dir.path(), LogConfig::default()), Timestamp(0)).unwrap();
         let (id, brokers) = (TopicPartition::new("t", PartitionIndex(0).0), Arc::new(Brokers::default()));
         let partition = Partition::new(id, host::random::uuid(), Arc::new(log), Rules::default(), brokers.clone());
-        let case = Self { partition, brokers, _dir: dir };
+        let case = Self { partition: Arc::new(partition), brokers, _dir: dir };
         case.fence(false);
         case.partition.become_leader(NodeId(1), leadership(7, &[1, 2]), 60_000).unwrap();
         // Let broker 2 catch up, then reject the resulting ISR change so that broker 2 stays outside the ISR.

@@ -57,13 +57,11 @@ impl PlacedBatch {
 
 impl Log {
     /// Appends validated batches at the log end offset, as the leader of `epoch`. Blocks on the disk if the page cache
-    /// is full or `flush.messages` is reached. On return, these batches are synced if that setting asks for it; those of
-    /// concurrent calls may not be.
+    /// is full. Does not sync, so that appends can share a sync: see [`Log::needs_sync`].
     ///
     /// # Errors
     /// [`AppendError::Producer`] if the producer's epoch or sequence is rejected, and [`AppendError::TooLarge`] if the
-    /// batches exceed `segment.bytes`. In both cases nothing is appended. [`AppendError::Storage`] if the write or the
-    /// flush fails.
+    /// batches exceed `segment.bytes`. In both cases nothing is appended. [`AppendError::Storage`] if the write fails.
     pub fn append_as_leader(
         &self,
         validated: &Validated,
@@ -86,8 +84,6 @@ impl Log {
             }
             drop(producers);
             if let BatchCheck::Duplicate(written) = check {
-                // The original may still be waiting for its sync.
-                self.flush_if_many(writer)?;
                 return Ok(LogAppendInfo {
                     first_offset: written.first_offset(),
                     last_offset: written.last_offset,
@@ -127,7 +123,6 @@ impl Log {
         if self.producers.held() > held {
             appended.new_producer = placed.first().map(|batch| batch.info.producer_id);
         }
-        self.flush_if_many(writer)?;
         Ok(appended)
     }
 
@@ -190,7 +185,7 @@ impl Log {
             beginning = beginning.skipped();
         }
         self.reset(beginning, now)?;
-        self.flush_if_many(self.writer.lock())?;
+        self.sync_if_needed()?;
         let rest = &bytes[first.len()..];
         // The next fetch meets a gap or an invalid batch again, and has it judged.
         if Batch::first(rest).is_ok_and(|next| next.base_offset() == first.next_offset())

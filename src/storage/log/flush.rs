@@ -7,6 +7,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use host::sync::MutexGuard;
 use model::{Offset, Timestamp};
@@ -80,10 +81,20 @@ impl Log {
         Ok(self.durability.store_recovery_point(|| self.recovery_checkpoint())?)
     }
 
+    /// Returns true if `flush.messages` demands a sync before the records below `end` are acknowledged.
+    pub fn needs_sync(&self, end: Offset) -> bool {
+        end.0 - self.recovery_point().0 >= self.config.load().flush_messages.max(1)
+    }
+
+    /// Syncs all records if `flush.messages` demands it. Appends continue meanwhile.
+    pub fn sync_if_needed(&self) -> Result<(), StorageError> {
+        self.flush_if_many(self.writer.lock())
+    }
+
     /// Syncs if at least `flush.messages` records are unsynced.
     pub(super) fn flush_if_many(&self, writer: MutexGuard<'_, Writer>) -> Result<(), StorageError> {
         let end = self.end_offset();
-        if end.0 - self.recovery_point().0 < self.config.load().flush_messages {
+        if !self.needs_sync(end) {
             return Ok(());
         }
         self.flush_held(writer, end)
@@ -137,12 +148,23 @@ impl Log {
         Ok(())
     }
 
+    /// Only from now on is a replica's high watermark of 0 stored. So the next start can tell an empty partition from a
+    /// log that was made in place of a lost one.
+    pub(crate) fn note_has_been_in_sync(&self) {
+        if !self.damage.has_been_in_sync.swap(true, Ordering::AcqRel) {
+            self.disk().has_new_high_watermarks.set();
+        }
+    }
+
     /// Returns the offset to write in the checkpoint file `name`, or `None` if the log gets no entry there. The log start
     /// offset is written even if the first segment implies it, because a power cut can bring earlier ones back.
     pub(crate) fn checkpoint_entry(&self, name: &str) -> Option<Offset> {
         match name {
             checkpoints::RECOVERY_POINT => Some(self.recovery_checkpoint()),
-            checkpoints::HIGH_WATERMARK => Some(self.high_watermark_checkpoint()),
+            checkpoints::HIGH_WATERMARK => {
+                let is_known = !self.config().is_replicated || self.damage.has_been_in_sync.load(Ordering::Acquire);
+                Some(self.high_watermark_checkpoint()).filter(|offset| offset.0 > 0 || is_known)
+            }
             checkpoints::CLEANED => self.cleaner_checkpoint(),
             _ => Some(self.start_offset()).filter(|start| self.is_tiered() || start.0 > 0),
         }

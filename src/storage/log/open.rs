@@ -121,7 +121,7 @@ impl Log {
         }
         // A process that was killed may have left the sync of its last append undone. From here on those records count
         // as replicated, and a retry of them is acknowledged.
-        log.flush_if_many(log.writer.lock())?;
+        log.sync_if_needed()?;
         Ok(log)
     }
 

@@ -122,7 +122,6 @@ impl Handle<ProduceRequest> for Node {
                         traffic.add(&partition, &append_result.appended, bytes);
                         let mut response = append_response(&append_result.appended);
                         match append_result.acknowledged {
-                            _ if acks != -1 => {}
                             Some(Ok(())) => {}
                             Some(Err(error)) => response.error_code = error.code(),
                             None => delayed.push(DelayedProduce::new(at, partition, &append_result)),
@@ -139,28 +138,22 @@ impl Handle<ProduceRequest> for Node {
             traffic.record(context);
             responses.push(topic_response);
         }
-        match acks {
-            // acks=0 has no response to carry an error, so close the connection: the client then refreshes its
-            // metadata.
-            0 if failed => HandlerResponse::Close,
-            0 => HandlerResponse::Nothing,
-            _ if delayed.is_empty() => self.produce_response(context, responses).into(),
-            _ => {
-                let Some(node) = self.me() else { return HandlerResponse::Close };
-                let context = context.clone();
-                let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-                HandlerResponse::Later(Box::pin(async move {
-                    let set_error = |at: &(usize, usize), error: ErrorCode| {
-                        let topic = responses.get_mut(at.0);
-                        if let Some(response) = topic.and_then(|topic| topic.partition_responses.get_mut(at.1)) {
-                            response.error_code = error.code();
-                        }
-                    };
-                    wait_for_isr(delayed, timeout, set_error).await;
-                    node.produce_response(&context, responses).into()
-                }))
-            }
+        if delayed.is_empty() || (failed && acks == 0) {
+            return self.answer_producer(context, acks, responses);
         }
+        let Some(node) = self.me() else { return HandlerResponse::Close };
+        let context = context.clone();
+        let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+        HandlerResponse::Later(Box::pin(async move {
+            let set_error = |at: &(usize, usize), error: ErrorCode| {
+                let topic = responses.get_mut(at.0);
+                if let Some(response) = topic.and_then(|topic| topic.partition_responses.get_mut(at.1)) {
+                    response.error_code = error.code();
+                }
+            };
+            wait_for_isr(delayed, timeout, set_error).await;
+            node.answer_producer(&context, acks, responses)
+        }))
     }
 }
 
@@ -251,6 +244,20 @@ impl Node {
             self.storms.count_producer(context, id);
         }
         Ok((partition, append_result))
+    }
+
+    fn answer_producer(
+        &self,
+        context: &Context,
+        acks: i16,
+        responses: Vec<TopicProduceResponse>,
+    ) -> HandlerResponse<ProduceResponse, FileSlice> {
+        if acks != 0 {
+            return self.produce_response(context, responses).into();
+        }
+        // acks=0 has no response to carry an error, so close the connection: the client then refreshes its metadata.
+        let has_failed = responses.iter().flat_map(|topic| &topic.partition_responses).any(|it| it.error_code != 0);
+        if has_failed { HandlerResponse::Close } else { HandlerResponse::Nothing }
     }
 
     /// Builds the response. Adds the current leader to each partition that failed with NOT_LEADER_OR_FOLLOWER

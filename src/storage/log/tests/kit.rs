@@ -60,6 +60,7 @@ pub(super) fn check(bytes: Bytes) -> Validated {
 /// Appends one batch as the leader, and advances the high watermark to the log end offset.
 pub(super) fn append(log: &Log, values: &[&str]) -> LogAppendInfo {
     let appended = log.append_as_leader(&plain(values, NOW), EPOCH, NOW).unwrap();
+    log.sync_if_needed().unwrap();
     log.set_high_watermark(log.end_offset());
     appended
 }

@@ -1,0 +1,166 @@
+//! The appends of a leader, and when they may be acknowledged.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use host::task::Turn;
+use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use replication::validate::{Validated, Writers};
+use storage::log::{AppendError, LogAppendInfo};
+use storage::space::Writer;
+
+use super::{Partition, Role};
+
+/// How often a request that waits for a stalled disk checks whether the leadership has moved.
+const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
+
+/// The result of an append by the leader.
+pub struct LeaderAppend {
+    /// The offsets that the log assigned.
+    pub appended: LogAppendInfo,
+    /// The outcome, or `None` while the records wait for their sync or, with acks=all, for the high watermark.
+    pub acknowledged: Option<Result<(), ErrorCode>>,
+    /// True if the append waits for the ISR.
+    pub acks_all: bool,
+    /// True if `flush.messages` demands a sync first.
+    pub needs_sync: bool,
+    /// The leader term of the append, for [`Partition::acknowledged`].
+    pub leader_term: u64,
+}
+
+/// The error of an append by the leader; nothing was appended, unless the leadership ended during the write.
+pub enum LeaderAppendError {
+    /// This broker does not lead the partition, the ISR is smaller than `min.insync.replicas`, or the disk is full.
+    Rejected(ErrorCode),
+    /// The log rejected the records.
+    Log(AppendError),
+}
+
+impl Partition {
+    /// Waits for a turn at the log's disk. A task holds it while it changes the log as the leader. Returns `None` if
+    /// the leadership ends first, so that the change is rejected.
+    pub async fn write_turn(&self) -> Option<Turn> {
+        if let Some(turn) = self.try_write_turn() {
+            return Some(turn);
+        }
+        let writes = self.log().disk().writes.clone();
+        Box::pin(async {
+            let mut turn = std::pin::pin!(writes.take());
+            while self.is_leader() && !self.refuses_writes(true) {
+                if let Ok(turn) = host::task::timeout(LEADERSHIP_CHECK, &mut turn).await {
+                    return Some(turn);
+                }
+            }
+            None
+        })
+        .await
+    }
+
+    /// Takes a turn at the log's disk if one is free.
+    pub fn try_write_turn(&self) -> Option<Turn> {
+        self.log.load().disk().writes.try_take()
+    }
+
+    /// As the leader, appends records from a client or a coordinator (`Partition.appendRecordsToLeader`). With
+    /// `acks_all`, the ISR must have at least `min.insync.replicas` members (`NotEnoughReplicasException`).
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER if this broker is not the leader, or if a given `epoch` is not the current leader epoch;
+    /// NOT_ENOUGH_REPLICAS; POLICY_VIOLATION if a mirror copies the partition; and the errors of the log.
+    pub fn append(
+        self: &Arc<Self>,
+        _turn: &Turn,
+        validated: &Validated,
+        epoch: Option<LeaderEpoch>,
+        acks_all: bool,
+        now: Timestamp,
+    ) -> Result<LeaderAppend, LeaderAppendError> {
+        let role = self.role.hold();
+        let Role::Leader { leader, leader_term, acknowledged_early } = &*role else {
+            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
+        };
+        let current = self.leader_epoch();
+        if self.refuses_writes(acks_all) || epoch.is_some_and(|epoch| epoch != current) {
+            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
+        }
+        match self.writers() {
+            Writers::Clients => {}
+            Writers::Mirror => return Err(LeaderAppendError::Rejected(ErrorCode::PolicyViolation)),
+            Writers::EndingMirror => return Err(LeaderAppendError::Rejected(ErrorCode::NotEnoughReplicas)),
+        }
+        if acks_all {
+            leader.lock().check_min_isr().map_err(LeaderAppendError::Rejected)?;
+        }
+        if !self.has_room_for(Writer::Coordinator) {
+            return Err(LeaderAppendError::Rejected(ErrorCode::NotEnoughReplicas));
+        }
+        let log = self.log();
+        log.set_mirrored_tail(false).map_err(|error| LeaderAppendError::Log(error.into()))?;
+        let appended = log.append_as_leader(validated, current, now).map_err(LeaderAppendError::Log)?;
+        // The log's end may be further on, at records that need a sync. Those must not be committed yet.
+        let end = appended.last_offset.plus(1);
+        let needs_sync = log.needs_sync(end);
+        let mut acknowledged = None;
+        if needs_sync {
+            self.request_sync();
+        } else {
+            let mut leader = leader.lock();
+            let effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
+            acknowledged = leader.acknowledged(end);
+            drop(leader);
+            self.apply_effects(&log, &effects);
+        }
+        self.follower_fetches.on_new_records(&log);
+        self.follower_alarms.ring(self.key());
+        self.log_dir_move.wake();
+        if self.is_suspended() {
+            // The write has outlasted the leadership, and may be truncated.
+            return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
+        }
+        if !acks_all && !needs_sync {
+            self.acknowledge_early(acknowledged_early, end).map_err(LeaderAppendError::Rejected)?;
+            acknowledged = Some(Ok(()));
+        }
+        Ok(LeaderAppend { appended, acknowledged, acks_all, needs_sync, leader_term: *leader_term })
+    }
+
+    /// Notes that the records below `end` are acknowledged before they are replicated, unless a handover has begun.
+    fn acknowledge_early(&self, acknowledged_early: &AtomicI64, end: Offset) -> Result<(), ErrorCode> {
+        // Either a handover sees this offset, or the check below sees the handover.
+        acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
+        if self.refuses_writes(false) { Err(ErrorCode::NotLeaderOrFollower) } else { Ok(()) }
+    }
+
+    /// Returns the outcome of the sync of an append that ends at `end_offset`, or `None` until it has ended.
+    pub(crate) fn synced(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
+        match &*self.role.read() {
+            Role::Leader { leader, leader_term: current, .. } if *current == leader_term && !self.is_suspended() => {
+                let is_synced = leader.lock().end() >= end_offset;
+                if is_synced { Some(Ok(())) } else { self.syncs.failure().map(Err) }
+            }
+            _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
+        }
+    }
+
+    /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync.
+    pub(crate) fn acknowledged_alone(&self, end_offset: Offset, leader_term: u64) -> Result<(), ErrorCode> {
+        match &*self.role.read() {
+            Role::Leader { leader_term: current, acknowledged_early, .. } if *current == leader_term => {
+                self.acknowledge_early(acknowledged_early, end_offset)
+            }
+            _ => Err(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+
+    /// Returns the outcome of an acks=all append that ends at `end_offset` (exclusive), or `None` while it is still
+    /// being replicated.
+    pub fn acknowledged(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
+        match &*self.role.read() {
+            Role::Leader { leader, leader_term: current, .. } if *current == leader_term && !self.is_suspended() => {
+                leader.lock().acknowledged(end_offset)
+            }
+            _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
+        }
+    }
+}
