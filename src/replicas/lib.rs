@@ -42,7 +42,7 @@ pub use controller_link::ControllerLink;
 pub use doubts::DoubtedReplicas;
 pub use handovers::Handovers;
 pub use healing::Healing;
-pub use manager::{ReplicaManager, append, delayed_produce, delete_records, fetch, offsets};
+pub use manager::{ReplicaManager, append, delayed_produce, delete_records, fetch, offsets, validation};
 pub use metadata_cache::{BrokerAddress, MetadataCache, Published};
 pub use metrics::ReplicaMetrics;
 pub use move_progress::MoveProgress;

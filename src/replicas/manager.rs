@@ -9,6 +9,7 @@ pub mod offsets;
 mod roles;
 #[cfg(test)]
 mod tests;
+pub mod validation;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -5,15 +5,17 @@
 
 mod check;
 mod info;
+mod quick;
 mod records;
 #[cfg(test)]
 mod tests;
 
-use bytes::Bytes;
-use model::batch::{Compression, TimestampType};
+use bytes::{Bytes, BytesMut};
+use model::batch::{Compression, TimestampType, patch_max_timestamp};
 use model::{ErrorCode, SchemaDemand, Timestamp, TransactionCheck};
 
 pub use info::BatchInfo;
+pub use quick::validate_if_quick;
 
 /// The source of an append, which decides how much is validated (`AppendOrigin`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,6 +126,23 @@ pub struct Validated {
     pub origin: AppendOrigin,
     /// What the leader checks before it appends a transactional batch. The caller sets this field after validation.
     pub transaction: TransactionCheck,
+}
+
+impl Validated {
+    /// Moves the LogAppendTime of a client's batch, if it has one, to `now`. Other batches may have been appended since
+    /// the validation began, and the times in a log should not go back.
+    pub fn renew_append_time(&mut self, now: Timestamp) {
+        if self.append_time == Timestamp::NONE || self.append_time == now {
+            return;
+        }
+        let [info] = &mut self.batches[..] else { return };
+        let mut patched = BytesMut::from(std::mem::take(&mut self.bytes));
+        patch_max_timestamp(&mut patched, TimestampType::LogAppendTime, now);
+        self.bytes = patched.freeze();
+        info.max_timestamp = now;
+        self.max_timestamp = now;
+        self.append_time = now;
+    }
 }
 
 /// The reason why batches are rejected (`RecordValidationException`).

@@ -1,15 +1,15 @@
-//! Validates a producer's records and appends them to a leader's log (`ReplicaManager.appendRecords`).
+//! Appends a producer's records to a leader's log (`ReplicaManager.appendRecords`).
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use host::task::Turn;
 use model::{ErrorCode, TransactionCheck};
-use replication::validate::{self, Rules, Validated, ValidationError, Writers};
+use replication::validate::{Validated, Writers};
 use storage::log::{AppendError, StorageError};
 use storage::space::Writer;
 
 use super::ReplicaManager;
+use super::validation::Validation;
 use crate::partition::{LeaderAppend, LeaderAppendError, Partition};
 use crate::room::DiskFull;
 
@@ -18,8 +18,6 @@ use crate::room::DiskFull;
 pub struct AppendParams {
     /// True if the ISR must have at least `min.insync.replicas` members.
     pub acks_all: bool,
-    /// True if the producer may use zstd.
-    pub allows_zstd: bool,
     /// The check for transactional records.
     pub transaction: TransactionCheck,
 }
@@ -44,7 +42,7 @@ impl From<ErrorCode> for ProduceError {
 }
 
 impl ReplicaManager {
-    /// Appends a producer's records, and counts them in the topic's metrics. With acks=all, pass the result to
+    /// Appends a producer's records, and counts them in the topic's metrics. Pass the result to
     /// [`wait_for_isr`](super::delayed_produce::wait_for_isr) unless it is acknowledged already.
     ///
     /// # Errors
@@ -53,45 +51,31 @@ impl ReplicaManager {
         &self,
         turn: &Turn,
         partition: &Arc<Partition>,
-        records: &Bytes,
+        validation: Validation,
         params: AppendParams,
     ) -> Result<LeaderAppend, ProduceError> {
         let metrics = &partition.metrics;
         metrics.produce_requests.increment();
-        let append = self
-            .validate_and_append(turn, partition, records, params)
+        let append = validation
+            .outcome
+            .and_then(|validated| self.append_valid(turn, partition, validated, params))
             .inspect_err(|failed| metrics.failed_produce_requests.add(u64::from(is_unexpected(failed.error))))?;
-        metrics.bytes_in.add(records.len() as u64);
+        metrics.bytes_in.add(validation.sent_bytes as u64);
         metrics.messages_in.add(append.appended.record_count());
         Ok(append)
     }
 
-    fn validate_and_append(
+    fn append_valid(
         &self,
         turn: &Turn,
         partition: &Arc<Partition>,
-        records: &Bytes,
+        validated: Validated,
         params: AppendParams,
     ) -> Result<LeaderAppend, ProduceError> {
         let log_start_offset = partition.log().start_offset().0;
-        let to_produce_error = |error: ValidationError| ProduceError {
-            error: error.code,
-            log_start_offset: if has_log_start_offset(&error, records) { log_start_offset } else { -1 },
-            message: error.client_message().map(|message| format!("{message}, in {}", partition.id)),
-            records: error
-                .record_errors
-                .into_iter()
-                .map(|(index, message)| (index, message.map(|message| format!("{message}, in {}", partition.id))))
-                .collect(),
-        };
-        let rules = partition.rules.load();
         let now = host::clock::now();
-        let validated = if params.allows_zstd {
-            validate::validate(records, &rules, now)
-        } else {
-            validate::validate(records, &Rules { zstd_allowed: false, ..Rules::clone(&rules) }, now)
-        };
-        let validated = Validated { transaction: params.transaction, ..validated.map_err(to_produce_error)? };
+        let mut validated = Validated { transaction: params.transaction, ..validated };
+        validated.renew_append_time(now);
         // Clients retry after this error, and keep their records in order.
         let refuse = |full: DiskFull| ProduceError {
             log_start_offset,
@@ -135,27 +119,4 @@ fn is_unexpected(error: ErrorCode) -> bool {
         E::KafkaStorageError,
     ];
     !expected.contains(&error)
-}
-
-/// Returns true if the error response should include the log start offset. As in Kafka, the offset is omitted if the
-/// error concerns the whole record set, for example if the set is corrupt or too large
-/// (`ReplicaManager.appendRecordsToLeader`, `ProduceRequest.validateRecords`).
-fn has_log_start_offset(error: &ValidationError, records: &[u8]) -> bool {
-    let record_set_errors = [
-        ErrorCode::CorruptMessage,
-        ErrorCode::MessageTooLarge,
-        ErrorCode::RecordListTooLarge,
-        ErrorCode::UnsupportedCompressionType,
-    ];
-    !error.record_errors.is_empty() || (!record_set_errors.contains(&error.code) && is_one_batch(records))
-}
-
-/// Returns true if the bytes contain exactly one complete batch, and its magic is 2. Its records are not checked.
-fn is_one_batch(records: &[u8]) -> bool {
-    let end_of = |at: usize| {
-        let length = records.get(at + 8..at + 12)?.first_chunk()?;
-        let end = at + 12 + usize::try_from(i32::from_be_bytes(*length)).ok()?;
-        (end <= records.len()).then_some(end)
-    };
-    end_of(0).is_some_and(|end| records.get(16) == Some(&2) && end_of(end).is_none())
 }

@@ -19,8 +19,7 @@ use crate::{FetchIsolation, LeaderAppend, Partition};
 
 const CONSUMER: Reader = Reader::Consumer { from_followers: false };
 const FOLLOWER: Reader = Reader::Follower(NodeId(2), BrokerEpoch(12));
-const ACKS_ALL: AppendParams =
-    AppendParams { acks_all: true, allows_zstd: true, transaction: TransactionCheck::Ongoing };
+const ACKS_ALL: AppendParams = AppendParams { acks_all: true, transaction: TransactionCheck::Ongoing };
 const LONG: Duration = Duration::from_secs(600);
 
 fn batch(records: usize) -> Bytes {
@@ -60,7 +59,8 @@ fn only(mut result: FetchResult) -> Result<Found, ReadFailure> {
 
 impl TestBroker {
     fn produce(&self, partition: &Arc<Partition>, records: usize) -> LeaderAppend {
-        self.replicas.append(&partition.try_write_turn().unwrap(), partition, &batch(records), ACKS_ALL).unwrap()
+        let validation = super::validation::Validation::if_quick(partition, &batch(records), true).unwrap();
+        self.replicas.append(&partition.try_write_turn().unwrap(), partition, validation, ACKS_ALL).unwrap()
     }
 
     fn read(&self, partition: &Partition, offset: i64, reader: Reader) -> Result<Found, ReadFailure> {

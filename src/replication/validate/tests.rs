@@ -284,3 +284,33 @@ fn batches_that_cannot_be_rebuilt_are_rejected_only_if_the_codec_changes() {
         assert_eq!(code(&bytes, &rebuilding), ErrorCode::UnknownServerError);
     }
 }
+
+#[test]
+fn a_validation_is_quick_unless_it_compresses_or_decompresses_much() {
+    let target = |codec, level| TargetCompression::Codec { codec, level };
+    for (source, bytes, compression, is_quick) in [
+        (Compression::None, 900_000, TargetCompression::Producer, true),
+        (Compression::None, 900_000, target(Compression::Gzip, None), false),
+        (Compression::None, 100, target(Compression::Gzip, None), true),
+        (Compression::None, 100, target(Compression::Zstd, Some(9)), false),
+        (Compression::Zstd, 900_000, target(Compression::Zstd, Some(9)), true),
+        // These batches are small until they are decompressed.
+        (Compression::Zstd, 900_000, target(Compression::Gzip, None), false),
+        (Compression::Zstd, 2_000_000, TargetCompression::Producer, false),
+    ] {
+        let batch = built(BatchSettings { compression: source, ..BatchSettings::default() }, Some(&vec![0; bytes]));
+        let (batch, rules) = (Bytes::from(batch), Rules { compression, ..Rules::default() });
+        let expected = is_quick.then(|| Ok(validate(&batch, &rules, NOW).unwrap()));
+        assert!(validate_if_quick(&batch, &rules, NOW) == expected, "{bytes} bytes, {source:?} to {compression:?}");
+    }
+}
+
+#[test]
+fn a_renewed_append_time_is_that_of_a_later_validation() {
+    for timestamp_type in [TimestampType::CreateTime, TimestampType::LogAppendTime] {
+        let at = |now| validate(&good().into(), &Rules { timestamp_type, ..Rules::default() }, now).unwrap();
+        let mut validated = at(NOW);
+        validated.renew_append_time(NOW.plus_ms(900));
+        assert_eq!(validated, at(NOW.plus_ms(900)));
+    }
+}

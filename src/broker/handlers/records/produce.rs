@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use host::task::Turn;
+use host::task::{TimeSlice, Turn};
 use indexmap::IndexMap;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::{
@@ -19,9 +19,10 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse};
 use model::acl::AclOperation;
 use model::batch::{Batch, BatchError};
-use model::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName, TransactionCheck};
+use model::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use replicas::append::{AppendParams, ProduceError};
 use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
+use replicas::validation::Validation;
 use replicas::{LeaderAppend, Partition};
 use requests::Authorization;
 use requests::FileSlice;
@@ -36,6 +37,13 @@ use transaction::VerifiedPartitions;
 
 /// Maximum wait for an unknown topic id to appear in this broker's metadata.
 const METADATA_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// A partition's records, ready for its log.
+struct PreparedAppend {
+    partition: Arc<Partition>,
+    validation: Validation,
+    turn: Turn,
+}
 
 impl Handle<ProduceRequest> for Node {
     async fn handle(&self, context: &Context, request: ProduceRequest) -> HandlerResponse<ProduceResponse, FileSlice> {
@@ -70,6 +78,7 @@ impl Handle<ProduceRequest> for Node {
             }
         }
         let mut responses = Vec::with_capacity(topics.len());
+        let mut time_slice = TimeSlice::default();
         for topic in topics {
             let mut topic_response =
                 TopicProduceResponse::default().with_name(topic.name.clone()).with_topic_id(topic.topic_id);
@@ -89,31 +98,15 @@ impl Handle<ProduceRequest> for Node {
                         let key = (&topic.name, topic.topic_id, index);
                         let topic_id = resolved.as_ref().map(|(_, id)| *id).map_err(|error| *error);
                         let led = topic_id.and_then(|id| self.replicas.partitions.led(id, PartitionIndex(index)));
-                        let schemas = match &led {
-                            Ok(led) if !led.rules.load().schemas.is_none() => {
-                                let records = partition.records.as_deref().unwrap_or_default();
-                                Box::pin(check_schemas(self.registry.as_deref(), led, records)).await
-                            }
-                            _ => Ok(()),
-                        };
-                        let admitted = match &led {
-                            Ok(led) if self.storms.producer_ids.is_tight() => {
-                                let records = partition.records.as_deref().unwrap_or_default();
-                                Box::pin(self.storms.admit_batch(context, led, records)).await
-                            }
-                            _ => Ok(()),
-                        };
-                        let turn = match &led {
-                            Ok(led) => led.write_turn().await,
-                            Err(_) => None,
+                        time_slice.yield_if_over().await;
+                        let prepared = match led {
+                            Ok(led) => self.prepare_append(context, led, &partition.records.unwrap_or_default()).await,
+                            Err(error) => Err(error.into()),
                         };
                         in_sequence(context, key, range, || {
                             topic_id?;
                             let transaction = verified.take(at)?;
-                            let led = (led?, turn.ok_or(ErrorCode::NotLeaderOrFollower)?);
-                            schemas?;
-                            admitted?;
-                            self.append(context, led, acks, partition, transaction)
+                            self.append(context, prepared?, AppendParams { acks_all: acks == -1, transaction })
                         })
                     }
                 };
@@ -219,14 +212,19 @@ impl Node {
         }
     }
 
-    fn append(
+    /// Does all that may take long, and then takes a turn at the disk.
+    async fn prepare_append(
         &self,
         context: &Context,
-        (partition, turn): (Arc<Partition>, Turn),
-        acks: i16,
-        data: PartitionProduceData,
-        transaction: TransactionCheck,
-    ) -> Result<(Arc<Partition>, LeaderAppend), ProduceError> {
+        partition: Arc<Partition>,
+        records: &Bytes,
+    ) -> Result<PreparedAppend, ProduceError> {
+        if !partition.rules.load().schemas.is_none() {
+            Box::pin(check_schemas(self.registry.as_deref(), &partition, records)).await?;
+        }
+        if self.storms.producer_ids.is_tight() {
+            Box::pin(self.storms.admit_batch(context, &partition, records)).await?;
+        }
         // As in Kafka, only the client id `__admin_client` may write to internal topics.
         if partition.id.topic.is_internal() && context.client_id() != "__admin_client" {
             return Err(ErrorCode::InvalidTopicException.into());
@@ -238,8 +236,19 @@ impl Node {
                 "only the built-in schema registry writes to this topic: a second writer could give an id twice";
             return Err(ProduceError { message: Some(message.to_owned()), ..ErrorCode::InvalidTopicException.into() });
         }
-        let params = AppendParams { acks_all: acks == -1, allows_zstd: context.knows_zstd(), transaction };
-        let append_result = self.replicas.append(&turn, &partition, &data.records.unwrap_or_default(), params)?;
+        let validation = Validation::of(&partition, records, context.knows_zstd()).await;
+        let turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        Ok(PreparedAppend { partition, validation, turn })
+    }
+
+    fn append(
+        &self,
+        context: &Context,
+        prepared: PreparedAppend,
+        params: AppendParams,
+    ) -> Result<(Arc<Partition>, LeaderAppend), ProduceError> {
+        let PreparedAppend { partition, validation, turn } = prepared;
+        let append_result = self.replicas.append(&turn, &partition, validation, params)?;
         if let Some(id) = append_result.appended.new_producer {
             self.storms.count_producer(context, id);
         }
