@@ -4,13 +4,14 @@
 //! [`Cleaning`], which works in small steps, so that the caller can throttle it. [`Cleaning::step`] is called until it
 //! returns [`CleanStep::Done`] or an error. A compaction has three stages:
 //!
-//! 1. `Check` looks for damage in the dirty segments: a wrong offset or `.txnindex` would make good records go.
-//! 2. `Map` reads the dirty segments, and stores the last offset of each key in the offset map.
+//! 1. `Map` checks and reads the dirty segments, and stores the last offset of each key in the offset map.
+//! 2. `CheckMarkers` checks the later segments in which the transactions of those end.
 //! 3. `Copy` rewrites all segments up to the last mapped offset, drops the superseded records, merges small
 //!    segments, and swaps the new segments in.
 //!
 //! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. No data is lost.
 
+mod checks;
 mod group;
 mod offset_map;
 mod range;
@@ -34,8 +35,9 @@ use model::{Offset, ProducerId, Timestamp};
 
 use super::output::{self, Output};
 use super::segment::Segment;
-use super::{Check, CheckStep, Log, Source, StorageError};
+use super::{Log, StorageError};
 use crate::space::Work;
+use checks::{Checks, Purpose};
 use group::{SegmentSize, groups};
 use offset_map::OffsetMap;
 pub use range::CleanableRange;
@@ -135,6 +137,7 @@ pub struct Cleaning {
     pub(super) max_segment_bytes: u64,
     /// See [`Cleaning::set_compacted_elsewhere`].
     compacted_elsewhere: Offset,
+    checks: Checks,
     map: OffsetMap,
     transactions: Transactions,
     buffer: Vec<u8>,
@@ -143,10 +146,10 @@ pub struct Cleaning {
 }
 
 enum Stage {
-    /// Checks the segments from this offset on.
-    Check { from: Offset, check: Option<Box<Check>> },
     /// Builds the offset map from these segments, each paired with its exclusive end offset.
     Map { left: VecDeque<(Arc<Segment>, Offset)>, reader: Option<SegmentReader> },
+    /// Checks further segments, at least up to the marker at this offset.
+    CheckMarkers { last_abort: Offset },
     /// Copies these groups of segments, each into one or more new segments.
     Copy { left: VecDeque<Vec<Arc<Segment>>>, group: Option<Box<SegmentGroup>> },
 }
@@ -257,6 +260,9 @@ impl Log {
         }
         let max_keys = u64::try_from(range.first_uncleanable.0 - range.first_dirty.0).unwrap_or(0);
         let secret = host::random::bytes();
+        let dirty = self.segments_within(range.first_dirty, range.first_uncleanable);
+        let ends = dirty.iter().skip(1).map(|next| next.base).chain([range.first_uncleanable]);
+        let left = dirty.iter().cloned().zip(ends).collect();
         Some(Cleaning {
             log: self.clone(),
             generation,
@@ -265,10 +271,11 @@ impl Log {
             now,
             max_segment_bytes: output::MAX_POSITION,
             compacted_elsewhere: Offset(i64::MAX),
+            checks: Checks::starting_at(range.first_dirty),
             map: OffsetMap::new(cleaner_config.map_bytes, cleaner_config.load_factor, max_keys, secret),
             transactions: Transactions::default(),
             buffer: Vec::new(),
-            stage: Stage::Check { from: range.first_dirty, check: None },
+            stage: Stage::Map { left, reader: None },
             stats: CleanerStats::default(),
         })
     }
@@ -321,44 +328,42 @@ impl Cleaning {
     }
 
     fn proceed(&mut self) -> Result<CleanStep, CleanError> {
-        match &mut self.stage {
-            Stage::Check { .. } => self.check_segments(),
+        match self.stage {
             Stage::Map { .. } => self.build_offset_map(),
+            Stage::CheckMarkers { last_abort } => self.check_markers(last_abort),
             Stage::Copy { .. } => self.clean_segments(),
         }
     }
 
-    fn check_segments(&mut self) -> Result<CleanStep, CleanError> {
-        let (Stage::Check { from, check }, range) = (&mut self.stage, self.range) else {
-            return Ok(CleanStep::More(0));
-        };
-        if *from >= range.first_uncleanable {
-            let dirty = self.log.segments_within(range.first_dirty, range.first_uncleanable);
-            let ends = dirty.iter().skip(1).map(|next| next.base).chain([range.first_uncleanable]);
-            self.stage = Stage::Map { left: dirty.iter().cloned().zip(ends).collect(), reader: None };
-            return Ok(CleanStep::More(0));
-        }
-        let running = match check {
-            Some(running) => running,
-            None => check.insert(Box::new(self.log.begin_check(*from, Source::PageCache)?)),
-        };
-        match running.step(|_| {})? {
-            CheckStep::More(bytes) => return Ok(CleanStep::More(bytes)),
-            CheckStep::Sound => (*from, *check) = (running.offsets().end, None),
-            CheckStep::Changed => return Err(CleanError::Interrupted),
-            CheckStep::Damaged => {
-                return Err(CleanError::Uncleanable(format!("the segment with offset {from} is corrupt")));
+    /// Ends the `Map` stage. Any `.txnindex` that calls a mapped record aborted has to be checked.
+    fn end_mapping(&mut self) -> Result<CleanStep, CleanError> {
+        let mut last_abort = Offset::NONE;
+        if self.checks.upto < self.range.first_uncleanable {
+            for transaction in aborted(&self.log, self.range.first_dirty, self.checks.upto)? {
+                last_abort = last_abort.max(transaction.last_offset);
             }
         }
+        self.stage = Stage::CheckMarkers { last_abort };
         Ok(CleanStep::More(0))
+    }
+
+    fn check_markers(&mut self, last_abort: Offset) -> Result<CleanStep, CleanError> {
+        let depends_on_more = self.checks.awaits_marker() || self.checks.upto <= last_abort;
+        if depends_on_more && self.checks.upto < self.range.first_uncleanable {
+            return self.checks.step(&self.log, Purpose::Markers).map(CleanStep::More);
+        }
+        self.group_segments()
     }
 
     /// Adds the keys of the next chunk to the offset map. The stage ends when the map is full or the dirty range has
     /// been read (`Cleaner.buildOffsetMap`).
     fn build_offset_map(&mut self) -> Result<CleanStep, CleanError> {
-        let Self { log, range, map, transactions, buffer, stage, stats, cleaner_config, .. } = self;
+        let Self { log, range, checks, map, transactions, buffer, stage, stats, cleaner_config, .. } = self;
         let Stage::Map { left, reader } = stage else { return Ok(CleanStep::More(0)) };
-        let Some((segment, end)) = left.front() else { return self.group_segments() };
+        let Some((segment, end)) = left.front() else { return self.end_mapping() };
+        if checks.upto < *end {
+            return checks.step(log, Purpose::Mapping).map(CleanStep::More);
+        }
         let mut reading = match reader.take() {
             Some(reader) => reader,
             None => {

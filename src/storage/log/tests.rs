@@ -4,6 +4,7 @@ mod appending;
 mod compacting;
 mod compaction_crash;
 mod compaction_model;
+mod compaction_passes;
 #[cfg(target_os = "linux")]
 mod costs;
 mod crashes;

@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use model::{LeaderEpoch, Offset, Timestamp};
+use model::{LeaderEpoch, Offset, ProducerId, Timestamp};
 use replication::producers::Producers;
 
 use super::survey::Survey;
@@ -34,6 +34,10 @@ pub struct CheckedBatch {
     pub epoch: LeaderEpoch,
     /// The checksum.
     pub crc: u32,
+    /// The producer, if the batch is transactional.
+    pub transaction_of: Option<ProducerId>,
+    /// True for a marker.
+    pub is_control: bool,
 }
 
 /// The result of [`Check::step`].
@@ -181,8 +185,15 @@ impl Check {
 
     /// Reads about a megabyte, and shows its good batches to `visit`. Blocks on the disk.
     pub fn step(&mut self, mut visit: impl FnMut(CheckedBatch)) -> Result<CheckStep, StorageError> {
-        let step =
-            self.read(|it| visit(CheckedBatch { base: it.base_offset(), epoch: it.leader_epoch(), crc: it.crc() }))?;
+        let step = self.read(|it| {
+            visit(CheckedBatch {
+                base: it.base_offset(),
+                epoch: it.leader_epoch(),
+                crc: it.crc(),
+                transaction_of: it.is_transactional().then_some(it.producer_id()),
+                is_control: it.is_control(),
+            })
+        })?;
         if let Some(step) = step {
             return Ok(step);
         }

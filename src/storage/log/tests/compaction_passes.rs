@@ -1,0 +1,55 @@
+//! A pass whose map fills up checks the segments that it depends on, and no others.
+
+use super::keyed::{SETTINGS, begin, end, finish, fresh, in_transaction, put, put_as};
+use super::kit::NOW;
+use crate::log::{CleanError, CleanStep, CleanerConfig, Log};
+
+const SMALL_MAP: CleanerConfig = CleanerConfig { map_bytes: 240, ..SETTINGS };
+
+fn put_keys(log: &Log, count: usize) {
+    for key in 0..count {
+        put(log, &[(&key.to_string(), "value")]);
+    }
+}
+
+#[test]
+fn a_pass_reads_no_more_of_a_longer_backlog() {
+    let bytes_of_a_pass = |keys| {
+        let dir = tempfile::tempdir().unwrap();
+        let log = fresh(&dir);
+        put_keys(&log, keys);
+        let (mut cleaning, mut total) = (begin(&log, SMALL_MAP, NOW).unwrap(), 0);
+        while let CleanStep::More(bytes) = cleaning.step().unwrap() {
+            total += bytes;
+        }
+        total
+    };
+    assert_eq!(bytes_of_a_pass(200), bytes_of_a_pass(600));
+}
+
+#[test]
+fn a_pass_finds_a_wrong_index_of_aborts_far_behind_its_map() {
+    // The last bytes of an entry's producer id, and of its first offset.
+    for (commits, position) in [(false, 9), (true, 17)] {
+        let dir = tempfile::tempdir().unwrap();
+        let log = fresh(&dir);
+        put(&log, &[("k", "first")]);
+        put_as(&log, &[("k", "second")], in_transaction(7, 0));
+        if commits {
+            end(&log, 7, true);
+        }
+        put_keys(&log, 200);
+        put_as(&log, &[("other", "aborted")], in_transaction(7, 1));
+        end(&log, 7, false);
+        log.roll(NOW).unwrap();
+
+        let files = host::fs::list_dir(dir.path()).unwrap();
+        let index = dir.path().join(&files.iter().find(|file| file.name.ends_with(".txnindex")).unwrap().name);
+        let mut bytes = std::fs::read(&index).unwrap();
+        bytes[position] = 0;
+        std::fs::write(&index, bytes).unwrap();
+        let outcome = finish(begin(&log, SMALL_MAP, NOW).unwrap());
+        assert!(matches!(outcome, Err(CleanError::Uncleanable(_))), "{commits}: {outcome:?}");
+        assert_eq!(log.cleaner_checkpoint(), None);
+    }
+}
