@@ -113,7 +113,11 @@ async fn clean_one(
 ) -> Result<bool, host::task::JoinError> {
     let manager = &replicas.logs;
     let logs = manager.clone();
-    let job = host::task::blocking(move || logs.clean_filthiest(settings, host::clock::now())).await?;
+    let job = host::task::blocking(move || {
+        logs.roll_coordinator_logs(host::clock::now());
+        logs.clean_filthiest(settings, host::clock::now())
+    })
+    .await?;
     let Some(mut job) = job else { return Ok(false) };
     let (log, id) = (job.log().clone(), job.partition().clone());
     job.set_compacted_elsewhere(replicas.others.compacted_upto(&id).await);

@@ -50,6 +50,9 @@ const BACKOFF: Duration = Duration::from_secs(15);
 /// A compaction without room is tried again after this time even if there is no more: it may keep fewer records then.
 const ROOM_RETRY_MS: u64 = 600_000;
 
+/// The active segment of a coordinator's log is not rolled early below this size. It takes milliseconds to load.
+const MIN_COORDINATOR_SEGMENT: u64 = 1 << 20;
+
 /// A compaction that has found no room. The cleaner works on other logs meanwhile.
 #[derive(Debug)]
 pub(super) struct Waiting {
@@ -59,6 +62,22 @@ pub(super) struct Waiting {
 }
 
 impl LogManager {
+    /// Rolls the active segment of each coordinator's log in which it has outgrown all the others together.
+    ///
+    /// A new coordinator replays its whole log, and the active segment is never compacted. This keeps the log within a
+    /// small multiple of the live state. While a log cannot be compacted, each roll waits for twice as much as the last.
+    pub fn roll_coordinator_logs(&self, now: Timestamp) {
+        for (at, hosted) in self.compacted_unless(Log::is_cleaning_blocked) {
+            if !at.topic.is_internal() {
+                continue;
+            }
+            let sealed_bytes = hosted.log.size().saturating_sub(hosted.log.active_bytes());
+            if let Err(error) = hosted.log.roll_to_free_space(sealed_bytes.max(MIN_COORDINATOR_SEGMENT), now) {
+                self.handle_error(&at, &hosted, &error);
+            }
+        }
+    }
+
     /// Starts to compact the log with the highest dirty ratio; `None` if no compaction is due
     /// (`grabFilthiestCompactedLog`).
     pub fn clean_filthiest(&self, cleaner_config: CleanerConfig, now: Timestamp) -> Option<CleaningJob> {

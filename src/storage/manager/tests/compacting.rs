@@ -231,3 +231,24 @@ fn recovery_does_not_mistake_lost_records_in_a_new_log_for_a_compaction_gap() {
     logs.load(|_| compacted(false), |_, _| false, |_| None, now()).unwrap();
     assert_eq!(logs.get(&at("t", 0)).unwrap().end_offset(), Offset(0));
 }
+
+#[test]
+fn the_log_of_a_coordinator_stays_near_the_size_of_its_live_state() {
+    let root = tempfile::tempdir().unwrap();
+    let logs = open(root.path(), 1);
+    let blocked = LogConfig { min_compaction_lag_ms: i64::MAX / 2, ..compacted(false) };
+    let offsets = filled(&logs, "__consumer_offsets", 0, compacted(false));
+    let transactions = filled(&logs, "__transaction_state", 0, blocked);
+    let table = filled(&logs, "table", 0, compacted(false));
+    let value = "v".repeat(128 << 10);
+    for _ in 0..70 {
+        for log in [&offsets, &transactions, &table] {
+            put(log, "k", &value);
+        }
+        logs.roll_coordinator_logs(now());
+        while compact(&logs).is_some() {}
+        assert!(offsets.size() < 3 << 19, "{}", offsets.size());
+    }
+    assert_eq!(transactions.segment_count(), 5, "it should roll at 1, 2, 4 and 8 MiB");
+    assert_eq!(table.segment_count(), 1);
+}
