@@ -1,5 +1,7 @@
 //! Runs log compaction in the background, and limits its I/O (`LogCleaner`, `Throttler`).
 
+mod holds;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use tracing::warn;
 
 use crate::manager::ReplicaManager;
 use crate::throttles::Throttler;
+use holds::Holds;
 
 /// Interval between checks for a changed configuration.
 const CONFIG_CHECK: Duration = Duration::from_millis(500);
@@ -51,16 +54,21 @@ impl Settings {
 }
 
 /// The cleaner tasks of a node.
-pub struct Cleaner(Option<Worker>);
+pub struct Cleaner(Vec<Worker>);
 
 impl Cleaner {
     /// Starts the cleaner tasks, if `log.cleaner.enable` is set.
     pub fn start(tasks: &Essential, replicas: Arc<ReplicaManager>, memory: Memory) -> Self {
-        if !replicas.metadata.config().logs.cleaner_enable {
+        let holds = Arc::new(Holds::default());
+        let (watched, manager) = (holds.clone(), replicas.clone());
+        let mut workers =
+            vec![Worker::restarted("held compactions", move |stop| watched.clone().watch(manager.clone(), stop))];
+        if replicas.metadata.config().logs.cleaner_enable {
+            workers.push(Worker::essential(tasks, "log cleaner", |stop| supervise(replicas, memory, holds, stop)));
+        } else {
             warn!("log.cleaner.enable=false: compacted topics, including __consumer_offsets, will grow without limit");
-            return Self(None);
         }
-        Self(Some(Worker::essential(tasks, "log cleaner", |stop| supervise(replicas, memory, stop))))
+        Self(workers)
     }
 
     /// Stops the cleaner tasks. A compaction in progress is abandoned.
@@ -71,14 +79,16 @@ impl Cleaner {
 
 /// Runs the configured number of cleaner tasks, and restarts them when the configuration changes
 /// (`LogCleaner.reconfigure`).
-async fn supervise(replicas: Arc<ReplicaManager>, memory: Memory, stop: StopSignal) {
+async fn supervise(replicas: Arc<ReplicaManager>, memory: Memory, holds: Arc<Holds>, stop: StopSignal) {
     let metadata = &replicas.metadata;
     while !stop.is_set() {
         let settings = Settings::of(&metadata.config(), memory);
         let throttler = Arc::new(Mutex::new(Throttler::new(settings.bytes_per_second, host::clock::monotonic())));
         let start = |_| {
-            let (replicas, throttler) = (replicas.clone(), throttler.clone());
-            Worker::restarted("log cleaner", move |stop| work(replicas.clone(), settings, throttler.clone(), stop))
+            let (replicas, throttler, holds) = (replicas.clone(), throttler.clone(), holds.clone());
+            Worker::restarted("log cleaner", move |stop| {
+                work(replicas.clone(), settings, throttler.clone(), holds.clone(), stop)
+            })
         };
         let workers: Vec<Worker> = (0..settings.threads).map(start).collect();
         while Settings::of(&metadata.config(), memory) == settings && stop.sleep(CONFIG_CHECK).await {}
@@ -88,9 +98,15 @@ async fn supervise(replicas: Arc<ReplicaManager>, memory: Memory, stop: StopSign
 
 /// Compacts logs one at a time, highest dirty ratio first, and deletes old segments of compacted logs. Backs off after
 /// a failed compaction, or when no compaction is due.
-async fn work(replicas: Arc<ReplicaManager>, settings: Settings, throttler: Arc<Mutex<Throttler>>, stop: StopSignal) {
+async fn work(
+    replicas: Arc<ReplicaManager>,
+    settings: Settings,
+    throttler: Arc<Mutex<Throttler>>,
+    holds: Arc<Holds>,
+    stop: StopSignal,
+) {
     while !stop.is_set() {
-        let cleaned = clean_one(&replicas, settings.each, &throttler, &stop).await;
+        let cleaned = clean_one(&replicas, settings.each, &throttler, &holds, &stop).await;
         let logs = replicas.logs.clone();
         let deleted = host::task::blocking(move || logs.delete_from_compacted(host::clock::now())).await;
         if let (Err(error), _) | (_, Err(error)) = (&cleaned, &deleted) {
@@ -109,6 +125,7 @@ async fn clean_one(
     replicas: &ReplicaManager,
     settings: CleanerConfig,
     throttler: &Mutex<Throttler>,
+    holds: &Holds,
     stop: &StopSignal,
 ) -> Result<bool, host::task::JoinError> {
     let manager = &replicas.logs;
@@ -120,7 +137,8 @@ async fn clean_one(
     .await?;
     let Some(mut job) = job else { return Ok(false) };
     let (log, id) = (job.log().clone(), job.partition().clone());
-    job.set_compacted_elsewhere(replicas.others.compacted_upto(&id).await);
+    let least_compacted = replicas.others.least_compacted(&id).await;
+    job.set_compacted_elsewhere(least_compacted.upto);
     while !stop.is_set() {
         let logs = manager.clone();
         let bytes;
@@ -137,6 +155,7 @@ async fn clean_one(
             stop.sleep(Duration::from_millis(wait)).await;
         }
     }
+    holds.note(id, job.has_kept_for_others().then_some(least_compacted));
     let has_failed = job.has_failed();
     // Drop the job on a blocking thread, since dropping it deletes its unfinished files.
     host::task::blocking(move || drop(job)).await?;

@@ -24,6 +24,14 @@ const TIMEOUT_MS: u32 = 5_000;
 /// The size of a read for a repair.
 pub const READ_BYTES: usize = 1 << 20;
 
+/// How far the replica on a broker is compacted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CompactedReplica {
+    pub broker: NodeId,
+    /// -1 if the replica is down or damaged, or was never compacted.
+    pub upto: Offset,
+}
+
 pub struct OtherReplicas {
     metadata: Arc<MetadataCache>,
     pool: Pool,
@@ -115,17 +123,32 @@ impl OtherReplicas {
         response.responses.pop().and_then(|mut topic| topic.partitions.pop()).ok_or(io::ErrorKind::InvalidData.into())
     }
 
-    /// Returns the offset up to which all other replicas are known to be compacted. Apache Kafka does not tell.
-    pub async fn compacted_upto(&self, id: &TopicPartition) -> Offset {
+    /// Returns the other replica that is compacted least far.
+    ///
+    /// Apache Kafka does not tell. While its replica is in sync, it gets every tombstone and marker, and Kafka's rule
+    /// holds: they may go after `delete.retention.ms`.
+    pub async fn least_compacted(&self, id: &TopicPartition) -> CompactedReplica {
         let key = self.metadata.topic_id(&id.topic).map(|topic| (topic, id.partition));
-        let Some((key, others)) = key.and_then(|key| Some((key, self.of(key)?))) else { return Offset::NONE };
-        let mut lowest = Offset(i64::MAX);
-        for node in others {
-            match self.report(node, key).await {
-                Ok(Some(it)) if !it.is_suspect && it.holes.is_empty() => lowest = lowest.min(it.compacted_upto),
-                _ => return Offset::NONE,
+        let Some((key, others)) = key.and_then(|key| Some((key, self.of(key)?))) else {
+            return CompactedReplica { broker: NodeId::NONE, upto: Offset::NONE };
+        };
+        let mut least = CompactedReplica { broker: NodeId::NONE, upto: Offset(i64::MAX) };
+        for broker in others {
+            let upto = match self.report(broker, key).await {
+                Ok(Some(it)) if !it.is_suspect && it.holes.is_empty() => it.compacted_upto,
+                Ok(None) if self.is_in_sync(broker, key) => continue,
+                _ => return CompactedReplica { broker, upto: Offset::NONE },
+            };
+            if upto < least.upto {
+                least = CompactedReplica { broker, upto };
             }
         }
-        lowest
+        least
+    }
+
+    fn is_in_sync(&self, broker: NodeId, (topic, index): TopicIdPartition) -> bool {
+        let published = self.metadata.published();
+        let registered = published.image.topic_by_id(topic).and_then(|topic| topic.partitions.get(&index));
+        registered.is_some_and(|registered| registered.isr.contains(&broker))
     }
 }

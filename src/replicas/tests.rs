@@ -25,7 +25,7 @@ pub const LEADER_EPOCH: i32 = 3;
 type IsrChange = (AlterPartitionRequest, oneshot::Sender<io::Result<AlterPartitionResponse>>);
 
 pub struct TestBroker {
-    pub replicas: ReplicaManager,
+    pub replicas: Arc<ReplicaManager>,
     pub controller: Arc<TestController>,
     _dir: tempfile::TempDir,
 }
@@ -58,7 +58,7 @@ impl TestBroker {
         let controller = Arc::new(TestController { isr_changes: (sender, receiver.into()), assignments, pauses });
         let replicas = ReplicaManager::new(metadata, Arc::new(logs), controller.clone(), Default::default());
         replicas.load().unwrap();
-        Self { replicas, controller, _dir: dir }
+        Self { replicas: Arc::new(replicas), controller, _dir: dir }
     }
 
     pub fn apply(&self, records: impl IntoIterator<Item = Record>) {

@@ -36,7 +36,7 @@ use crate::dirs::{CleanShutdown, DirLock, LogDir};
 use crate::log::{Log, StorageError};
 use crate::space::{SpaceConfig, Volume};
 
-pub use cleaner::CleaningJob;
+pub use cleaner::{CleaningJob, CompactionDelay};
 pub use create::{CreateError, LogSpec};
 pub use describe::{DirInfo, LogInfo};
 pub use future_logs::ReplaceError;

@@ -91,6 +91,8 @@ troubles! {
     DirectoryMove "directory_move" DEGRADED "cannot move between its disks", RETRIES;
     Mirror "mirror" DEGRADED "cannot copy all of the mirror", "see `ottla mirror describe`, and docs/mirrors.md";
     Compaction "compaction" DEGRADED "cannot compact", RETRIES;
+    CompactionHeld "compaction_held" WARNING "is held back in compacting",
+        "remove the cause; the log grows until then";
     Uncleanable "uncleanable" DEGRADED "has given up compacting", "remove the cause, then restart the broker";
     Cleanup "cleanup" DEGRADED "cannot delete", RETRIES;
     Tier "tier" DEGRADED "cannot use remote storage for", RETRIES;

@@ -121,6 +121,8 @@ pub struct CleanerStats {
     pub records_read: u64,
     /// Records written to the compacted segments.
     pub records_kept: u64,
+    /// Batches past their delete horizon that another replica has not compacted yet.
+    pub kept_for_others: u64,
     /// The fill level of the offset map, from 0 to 1.
     pub map_utilization: f64,
 }
@@ -213,6 +215,11 @@ impl Log {
     /// uncleanable or damaged.
     pub fn is_cleaning_blocked(&self) -> bool {
         self.is_being_copied() || self.compaction.is_uncleanable() || self.has_damage()
+    }
+
+    /// Returns true if the last stable offset keeps a sealed segment from being compacted.
+    pub(crate) fn has_unstable_sealed_records(&self) -> bool {
+        self.last_stable_offset() < self.view.end().base
     }
 
     /// Returns true during a compaction, a repair, or a move to another log directory.
@@ -496,6 +503,7 @@ impl Cleaning {
             group.bounds.start = batch.next_offset();
             let retention = record_filter.retention(&batch, &mut self.transactions)?;
             let filtered = filter_batch(&batch, retention, &record_filter)?;
+            self.stats.kept_for_others += u64::from(record_filter.is_kept_for_others(&batch));
             self.stats.records_read += filtered.records;
             self.stats.records_kept += filtered.records_kept;
             match &filtered.kept {

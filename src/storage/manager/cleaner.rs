@@ -38,11 +38,25 @@ impl CleaningJob {
         self.cleaning.set_compacted_elsewhere(offset);
     }
 
+    /// Returns true if another replica has kept the compaction from removing tombstones or markers.
+    pub fn has_kept_for_others(&self) -> bool {
+        self.cleaning.stats().kept_for_others > 0
+    }
+
     /// Returns true if the compaction has failed, for example on a full disk. The caller should back off, since the
     /// same log may be chosen again.
     pub fn has_failed(&self) -> bool {
         self.has_failed
     }
+}
+
+/// Why the sealed segments of a sound log are not being compacted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CompactionDelay {
+    /// The last stable offset lies in a sealed segment.
+    Unstable(Offset),
+    /// A compaction from this offset is due.
+    Due(Offset),
 }
 
 /// The default of `log.cleaner.backoff.ms`.
@@ -114,6 +128,22 @@ impl LogManager {
             }
         }
         filthiest
+    }
+
+    /// Returns the logs whose compaction waits, except those that report a trouble of their own. Blocks on the disk.
+    pub fn delayed_compactions(&self, now: Timestamp) -> Vec<(TopicPartition, CompactionDelay)> {
+        let mut delayed = Vec::new();
+        for (at, Hosted { log, .. }) in self.compacted_unless(Log::is_cleaning_blocked) {
+            if log.has_unstable_sealed_records() {
+                delayed.push((at, CompactionDelay::Unstable(log.last_stable_offset())));
+            } else if let Ok(range) = log.cleanable(now)
+                && range.is_due(log.config().min_cleanable_ratio)
+                && !self.waiting_compactions.lock().contains_key(&at)
+            {
+                delayed.push((at, CompactionDelay::Due(range.first_dirty)));
+            }
+        }
+        delayed
     }
 
     /// Does the next step of a compaction. Returns how many bytes were read and written, or `None` once the compaction

@@ -77,6 +77,14 @@ impl RecordFilter<'_> {
         })
     }
 
+    /// Returns true if the batch is past its delete horizon, but another replica keeps it from losing its tombstones or
+    /// its marker.
+    pub(super) fn is_kept_for_others(&self, batch: &Batch<'_>) -> bool {
+        let is_past_horizon = batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
+        let needed = if batch.is_control() { batch.next_offset().max(self.first_dirty) } else { batch.next_offset() };
+        is_past_horizon && self.compacted_elsewhere < needed
+    }
+
     fn is_last_of_producer(&self, batch: &Batch<'_>) -> bool {
         match self.producers.get(&batch.producer_id()).filter(|_| batch.producer_id().is_some()) {
             Some(LastRecord { data: Some(offset), .. }) => batch.last_offset() == *offset,
