@@ -51,7 +51,7 @@ pub mod watch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use machine::{Call, EventContext, Machine, Outcome, Scope};
+use machine::{Call, EventContext, ExpiryClock, Machine, Outcome, Scope};
 use model::Timestamp;
 
 pub use calls::{Request, Response};
@@ -90,6 +90,7 @@ pub struct Groups {
     topic_checks: modern::TopicChecks,
     share_changes: share::PendingChanges,
     history: Histories,
+    expiry_clock: ExpiryClock,
     /// The timer that fired in the last event, kept so that it can be re-armed if the append is rejected.
     fired_timer: Option<(GroupId, Timer)>,
 }
@@ -107,6 +108,7 @@ impl Groups {
             topic_checks: modern::TopicChecks::default(),
             share_changes: share::PendingChanges::default(),
             history: Histories::new(Timestamp(0)),
+            expiry_clock: ExpiryClock::default(),
             fired_timer: None,
         }
     }
@@ -178,6 +180,7 @@ impl Machine for Groups {
     type Effect = Effect;
 
     fn decide(&mut self, state: &State, at: EventContext, event: Event) -> Outcome<Self> {
+        self.expiry_clock.observe(at);
         let mut out = Decision::new(at.wall);
         let atomic = matches!(event, Event::Request { .. } | Event::ShareStateChanged(_));
         let mut scope = scope(&event);
@@ -208,8 +211,7 @@ impl Machine for Groups {
             Event::Expire => {
                 self.delete_orphans(state, &mut out);
                 self.topic_checks.retain_modern_groups(state);
-                // Use the earlier of the wall and steady clocks: expiring late is safer than expiring early.
-                self.expire(state, at.wall.min(at.now), &mut out);
+                self.expire(state, self.expiry_clock.now(), &mut out);
             }
         }
         let Decision { records, effects, events, .. } = out;

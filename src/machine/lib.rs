@@ -9,6 +9,7 @@
 //! random number, spawns a task or touches a socket.
 
 mod call;
+mod expiry_clock;
 mod loaded_records;
 mod shard;
 #[cfg(test)]
@@ -20,6 +21,7 @@ use std::fmt::Debug;
 use model::{Offset, Timestamp};
 
 pub use call::{Call, ForCall};
+pub use expiry_clock::ExpiryClock;
 pub use shard::{Append, Effects, Output, RejectedAppend, Shard};
 
 /// A replicated state machine: it handles events, and its durable state changes only by replaying records.

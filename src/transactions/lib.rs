@@ -40,7 +40,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use machine::{Call, EventContext, Machine, Outcome, Scope};
+use machine::{Call, EventContext, ExpiryClock, Machine, Outcome, Scope};
 use model::{ErrorCode, ProducerId, Timestamp};
 use twox_hash::XxHash3_64;
 
@@ -109,6 +109,7 @@ pub struct Transactions {
     waiting: Vec<Waiting>,
     /// The earliest time at which to emit another [`Effect::AllocateProducerIds`].
     next_allocation: Timestamp,
+    expiry_clock: ExpiryClock,
 }
 
 impl Transactions {
@@ -121,6 +122,7 @@ impl Transactions {
             producer_ids: 0..0,
             waiting: Vec::new(),
             next_allocation: Timestamp::NONE,
+            expiry_clock: ExpiryClock::default(),
         }
     }
 
@@ -176,6 +178,7 @@ impl Machine for Transactions {
     type Effect = Effect;
 
     fn decide(&mut self, state: &State, at: EventContext, event: Event) -> Outcome<Self> {
+        self.expiry_clock.observe(at);
         let is_flexible = self.settings.version >= TransactionVersion::V1;
         let mut out = Decision { records: vec![], effects: vec![], now: at.now, wall: at.wall, is_flexible };
         let mut scope = Scope::Independent;

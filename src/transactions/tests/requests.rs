@@ -267,3 +267,14 @@ fn invalid_requests_are_rejected() {
     };
     assert_eq!(results.into_values().collect::<Vec<_>>(), [ErrorCode::TransactionAbortable]);
 }
+
+#[test]
+fn an_id_expires_an_hour_after_its_machine_has_slept_for_weeks() {
+    let (mut coordinator, _) = in_state(Empty, V2);
+    for (minutes, exists) in [(0, true), (60, true), (70, false)] {
+        let steady = coordinator.now.plus_ms(minutes * 60_000);
+        let clocks = machine::Clocks { steady, wall: steady.plus_ms(30 * 86_400_000) };
+        drop(coordinator.shard.on_event(clocks, Event::Expire));
+        assert_eq!(coordinator.shard.latest().get(ID).is_some(), exists, "after {minutes} minutes");
+    }
+}

@@ -1,0 +1,86 @@
+//! The time by which stored state expires, such as offsets and transactional ids.
+
+use model::Timestamp;
+
+use crate::EventContext;
+
+/// An hour, on a steady clock that runs a tenth faster to catch up.
+const PROBATION_MS: i64 = 66 * 60_000;
+
+/// Follows the wall clock, but believes a jump ahead only when it has lasted for an hour.
+///
+/// So a wrong time that is corrected expires nothing. The steady clock alone would not do: after a machine has slept for
+/// a week, that clock is behind for ten.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ExpiryClock {
+    /// How far the wall clock is believed to be ahead of the steady clock.
+    believed_ms: i64,
+    doubted: Option<Lead>,
+    now: Option<Timestamp>,
+}
+
+/// The least that the wall clock has been ahead since a time of the steady clock.
+#[derive(Clone, Copy, Debug)]
+struct Lead {
+    ms: i64,
+    since: Timestamp,
+}
+
+impl ExpiryClock {
+    /// Takes note of the clocks. Call it for each event.
+    pub fn observe(&mut self, at: EventContext) {
+        let lead_ms = at.wall.ms_since(at.now).max(0);
+        if let Some(doubted) = &mut self.doubted {
+            doubted.ms = doubted.ms.min(lead_ms);
+            if at.now.ms_since(doubted.since) >= PROBATION_MS {
+                self.believed_ms = doubted.ms;
+                self.doubted = None;
+            }
+        }
+        if lead_ms <= self.believed_ms {
+            self.believed_ms = lead_ms;
+            self.doubted = None;
+        } else if self.doubted.is_none() {
+            self.doubted = Some(Lead { ms: lead_ms, since: at.now });
+        }
+        self.now = Some(at.wall.min(at.now.plus_ms(self.believed_ms)));
+    }
+
+    /// Returns the time of the last event.
+    pub fn now(&self) -> Timestamp {
+        self.now.unwrap_or(Timestamp(0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Offset;
+
+    use super::*;
+
+    const MINUTE: i64 = 60_000;
+    const WEEK: i64 = 7 * 24 * 60;
+
+    #[test]
+    fn a_jump_counts_only_once_it_has_lasted() {
+        let mut clock = ExpiryClock::default();
+        // In minutes: the steady clock, the lead of the wall clock, and the lead that counts.
+        for (steady, lead, counted) in [
+            (0, 0, 0),
+            (10, WEEK, 0),
+            (75, WEEK, 0),
+            (76, 0, 0),
+            (80, WEEK, 0),
+            (145, 9 * WEEK, 0),
+            (146, 9 * WEEK, WEEK),
+            (211, 9 * WEEK, WEEK),
+            (212, 9 * WEEK, 9 * WEEK),
+            (213, -100, -100),
+            (214, WEEK, 0),
+        ] {
+            let now = Timestamp(steady * MINUTE);
+            clock.observe(EventContext { now, wall: now.plus_ms(lead * MINUTE), next: Offset(0) });
+            assert_eq!(clock.now().ms_since(now) / MINUTE, counted, "at minute {steady}");
+        }
+    }
+}
