@@ -17,6 +17,7 @@ mod session;
 mod share_member;
 mod transactional;
 mod trimmer;
+mod waits;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

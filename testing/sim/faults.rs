@@ -128,7 +128,7 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
     }
     // A copy that is older than `delete.retention.ms` brings deleted keys back.
     let may_restore = shape.crashes != Crashes::Never && shape.outcast.is_none() && !shape.cleanup.forgets_deletions;
-    if may_restore && dice.one_in(3) {
+    if may_restore && shape.replication.has_second_copy() && dice.one_in(3) {
         faults.extend(draw_restores(dice, &faults));
     }
     faults
@@ -194,7 +194,8 @@ fn draw_kinds(dice: &mut Dice, shape: &Shape) -> Vec<Kind> {
         crashes.push(K::Wipe);
         crashes.extend((shape.log_dirs.len() > 1).then_some(K::WipeSecondDisk));
     } else {
-        crashes.extend([K::Blackout(crash), K::BlackoutAndWipe(crash)]);
+        crashes.push(K::Blackout(crash));
+        crashes.extend(shape.replication.has_second_copy().then_some(K::BlackoutAndWipe(crash)));
     }
     let cuts = [K::Pause, K::Isolate, K::CutLink, K::CutOutgoing, K::CutIncoming, K::CutClients, K::ResetConnections];
     let delays = [K::SlowMachine, K::SlowDisk, K::FrozenDisk, K::ClockJump];

@@ -31,6 +31,7 @@ mod siege;
 mod site;
 #[cfg(test)]
 mod tests;
+mod tuning;
 mod watchdog;
 
 use std::num::{NonZeroU64, NonZeroUsize};

@@ -14,6 +14,7 @@ use crate::faults::{self, Fault};
 use crate::node::host_of;
 use crate::siege;
 use crate::site::Site;
+use crate::tuning::{self, Replication};
 
 /// The topic whose history is checked.
 pub const TOPIC: &str = "ledger";
@@ -56,6 +57,7 @@ pub struct Shape {
     pub has_registry: bool,
     /// The number of partitions of [`TOPIC`].
     pub partitions: i32,
+    pub replication: Replication,
     /// How [`TOPIC`] loses records.
     pub cleanup: Cleanup,
     /// True if brokers and consumers have racks, and consumers fetch from followers.
@@ -99,7 +101,8 @@ pub struct Plan {
 impl Plan {
     pub fn draw(seed: u64) -> Self {
         let mut dice = Dice::new(seed);
-        let shape = Shape::draw(&mut dice, seed.is_multiple_of(4));
+        let mut shape = Shape::draw(&mut dice, seed.is_multiple_of(4));
+        tuning::tune(&mut Dice::new(seed.rotate_left(32)), &mut shape);
         let roles = Role::draw_all(&mut dice, &shape);
         let mut parts: Vec<_> = roles.into_iter().map(|role| Part::Client { role, seed: dice.next_u64() }).collect();
         parts.extend(faults::draw(&mut dice, &shape).into_iter().map(|fault| Part::Fault(Site::Source, fault)));
@@ -218,6 +221,7 @@ impl Shape {
             has_store,
             has_registry,
             partitions: dice.within(1..=3) as i32,
+            replication: Replication::DEFAULT,
             cleanup: Cleanup::draw(dice, has_store),
             has_racks: dice.one_in(3),
             crashes,
@@ -247,7 +251,7 @@ impl fmt::Display for Shape {
         let tiers = if self.has_store { ", tiered storage" } else { "" };
         let racks = if self.has_racks { ", racks" } else { "" };
         writeln!(f, "  {partitions} partitions{tiers}{racks}, crashes: {crashes:?}")?;
-        writeln!(f, "  {:?}", self.cleanup)?;
+        writeln!(f, "  {:?}, {:?}", self.replication, self.cleanup)?;
         writeln!(f, "  outcast: {:?}, open files: {}", self.outcast, self.max_open_files)?;
         let settings = self.settings.iter().map(|(key, value)| format!("{key}={value}"));
         writeln!(f, "  {}", settings.collect::<Vec<_>>().join(" "))

@@ -114,10 +114,17 @@ pub const BUGS: &[Bug] = &[
     },
     Bug {
         name: "committed-before-sync",
-        file: "src/replicas/partition.rs",
-        sound: "leader.on_appended(end, ",
-        broken: "leader.on_appended(if PLANTED { log.end_offset() } else { end }, ",
+        file: "src/replicas/partition/syncs.rs",
+        sound: "let released = if needs_another {",
+        broken: "let released = if needs_another && !PLANTED {",
         finder: Finder::Cluster("committed before its sync"),
+    },
+    Bug {
+        name: "backlog-waits-for-min-bytes",
+        file: "src/replicas/manager/fetch/fold.rs",
+        sound: "result.urgent |= response.has_left_records;",
+        broken: "result.urgent |= response.has_left_records && !PLANTED;",
+        finder: Finder::Cluster("leaves records behind"),
     },
     Bug {
         name: "deposed-leader-acknowledges",

@@ -24,6 +24,7 @@ use crate::dice::Draw;
 use crate::journal::Journal;
 use crate::node::{CLUSTER_ID, CONTROLLER_PORT, directory_of, host_of};
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, TOPIC};
+use crate::tuning::Replication;
 
 const TIMEOUT_MS: i32 = 5_000;
 /// Values of `ConfigResource.Type`.
@@ -105,10 +106,11 @@ pub async fn tier(client: &mut Client) -> i16 {
 
 async fn create(client: &mut Client, name: &str, partitions: i32, cleanup: Cleanup) -> Result<TopicId, i16> {
     let mut topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(partitions);
-    for (key, value) in cleanup.configs() {
+    let Replication { replicas, min_isr } = client.all.shape.replication;
+    for (key, value) in cleanup.configs().into_iter().chain([("min.insync.replicas", min_isr.to_string())]) {
         topic.configs.push(CreatableTopicConfig::default().with_name(string(key)).with_value(Some(string(&value))));
     }
-    let topics = vec![topic.with_replication_factor(3)];
+    let topics = vec![topic.with_replication_factor(replicas as i16)];
     let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);
     let reply =
         client.call(&To::AnyBroker, 7, &request, |it| first_error(it.topics.iter().map(|it| it.error_code))).await;
@@ -145,7 +147,8 @@ fn any_partition(client: &mut Client) -> (&'static str, i32) {
 
 async fn reassign(client: &mut Client) {
     let (topic, index) = any_partition(client);
-    let replicas = client.dice.some(3, &client.all.shape.brokers);
+    let replication = if topic == TOPIC { client.all.shape.replication } else { Replication::DEFAULT };
+    let replicas = client.dice.some(replication.replicas, &client.all.shape.brokers);
     client.tell(format_args!("moves {topic}-{index} to {replicas:?}"));
     let replicas = Some(replicas.into_iter().map(BrokerId).collect());
     let partition = ReassignablePartition::default().with_partition_index(index).with_replicas(replicas);

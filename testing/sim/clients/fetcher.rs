@@ -15,6 +15,7 @@ use model::{ErrorCode, TopicId, TopicPartition};
 use super::consumer::Subscription;
 use super::fetch_session::{FetchSession, Wanted};
 use super::session::{To, is, is_retriable};
+use super::waits::Waits;
 use super::{Client, Phase};
 use crate::dice::Draw;
 use crate::invariants::records::{Found, Reader};
@@ -32,7 +33,14 @@ pub struct Style {
     /// The version of Fetch. From 13 on, topics go by their ids.
     version: i16,
     has_sessions: bool,
+    /// `max.partition.fetch.bytes`.
     max_bytes: i32,
+    /// `fetch.max.bytes`.
+    response_max_bytes: i32,
+    /// `fetch.min.bytes`.
+    min_bytes: i32,
+    /// `fetch.max.wait.ms`.
+    max_wait_ms: i32,
     /// `client.rack`.
     rack: String,
 }
@@ -43,6 +51,7 @@ pub struct Fetcher {
     style: Style,
     node: i32,
     session: FetchSession,
+    waits: Waits,
 }
 
 /// A partition that has failed, and its error code if there was a response.
@@ -52,14 +61,29 @@ impl Style {
     pub fn draw(Client { dice, all, .. }: &mut Client) -> Self {
         let rack = if all.shape.has_racks { rack_of(dice.pick(&all.shape.brokers)) } else { String::new() };
         let max_bytes = dice.pick(&[FEW_BYTES, 1 << 20, 1 << 20]);
-        Self { version: dice.pick(&[12, 16]), has_sessions: !dice.one_in(4), max_bytes, rack }
+        Self {
+            version: dice.pick(&[12, 16]),
+            has_sessions: !dice.one_in(4),
+            max_bytes,
+            response_max_bytes: dice.pick(&[FEW_BYTES, i32::MAX, i32::MAX]),
+            min_bytes: dice.pick(&[1, 1, FEW_BYTES, 1 << 20]),
+            max_wait_ms: dice.pick(&[500, MAX_WAIT_MS, MAX_WAIT_MS]),
+            rack,
+        }
     }
 }
 
 impl Fetcher {
     pub fn new(mut client: Client, subscription: Arc<Subscription>, style: Style, node: i32) -> Self {
         client.session.timeout_ms += MAX_WAIT_MS as u64;
-        Self { client, subscription, session: FetchSession::new(style.has_sessions), style, node }
+        Self {
+            client,
+            subscription,
+            session: FetchSession::new(style.has_sessions),
+            waits: Waits::default(),
+            style,
+            node,
+        }
     }
 
     pub async fn run(mut self) {
@@ -77,7 +101,9 @@ impl Fetcher {
             }
             if let Some((partition, code)) = failures.first() {
                 self.client.back_off(&To::Leader(*partition), FetchRequest::KEY, self.node, *code).await;
-            } else if self.client.phase() == Phase::Storm && self.style.max_bytes > FEW_BYTES {
+            } else if self.client.phase() == Phase::Storm
+                && self.style.max_bytes.min(self.style.response_max_bytes) > FEW_BYTES
+            {
                 self.client.pause(300).await;
             }
         }
@@ -100,8 +126,9 @@ impl Fetcher {
     fn request(&mut self, topic: TopicId, wanted: &BTreeMap<i32, Wanted>) -> FetchRequest {
         let (id, (listed, forgotten)) = (topic.0, self.session.changes(wanted));
         let mut request = FetchRequest::default()
-            .with_max_wait_ms(MAX_WAIT_MS)
-            .with_min_bytes(1)
+            .with_max_wait_ms(self.style.max_wait_ms)
+            .with_min_bytes(self.style.min_bytes)
+            .with_max_bytes(self.style.response_max_bytes)
             .with_isolation_level(i8::from(self.subscription.is_committed))
             .with_rack_id(string(&self.style.rack))
             .with_session_id(self.session.id)
@@ -127,6 +154,7 @@ impl Fetcher {
 
     async fn fetch(&mut self, topic: TopicId, wanted: &BTreeMap<i32, Wanted>) -> Vec<Failure> {
         let request = self.request(topic, wanted);
+        let (sent_ms, was_calm) = (self.client.all.journal.now_ms(), self.client.phase() == Phase::Ending);
         let Some(response) = self.client.ask(self.node, self.style.version, &request).await else {
             self.session.failed();
             return wanted.keys().map(|partition| (*partition, None)).collect();
@@ -138,6 +166,11 @@ impl Fetcher {
             self.client.unexpected("Fetch", response.error_code);
         }
         self.session.answered(response.session_id);
+        let has_expired = was_calm && self.client.all.journal.now_ms() - sent_ms >= MAX_WAIT_MS as u64;
+        if let Some(witness) = self.waits.needless(&response, has_expired) {
+            self.client
+                .violate("a fetch waits while it leaves records behind", format!("node {}: {witness}", self.node));
+        }
         let mut failures = Vec::new();
         for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
             let (partition, code) = (data.partition_index, data.error_code);

@@ -1,0 +1,54 @@
+//! The settings that operators tune: replicas, the minimum ISR, the fetches of followers, and flushes.
+
+use seed::Dice;
+
+use crate::dice::Draw;
+use crate::plan::{Crashes, Shape};
+
+/// The replication of the checked topic. Internal topics always have the default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Replication {
+    pub replicas: usize,
+    pub min_isr: usize,
+}
+
+impl Replication {
+    pub const DEFAULT: Self = Self { replicas: 3, min_isr: 2 };
+
+    /// Returns true if a committed record survives the loss of one replica's files.
+    pub fn has_second_copy(self) -> bool {
+        self.replicas.min(self.min_isr) > 1
+    }
+
+    fn draw(dice: &mut Dice, shape: &Shape) -> Self {
+        let drawn = Self { replicas: dice.within(1..=3) as usize, min_isr: dice.within(1..=2) as usize };
+        let loses_files = shape.crashes == Crashes::OneAtATime || shape.has_rot;
+        let must_outlive_a_node = shape.outcast.is_some();
+        if (loses_files && !drawn.has_second_copy()) || (must_outlive_a_node && drawn.replicas <= drawn.min_isr) {
+            return Self::DEFAULT;
+        }
+        drawn
+    }
+}
+
+/// Changes some settings of a cluster, as far as its faults then still lose nothing.
+pub fn tune(dice: &mut Dice, shape: &mut Shape) {
+    shape.replication = Replication::draw(dice, shape);
+    if dice.one_in(4) {
+        shape.settings.push(("replica.fetch.min.bytes", dice.pick(&[200, 1 << 20])));
+        // Each write with acks=all may take this long.
+        shape.settings.push(("replica.fetch.wait.max.ms", 100));
+    }
+    if dice.one_in(4) {
+        shape.settings.push(("replica.fetch.response.max.bytes", 500));
+    }
+    if dice.one_in(4) {
+        shape.settings.push(("num.replica.fetchers", 2));
+    }
+    let syncs_each_batch = shape.settings.iter().any(|(key, _)| *key == "log.flush.interval.messages");
+    match dice.below(4) {
+        0 if !syncs_each_batch => shape.settings.push(("log.flush.interval.messages", dice.pick(&[2, 10]))),
+        1 => shape.settings.extend([("log.flush.interval.ms", 1_000), ("log.flush.scheduler.interval.ms", 1_000)]),
+        _ => {}
+    }
+}
