@@ -26,6 +26,7 @@ mod migration;
 mod mirrors;
 mod node_logins;
 mod open_files;
+mod outcomes;
 mod page;
 mod parts;
 mod queues;

@@ -9,7 +9,14 @@ use super::*;
 pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
     let subjects = match part {
         SystemPart::Protocol => {
-            vec![differential::entries(), start::entries(), schemas::entries(), kcat::entries(), quotas::entries()]
+            vec![
+                differential::entries(),
+                start::entries(),
+                schemas::entries(),
+                kcat::entries(),
+                quotas::entries(),
+                outcomes::entries(),
+            ]
         }
         SystemPart::Directories => vec![directory::entries(options), mirrors::entries()],
         SystemPart::Tools => vec![

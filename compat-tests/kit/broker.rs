@@ -99,6 +99,11 @@ impl Node {
         self.layout.program = program;
     }
 
+    /// Sets an environment variable from the node's next start on.
+    pub fn set_variable(&mut self, name: &'static str, value: String) {
+        self.layout.environment.push((name, value));
+    }
+
     fn program(&self) -> Result<PathBuf> {
         self.layout.program.clone().map_or_else(paths::ottla, Ok)
     }

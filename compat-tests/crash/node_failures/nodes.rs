@@ -49,6 +49,15 @@ impl Nodes {
         Self::with_network(kind, dir, keys, (None, false))
     }
 
+    /// Creates node 1 alone, with this layout.
+    ///
+    /// # Errors
+    /// The same as for [`Nodes::new`].
+    pub fn alone(kind: Kind, dir: &Path, layout: Layout) -> Result<Self> {
+        let node = Node::new(dir, Layout { node_id: 1, ..layout })?;
+        Ok(Self { servers: vec![Server { id: 1, kind, node, process: None }], controllers: Vec::new(), network: None })
+    }
+
     /// Does the same as [`Nodes::new`], and adds node 4, which is only a broker.
     ///
     /// # Errors
@@ -242,6 +251,13 @@ impl Nodes {
     pub fn set_program(&mut self, id: i32, program: Option<&Path>) {
         let servers = self.servers.iter_mut().filter(|server| server.id == id);
         servers.for_each(|server| server.node.set_program(program.map(Path::to_owned)));
+    }
+
+    /// Sets an environment variable for all brokers, from their next start on.
+    pub fn set_variable(&mut self, name: &'static str, value: &Path) {
+        for server in &mut self.servers {
+            server.node.set_variable(name, value.display().to_string());
+        }
     }
 
     /// Makes a node run this kind of broker from its next start on.

@@ -1,0 +1,159 @@
+//! The brokers and the topic of a row, and the meters on them.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest};
+
+use super::row::{Load, Row, Settings};
+use crate::crash::node_failures::nodes::Nodes;
+use crate::crash::node_failures::state;
+use crate::kit::{Kind, Layout, paths, segments};
+use crate::raw::leader::eventually;
+use crate::raw::{Connection, admin};
+
+pub const TOPIC: &str = "outcome";
+pub const LEADER: i32 = 1;
+
+/// Values of `ConfigResource.Type`.
+const TOPIC_RESOURCE: i8 = 2;
+const BROKER_RESOURCE: i8 = 4;
+const SYNC_COUNT: &str = "syncs";
+/// A busy machine must not move a leader.
+const PATIENT: (&str, &str) = ("broker.session.timeout.ms", "60000");
+
+pub struct Stage<'a> {
+    pub row: &'a Row,
+    pub nodes: Nodes,
+    dir: PathBuf,
+}
+
+impl<'a> Stage<'a> {
+    pub fn start(row: &'a Row, kind: Kind, dir: &Path) -> Result<Self> {
+        let mut stage = Self { row, nodes: nodes_of(row, kind, dir)?, dir: dir.to_owned() };
+        if matches!(row.load, Load::Producers | Load::Commits | Load::TransactionalIds) {
+            stage.slow_down_syncs()?;
+        }
+        stage.nodes.start(&stage.nodes.ids())?;
+        stage.create_topic()?;
+        stage.check_in_effect(BROKER_RESOURCE, "1", &row.broker)?;
+        stage.check_in_effect(TOPIC_RESOURCE, TOPIC, &row.topic)?;
+        Ok(stage)
+    }
+
+    pub fn address(&self) -> Result<String> {
+        Ok(self.nodes.server(LEADER)?.node.address())
+    }
+
+    pub fn connect(&self) -> Result<Connection> {
+        Connection::open(&self.address()?)
+    }
+
+    /// Returns the number of syncs so far.
+    pub fn syncs(&self) -> Result<u64> {
+        Ok(std::fs::metadata(self.dir.join(SYNC_COUNT))?.len())
+    }
+
+    /// Returns what the leader's process has read so far.
+    pub fn kib_read(&self) -> Result<u64> {
+        let text = std::fs::read_to_string(format!("/proc/{}/io", self.nodes.process(LEADER)?.pid()))?;
+        let bytes = text.lines().find_map(|line| line.strip_prefix("rchar: ")).context("the kernel counts no reads")?;
+        Ok(bytes.parse::<u64>()? >> 10)
+    }
+
+    pub fn partition_dir(&self, node: i32, partition: i32) -> Result<PathBuf> {
+        Ok(self.nodes.log_dir(node)?.join(format!("{TOPIC}-{partition}")))
+    }
+
+    /// Returns the size of the topic's segments on a node.
+    pub fn kib_kept(&self, node: i32) -> Result<u64> {
+        let mut bytes = 0;
+        for partition in 0..self.row.partitions {
+            for path in segments::segments(&self.partition_dir(node, partition)?)?.values() {
+                bytes += std::fs::metadata(path)?.len();
+            }
+        }
+        Ok(bytes >> 10)
+    }
+
+    /// Returns the number of committed records.
+    pub fn committed(&self) -> Result<u64> {
+        let ends = admin::end_offsets(&mut self.connect()?, TOPIC, self.row.partitions)?;
+        Ok(ends.into_iter().sum::<Option<i64>>().context("a partition has no end offset")?.unsigned_abs())
+    }
+
+    pub fn wait_until_in_sync(&self) -> Result<()> {
+        eventually("all replicas are in sync", || {
+            let partitions = state::partitions(&mut self.connect()?)?;
+            ensure!(partitions.values().all(|it| it.in_sync.len() == it.replicas.len()), "{partitions:?}");
+            Ok(())
+        })
+    }
+
+    fn slow_down_syncs(&mut self) -> Result<()> {
+        let source = paths::checkout()?.join("compat-tests/compat/outcomes/slow_syncs.c");
+        let (library, count) = (self.dir.join("slow_syncs.so"), self.dir.join(SYNC_COUNT));
+        let mut compiler = Command::new("cc");
+        compiler.args(["-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o"]).arg(&library).arg(source);
+        checks::shell::output(compiler)?;
+        std::fs::write(&count, "")?;
+        self.nodes.set_variable("LD_PRELOAD", &library);
+        self.nodes.set_variable("SYNC_COUNT", &count);
+        Ok(())
+    }
+
+    fn create_topic(&self) -> Result<()> {
+        eventually("all brokers are unfenced", || {
+            let brokers = self.connect()?.call(0, &DescribeClusterRequest::default())?.brokers;
+            ensure!(brokers.len() == self.nodes.ids().len(), "{brokers:?}");
+            Ok(())
+        })?;
+        let mut topic =
+            CreatableTopic::default().with_name(admin::name(TOPIC)).with_num_partitions(-1).with_replication_factor(-1);
+        for index in 0..self.row.partitions {
+            let replicas = (LEADER..=self.row.replicas).map(BrokerId).collect();
+            topic
+                .assignments
+                .push(CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(replicas));
+        }
+        for &(key, value) in self.row.topic.all() {
+            topic.configs.push(CreatableTopicConfig::default().with_name(key.into()).with_value(Some(value.into())));
+        }
+        let mut connection = self.connect()?;
+        let created = connection.call(4, &CreateTopicsRequest::default().with_topics(vec![topic]))?.topics;
+        ensure!(created.iter().all(|topic| topic.error_code == 0), "{created:?}");
+        admin::wait_served(&mut connection, TOPIC, self.row.partitions)?;
+        for follower in LEADER + 1..=self.row.replicas {
+            eventually("a follower has its logs", || self.kib_kept(follower))?;
+        }
+        self.wait_until_in_sync()
+    }
+
+    /// Fails for a setting that the broker does not know, or has another value for.
+    fn check_in_effect(&self, resource_type: i8, name: &'static str, settings: &Settings) -> Result<()> {
+        for &(key, value) in settings.all() {
+            let resource = DescribeConfigsResource::default()
+                .with_resource_type(resource_type)
+                .with_resource_name(name.into())
+                .with_configuration_keys(Some(vec![key.into()]));
+            let results =
+                self.connect()?.call(4, &DescribeConfigsRequest::default().with_resources(vec![resource]))?.results;
+            let found = results.iter().flat_map(|result| &result.configs).find_map(|config| config.value.as_deref());
+            ensure!(found == Some(value), "{key} is {found:?}, not {value}");
+        }
+        Ok(())
+    }
+}
+
+fn nodes_of(row: &Row, kind: Kind, dir: &Path) -> Result<Nodes> {
+    let keys = [row.broker.all(), &[PATIENT]].concat();
+    if row.replicas > 1 {
+        return Nodes::new(kind, dir, &keys);
+    }
+    Nodes::alone(kind, dir, keys.iter().fold(Layout::default(), |layout, (key, value)| layout.with(key, value)))
+}
