@@ -1,6 +1,7 @@
 //! `cargo x bench`: compares Ottla with Apache Kafka, or with another build of itself. These contenders run one after
 //! the other. The results are printed as a table of medians and ratios.
 
+mod aged;
 mod beside;
 pub mod commits;
 pub mod compaction;

@@ -9,8 +9,8 @@ use super::plan::Plan;
 use super::sheet::Sheet;
 use super::three::Three;
 use super::{
-    beside, connections, crowd, hung, java_tools, load, mirror, sizing, stall, start, steady, sustained, throttled,
-    wide,
+    aged, beside, connections, crowd, hung, java_tools, load, mirror, sizing, stall, start, steady, sustained,
+    throttled, wide,
 };
 
 pub struct Workload {
@@ -32,7 +32,7 @@ pub enum Brokers {
     Own(fn(&Path, &Plan, &[Contender], &mut Sheet) -> Result<()>),
 }
 
-pub static ALL: [Workload; 19] = [
+pub static ALL: [Workload; 20] = [
     Workload {
         name: "steady-plain",
         minutes: 7,
@@ -137,6 +137,13 @@ pub static ALL: [Workload; 19] = [
         minutes: 8,
         brokers: Brokers::Own(hung::rounds),
         about: "In a new cluster of three nodes, one gets SIGSTOP. The client retries at the other two every 100 ms.",
+    },
+    Workload {
+        name: "aged",
+        minutes: 8,
+        brokers: Brokers::Own(aged::rounds),
+        about: "In a new cluster of three nodes, a group commits 30 offsets as often as it would in two days. \
+                Its coordinator is killed 25 seconds later.",
     },
     Workload {
         name: "connections",
