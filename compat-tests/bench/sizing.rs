@@ -1,5 +1,5 @@
-//! The memory that one more connection, producer id, committed offset or segment costs a node. Apache Kafka is left
-//! out: the size of its process shows what its garbage collector does.
+//! The memory that one more connection, producer id, committed offset, segment or replica costs a node. Apache Kafka
+//! is left out: the size of its process shows what its garbage collector does.
 
 use std::path::Path;
 
@@ -24,11 +24,12 @@ const NO_BUDGET: (&str, &str) = ("ottla.producer.ids.budget", "0");
 type Add = fn(&Running, usize) -> Result<Vec<Connection>>;
 
 /// The name of each item, how many are added, and the aim in bytes.
-const ITEMS: [(&str, usize, Add, f64); 4] = [
+const ITEMS: [(&str, usize, Add, f64); 5] = [
     ("a connection", 10_000, connections, 8_000.0),
     ("a producer id in one replica", 1_000_000, producer_ids, 500.0),
     ("a committed offset", 1_000_000, committed_offsets, 500.0),
     ("a segment", 20_000, segments, 2_000.0),
+    ("a used replica", 2_000, used_replicas, 20_000.0),
 ];
 
 /// Measures a new node for each item.
@@ -101,6 +102,25 @@ fn segments(node: &Running, count: usize) -> Result<Vec<Connection>> {
     let is_segment = |entry: &std::fs::DirEntry| entry.path().extension().is_some_and(|it| it == "log");
     let found = std::fs::read_dir(folder)?.flatten().filter(is_segment).count();
     ensure!(found * PARTITIONS as usize == count, "a partition has {found} segments");
+    Ok(Vec::new())
+}
+
+/// Each replica gets enough batches for entries in its indexes, from an idempotent producer, and a reader takes each.
+fn used_replicas(node: &Running, count: usize) -> Result<Vec<Connection>> {
+    const USED: &str = "used";
+    let mut connection = Connection::open(&node.address())?;
+    let partitions = Vec::from_iter(0..i32::try_from(count)?);
+    admin::create(&mut connection, USED, i32::try_from(count)?)?;
+    for sequence in 0..300 {
+        let batch = batch([&[0; 1_000][..]], Some(Producer { id: 0, epoch: 0, sequence }), now()?)?;
+        for some in partitions.chunks(50) {
+            let batches = Vec::from_iter(some.iter().map(|partition| (*partition, &batch[..])));
+            connection.exchange(frames::produce(USED, -1, &batches)?)?;
+            let offsets = Vec::from_iter(some.iter().map(|partition| (*partition, i64::from(sequence))));
+            let fetched = frames::decode_fetch(connection.exchange(frames::fetch(USED, &offsets, 1 << 20, 0)?)?)?;
+            ensure!(fetched.iter().all(|(.., records)| records.len() == batch.len()), "a batch was not stored");
+        }
+    }
     Ok(Vec::new())
 }
 
