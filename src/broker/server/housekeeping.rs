@@ -132,7 +132,12 @@ impl Housekeeping {
 
 /// Applies retention, writes checkpoints and removes deleted files in one log directory.
 async fn maintain(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
-    while stop.sleep_about(TICK).await {
+    let flush_check = Duration::from_millis(logs.flush_check_ms().max(1).unsigned_abs());
+    loop {
+        let goes_on = if flush_check < TICK { stop.sleep(flush_check).await } else { stop.sleep_about(TICK).await };
+        if !goes_on {
+            return;
+        }
         let (logs, dir) = (logs.clone(), dir.clone());
         if let Err(error) = host::task::blocking(move || logs.maintain(&dir, host::clock::now())).await {
             error!(%error, "periodic log maintenance failed");

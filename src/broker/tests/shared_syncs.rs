@@ -76,3 +76,17 @@ fn the_syncs_of_one_topic_do_not_hold_up_the_writes_of_another() {
     lab.world.run_for(SECOND);
     assert_eq!(lab.write(1, "plain", 0, 1), (0, 1));
 }
+
+#[test]
+fn a_short_flush_interval_is_kept() {
+    let lab = Lab::with(&[4], "log.flush.scheduler.interval.ms=20\nlog.initial.task.delay.ms=0");
+    lab.create("t", 1, &[1], &[("flush.ms", "50")]);
+    for written in 1..=5 {
+        assert_eq!(lab.write(1, "t", 0, 1).0, 0);
+        lab.world.run_for(SECOND / 8);
+        lab.node(1).power_off();
+        lab.restart(1);
+        lab.world.run_for(15 * SECOND);
+        assert_eq!(lab.fetch(1, "t"), (0, written));
+    }
+}

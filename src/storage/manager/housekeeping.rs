@@ -53,6 +53,11 @@ fn is_due(next: &mut Timestamp, every_ms: i64, initial_delay_ms: i64, now: Times
 }
 
 impl LogManager {
+    /// Returns `log.flush.scheduler.interval.ms`. [`LogManager::maintain`] must be called at least so often.
+    pub fn flush_check_ms(&self) -> i64 {
+        self.config.flush_check_ms
+    }
+
     /// Runs the tasks of a log directory that are due. Called about once a second, from a thread that may block on the
     /// disk. Visits the logs only if one of them has changed, or for a task that is due.
     pub fn maintain(&self, dir: &Arc<LogDir>, now: Timestamp) {
