@@ -59,6 +59,11 @@ pub(crate) fn cache_identity(path: &std::path::Path) -> Option<String> {
     either!(cache_identity(path))
 }
 
+/// Returns the inode number of a file, and the time since 1970 at which it was created.
+pub(crate) fn inode_and_birth(path: &std::path::Path) -> Option<(u64, std::time::Duration)> {
+    either!(inode_and_birth(path))
+}
+
 /// Extends a file by a range that takes disk space.
 pub(crate) fn occupy(file: &File, bytes: Range<u64>) -> io::Result<()> {
     either!(occupy(file, bytes))

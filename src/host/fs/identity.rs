@@ -1,8 +1,6 @@
 //! Tells whether a file, and the page cache with its unsynced writes, are the ones that an earlier process used.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::time::UNIX_EPOCH;
 
 use crate::os;
 use crate::task::may_block;
@@ -17,8 +15,21 @@ pub fn cache_identity(path: &Path) -> Option<String> {
 /// Returns a word that differs between a file or directory and its copies. Returns `None` if the system cannot tell.
 pub fn file_identity(path: &Path) -> Option<String> {
     if_simulated!(process => process.files().inode_number(path).ok().map(|number| number.to_string()));
-    let metadata = may_block(|| std::fs::metadata(path)).ok()?;
     // Inode numbers are used again.
-    let birth = metadata.created().ok()?.duration_since(UNIX_EPOCH).ok()?;
-    Some(format!("{}-{}", metadata.ino(), birth.as_nanos()))
+    let (inode, birth) = may_block(|| os::inode_and_birth(path))?;
+    Some(format!("{inode}-{}", birth.as_nanos()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt;
+
+    #[test]
+    fn an_identity_has_the_inode_and_the_birth_that_the_standard_library_finds() {
+        let dir = tempfile::tempdir().unwrap();
+        let metadata = std::fs::metadata(dir.path()).unwrap();
+        let birth = metadata.created().ok().map(|time| time.duration_since(std::time::UNIX_EPOCH).unwrap());
+        let expected = birth.map(|birth| format!("{}-{}", metadata.ino(), birth.as_nanos()));
+        assert_eq!(super::file_identity(dir.path()), expected);
+    }
 }

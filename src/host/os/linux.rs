@@ -44,6 +44,17 @@ pub(super) fn start_write_back(file: &File, bytes: Range<u64>) -> io::Result<()>
     }
 }
 
+/// With musl, the standard library knows no time of birth.
+pub(super) fn inode_and_birth(path: &std::path::Path) -> Option<(u64, std::time::Duration)> {
+    use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+    let wanted = StatxFlags::INO | StatxFlags::BTIME;
+    let found = statx(CWD, path, AtFlags::empty(), wanted).ok()?;
+    if !StatxFlags::from_bits_truncate(found.stx_mask).contains(wanted) {
+        return None;
+    }
+    Some((found.stx_ino, std::time::Duration::new(found.stx_btime.tv_sec.try_into().ok()?, found.stx_btime.tv_nsec)))
+}
+
 /// ext4 and xfs make a directory in sysfs when they are mounted, and sysfs numbers its inodes consecutively. A mount id
 /// would not do: it is used again, and changes when a container restarts.
 pub(super) fn cache_identity(path: &std::path::Path) -> Option<String> {

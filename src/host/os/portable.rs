@@ -32,6 +32,12 @@ pub(super) fn start_write_back(_: &File, _: Range<u64>) -> io::Result<()> {
     Ok(())
 }
 
+pub(super) fn inode_and_birth(path: &std::path::Path) -> Option<(u64, std::time::Duration)> {
+    use std::os::unix::fs::MetadataExt;
+    let metadata = std::fs::metadata(path).ok()?;
+    Some((metadata.ino(), metadata.created().ok()?.duration_since(std::time::UNIX_EPOCH).ok()?))
+}
+
 pub(super) fn cache_identity(_: &std::path::Path) -> Option<String> {
     None
 }
