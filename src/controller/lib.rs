@@ -33,6 +33,7 @@ mod event;
 mod features;
 mod invariants;
 mod isr;
+mod liveness;
 mod message_budget;
 mod mirrors;
 mod missing_replicas;
@@ -50,11 +51,9 @@ pub mod rules;
 mod schemas_topic;
 mod scram;
 mod sessions;
-mod silence;
 #[cfg(test)]
 mod tests;
 mod topics;
-mod unreachable;
 
 use std::sync::Arc;
 
@@ -69,6 +68,7 @@ pub use configs::{altered_configs, check_logins_unchanged};
 pub use delegation_tokens::{ChangeDelegationToken, CreateDelegationToken};
 pub use event::*;
 pub use features::invalid_feature_update;
+pub use liveness::{BrokerUnreachable, Evidence, SilentBroker};
 pub use mirrors::{ChangeMirror, MIRRORS_FEATURE};
 pub use model::ApiError;
 pub use partition_quota::has_partition_quotas;
@@ -77,9 +77,7 @@ pub use recovery::REPORTS_FEATURE;
 pub use reply::*;
 pub use schemas_topic::{REGISTRY_FEATURE, broker_with_registry};
 pub use scram::scram_record;
-pub use silence::SilentBroker;
 pub use topics::batch_too_large;
-pub use unreachable::{BrokerUnreachable, Evidence};
 
 /// The static configuration of a controller.
 #[derive(Clone, Debug)]

@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use metadata::Image;
 use model::{BrokerEpoch, NodeId, Offset, Timestamp};
 
-use crate::silence::Removals;
-use crate::unreachable::Suspicion;
+use crate::liveness::Liveness;
 
 /// Milliseconds on the controller's own clock, which starts at 0 and advances with [`BrokerSessions::advance`].
 pub(crate) type Elapsed = i64;
@@ -52,8 +51,7 @@ pub(crate) struct BrokerSession {
     pub(crate) controlled_shutdown_offset: Option<Offset>,
     /// True if the controller has allowed the broker to shut down: its process has ended or is about to.
     pub(crate) may_shut_down: bool,
-    pub(crate) suspicion: Suspicion,
-    pub(crate) removals: Removals,
+    pub(crate) liveness: Liveness,
     /// See [`crate::BrokerHeartbeat::unreached`]. It covers the registrations up to `metadata_offset`.
     pub(crate) unreached: Option<Vec<BrokerEpoch>>,
     /// The time at which this controller first saw the broker as unfenced.
@@ -70,8 +68,7 @@ impl BrokerSession {
             registration_offset: None,
             controlled_shutdown_offset: None,
             may_shut_down: false,
-            suspicion: Suspicion::default(),
-            removals: Removals::default(),
+            liveness: Liveness::default(),
             unreached: None,
             unfenced_at: None,
         }
@@ -140,7 +137,6 @@ impl BrokerSessions {
     pub(crate) fn touch(&mut self, broker: NodeId, epoch: BrokerEpoch) -> &mut BrokerSession {
         let session = self.brokers.entry(broker).or_insert_with(|| BrokerSession::new(epoch));
         (session.last_contact, session.has_sent_heartbeat) = (Some(self.elapsed), true);
-        session.removals.is_away = false;
         session
     }
 
@@ -158,7 +154,7 @@ impl BrokerSessions {
         let max_silence_ms =
             if session.has_sent_heartbeat { MISSED_HEARTBEATS * i64::from(heartbeat_ms) } else { FIRST_HEARTBEAT_MS };
         let is_silent = session.last_contact.is_none_or(|last_contact| self.elapsed - last_contact > max_silence_ms);
-        session.may_shut_down || session.suspicion.proves_restart() || is_silent
+        session.may_shut_down || session.liveness.proves_restart() || is_silent
     }
 
     /// Returns whether the broker has sent a heartbeat to this active controller.

@@ -3,7 +3,7 @@
 use model::NodeId;
 
 use super::kit::*;
-use crate::{Event, SilentBroker};
+use crate::{BrokerUnreachable, Event, Evidence, SilentBroker};
 
 fn with_topic(settings: &str) -> Script {
     let mut script = cluster_with(3, settings);
@@ -69,20 +69,55 @@ fn other_silent_brokers_do_not_count_towards_the_minimum_isr() {
     assert_eq!(leader_and_isr(&script, "t"), (2, vec![2, 3]), "once the other is back, it should count again");
 }
 
-#[test]
-fn a_broker_that_flaps_gets_twice_the_time_until_it_has_been_calm() {
-    let mut script = cluster(3);
-    for (too_short_ms, enough_ms) in [(1_000, 1_250), (2_400, 2_500), (4_900, 5_000)] {
-        pass_seconds(&mut script, 1, &[1, 2, 3]);
-        be_silent(&mut script, &[1], too_short_ms);
-        assert!(!is_fenced(&script, 1), "after {too_short_ms} ms");
-        pass_seconds(&mut script, 1, &[1, 2, 3]);
-        be_silent(&mut script, &[1], enough_ms);
-        assert!(is_fenced(&script, 1), "after {enough_ms} ms");
+/// Has broker 1 fenced for its silence. Returns after how many seconds of heartbeats it is unfenced.
+fn flap(script: &mut Script) -> usize {
+    be_silent(script, &[1], 1_250);
+    assert!(is_fenced(script, 1));
+    let mut seconds = 0;
+    send_heartbeat(script, 1);
+    while is_fenced(script, 1) {
+        pass_seconds(script, 1, &[1, 2, 3]);
+        seconds += 1;
     }
+    seconds
+}
+
+#[test]
+fn a_broker_that_flaps_leaves_as_fast_and_returns_later_until_it_has_been_calm() {
+    let mut script = with_topic("");
+    assert_eq!([(); 7].map(|()| flap(&mut script)), [0, 5, 10, 20, 40, 60, 60]);
     pass_seconds(&mut script, 600, &[1, 2, 3]);
+    assert_eq!(flap(&mut script), 0);
+}
+
+#[test]
+fn a_broker_that_flaps_returns_once_a_partition_needs_it() {
+    let mut script = with_topic("");
+    flap(&mut script);
     be_silent(&mut script, &[1], 1_250);
+    pass_seconds(&mut script, 2, &[1, 2, 3]);
     assert!(is_fenced(&script, 1));
+    send(&mut script, "", Event::FenceBroker(NodeId(3)));
+    pass_seconds(&mut script, 1, &[1, 2]);
+    assert!(!is_fenced(&script, 1));
+}
+
+#[test]
+fn wrong_evidence_does_not_hide_a_later_kill() {
+    let observe = |script: &mut Script, second| {
+        for evidence in [Evidence::Disconnected, second] {
+            let report = BrokerUnreachable { broker: NodeId(1), epoch: heartbeat(script, 1).epoch, evidence };
+            send(script, "", Event::BrokerUnreachable(report));
+        }
+    };
+    for (wrong, seconds) in [(Evidence::NotServing, 1), (Evidence::ConnectionRefused, 601)] {
+        let mut script = with_topic("");
+        observe(&mut script, wrong);
+        pass_seconds(&mut script, seconds, &[1, 2, 3]);
+        assert!(!is_fenced(&script, 1));
+        observe(&mut script, Evidence::ConnectionRefused);
+        assert!(is_fenced(&script, 1), "{wrong:?}");
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A broker's pings to all voters, by which they notice that it hangs (`controller/silence.rs`).
+//! A broker's pings to all voters, by which they notice that it hangs (`controller/liveness/silence.rs`).
 //!
 //! A ping is an ApiVersions request with a tagged field. Unlike a heartbeat, it does not wait for the controller's queue.
 

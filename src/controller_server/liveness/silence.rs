@@ -1,5 +1,5 @@
 //! Measures for how long brokers have not pinged this controller. The active controller asks the other voters about a
-//! broker that it misses, and submits what a majority of them says (`controller/silence.rs`).
+//! broker that it misses, and submits what a majority of them says (`controller/liveness/silence.rs`).
 
 use std::convert::Infallible;
 use std::sync::Arc;

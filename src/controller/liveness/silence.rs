@@ -7,21 +7,17 @@
 //! |---|---|
 //! | each of its partitions keeps `min.insync.replicas` | is fenced |
 //! | some do not | keeps its place in those until its session expires, and leaves the ISRs of the others |
-//!
-//! A broker that returns from such a silence must be silent for twice as long the next time.
 
 use machine::EventContext;
 use metadata::{Image, Partition, Record};
 use model::{BrokerEpoch, NodeId};
 
+use super::{FORGIVEN_MS, Liveness, State};
 use crate::draft::Draft;
 use crate::elections::after_broker_change;
 use crate::partition_change::BrokerChange;
 use crate::sessions::Elapsed;
 use crate::{Controller, Decision, Reply};
-
-/// After this time without a removal, a broker's earlier ones are forgotten.
-const FORGIVEN_MS: i64 = 600_000;
 
 /// A broker whose pings the active controller misses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,28 +28,6 @@ pub struct SilentBroker {
     pub epoch: BrokerEpoch,
     /// For how long a majority of the voters have missed them; 0 if they have not.
     pub silent_ms: i64,
-}
-
-/// The removals of one incarnation of a broker for its silence.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Removals {
-    count: u32,
-    last_at: Elapsed,
-    /// True until the first heartbeat after a removal.
-    pub(crate) is_away: bool,
-    /// The number of brokers that were missed at the last removal.
-    missed: usize,
-}
-
-impl Removals {
-    fn recent(&self, now: Elapsed) -> u32 {
-        if now - self.last_at < FORGIVEN_MS { self.count } else { 0 }
-    }
-
-    /// Returns the silence after which the broker is removed.
-    fn timeout_ms(&self, configured_ms: i64, now: Elapsed) -> i64 {
-        configured_ms.saturating_mul(2_i64.saturating_pow(self.recent(now)))
-    }
 }
 
 impl Controller {
@@ -74,27 +48,32 @@ impl Controller {
                 "most controllers have not heard from broker {} for {} ms; {outcome}",
                 report.broker, report.silent_ms
             ));
-            if let Some(session) = self.sessions.get_mut(report.broker) {
-                let count = session.removals.recent(now) + u32::from(!session.removals.is_away);
-                session.removals = Removals { count, last_at: now, is_away: true, missed: silent.len() };
+            let Some(session) = self.sessions.get_mut(report.broker) else { continue };
+            let liveness = &mut session.liveness;
+            liveness.state = State::Silent { missed: silent.len() };
+            if liveness.returns > 0 && now - liveness.returned_at < FORGIVEN_MS {
+                let delay_ms = Liveness::delay_ms(liveness.returns + 1);
+                notices.push(format!(
+                    "broker {} keeps failing; its return will wait for up to {delay_ms} ms",
+                    report.broker
+                ));
             }
         }
         Decision::of(draft.into_records(), Reply::Healed(notices))
     }
 
     fn is_due_for_removal(&mut self, image: &Image, now: Elapsed, report: &SilentBroker, missed: usize) -> bool {
-        let Some(configured_ms) = self.config.node.broker_silence_timeout_ms() else { return false };
+        let Some(timeout_ms) = self.config.node.broker_silence_timeout_ms() else { return false };
         let Some(session) = self.sessions.get_mut(report.broker) else { return false };
         if session.epoch != report.epoch || !image.is_active(report.broker) {
             return false;
         }
-        if session.removals.is_away {
+        let is_new = match session.liveness.state {
             // If a broker that was missed too is back, more partitions may do without this one.
-            return missed < session.removals.missed && report.silent_ms >= configured_ms;
-        }
-        let timeout_ms = session.removals.timeout_ms(configured_ms, now);
-        let has_sent_heartbeat = session.last_heartbeat().is_some_and(|at| now - at < timeout_ms);
-        report.silent_ms >= timeout_ms && !has_sent_heartbeat
+            State::Silent { missed: before } => missed < before,
+            _ => session.last_heartbeat().is_none_or(|at| now - at >= timeout_ms),
+        };
+        is_new && report.silent_ms >= timeout_ms
     }
 
     /// Returns the number of partitions in which the broker keeps its place. If there is none, it is fenced.

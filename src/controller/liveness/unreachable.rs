@@ -6,30 +6,23 @@
 //! after two reports ([`Evidence`]), one of a closed connection and one of a refused connection, provided that:
 //!
 //! - both reports are about the registered incarnation, identified by its broker epoch;
-//! - they arrive within [`EVIDENCE_WINDOW_MS`] of each other, with no heartbeat in between;
-//! - no earlier evidence against this incarnation has proved wrong.
+//! - they arrive within two seconds of each other, with no heartbeat in between;
+//! - no recent refusal has proved wrong.
 //!
 //! The last condition prevents repeated leader changes when a proxy or a firewall, rather than the broker, closes and
-//! refuses connections. In that case the broker is fenced once, and its next heartbeat unfences it. From then on,
-//! evidence against it is ignored and only the session timeout applies.
+//! refuses connections. In that case the broker is fenced once, and its next heartbeat unfences it. Evidence against it
+//! is then ignored until no connection has been refused for ten minutes.
 //!
 //! A broker that restarts within milliseconds may be listening again before any connection is refused, if it is of a
 //! release that listens before it has registered, or behind a proxy. It does not respond ([`Evidence::NotServing`]).
 //! A slow broker looks the same, so the controller does not fence on this evidence. The controller does, however, let a
-//! new incarnation on the same disk register at once ([`Suspicion::proves_restart`]).
+//! new incarnation on the same disk register at once.
 
 use machine::EventContext;
 use metadata::Image;
 use model::{BrokerEpoch, NodeId};
 
-use crate::sessions::Elapsed;
 use crate::{Controller, Decision, Reply};
-
-/// The maximum time between the two kinds of evidence.
-const EVIDENCE_WINDOW_MS: i64 = 2_000;
-/// Heartbeats are ignored for this long after a broker is fenced early or appears to have restarted: they may have been
-/// in flight when its process ended.
-const LATE_HEARTBEAT_MS: i64 = 500;
 
 /// A report that a broker's process appears to have ended, based on this node's connections to it. Submit the report to
 /// the controller repeatedly for as long as the broker stays unreachable.
@@ -57,57 +50,6 @@ pub enum Evidence {
     NotServing,
 }
 
-/// The evidence against one incarnation of a broker, with the times at which it arrived.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Suspicion {
-    disconnected: Option<Elapsed>,
-    connection_refused: Option<Elapsed>,
-    /// The time at which a new process last appeared to be listening on the broker's address.
-    replaced: Option<Elapsed>,
-    /// The time at which the broker was fenced because of the evidence.
-    fenced: Option<Elapsed>,
-    /// True if a heartbeat has disproved earlier evidence.
-    was_wrong: bool,
-}
-
-impl Suspicion {
-    /// Clears the evidence when a heartbeat arrives. Returns false, and keeps the evidence, if the heartbeat may have
-    /// been in flight when the broker's process ended.
-    pub(crate) fn on_heartbeat(&mut self, now: Elapsed) -> bool {
-        match self.fenced.or(self.replaced) {
-            Some(since) if now - since < LATE_HEARTBEAT_MS => return false,
-            Some(_) => self.was_wrong = true,
-            None => {}
-        }
-        *self = Self { was_wrong: self.was_wrong, ..Self::default() };
-        true
-    }
-
-    /// Returns whether the evidence is strong enough to let a new incarnation on the same disk register at once.
-    pub(crate) fn proves_restart(&self) -> bool {
-        self.fenced.or(self.replaced).is_some()
-    }
-
-    /// Adds evidence. Returns true if the broker must be fenced now.
-    fn add(&mut self, evidence: Evidence, now: Elapsed) -> bool {
-        match evidence {
-            Evidence::Disconnected => self.disconnected = Some(now),
-            Evidence::ConnectionRefused => self.connection_refused = Some(now),
-            Evidence::NotServing => {}
-        }
-        let recent = |seen: Option<Elapsed>| seen.is_some_and(|seen| now - seen <= EVIDENCE_WINDOW_MS);
-        if evidence == Evidence::NotServing && !self.was_wrong && recent(self.disconnected) {
-            self.replaced = Some(now);
-            return false;
-        }
-        let must_fence = !self.was_wrong && recent(self.disconnected) && recent(self.connection_refused);
-        if must_fence {
-            self.fenced = Some(now);
-        }
-        must_fence
-    }
-}
-
 impl Controller {
     pub(crate) fn broker_unreachable(
         &mut self,
@@ -121,7 +63,7 @@ impl Controller {
         let session = self.sessions.get_mut(report.broker);
         let mut records = Vec::new();
         if let (Some(broker), Some(session)) = (alive, session)
-            && session.suspicion.add(report.evidence, now)
+            && session.liveness.on_evidence(report.evidence, now)
         {
             self.write_fenced(image, broker, &mut records);
         }
