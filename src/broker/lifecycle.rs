@@ -11,6 +11,7 @@ pub mod registration;
 mod restarted_peers;
 #[cfg(test)]
 mod tests;
+mod workers;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -51,6 +52,7 @@ pub struct BrokerLifecycle {
     ready: AtomicBool,
     stopping: AtomicBool,
     is_reached: AtomicBool,
+    is_stuck: AtomicBool,
     response: watch::Sender<Option<HeartbeatResponse>>,
     /// True if a failed log directory could not be reported to the controller within `log.dir.failure.timeout.ms`.
     report_timed_out: watch::Sender<bool>,
@@ -75,6 +77,7 @@ impl Default for BrokerLifecycle {
             ready: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             is_reached: AtomicBool::new(false),
+            is_stuck: AtomicBool::new(false),
             response,
             report_timed_out: watch::Sender::new(false),
         }
@@ -158,7 +161,7 @@ impl BrokerLifecycle {
         let ready = self.ready.load(Ordering::Acquire);
         let report = report();
         let request = BrokerHeartbeatRequest {
-            want_fence: !ready,
+            want_fence: !ready || self.is_stuck(),
             want_shut_down: self.stopping.load(Ordering::Acquire),
             // Report cordoned directories only once the broker is ready: by then it has applied its configuration.
             cordoned_log_dirs: report.cordoned_log_dirs.filter(|_| ready),
@@ -182,7 +185,7 @@ impl BrokerLifecycle {
             HeartbeatResponse { fenced: response.is_fenced, should_shut_down: response.should_shut_down, hears_doubts };
         let _ = self.response.send_replace(Some(response));
         let awaits_shutdown = self.stopping.load(Ordering::Acquire) && !response.should_shut_down;
-        let awaits_unfencing = self.ready.load(Ordering::Acquire) && response.fenced;
+        let awaits_unfencing = self.ready.load(Ordering::Acquire) && response.fenced && !self.is_stuck();
         if awaits_shutdown || awaits_unfencing {
             return Ok(RETRY_INTERVAL);
         }
@@ -218,6 +221,7 @@ impl HeartbeatSender {
                 biased;
                 () = stop.wait() => {}
                 () = self.controllers.ping(self.metadata.epoch()) => {}
+                () = self.lifecycle.watch_workers(self.metadata.config().kraft.broker_session_timeout_ms) => {}
                 () = self.run(reported_offline) => {}
             }
         })

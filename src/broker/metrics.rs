@@ -203,7 +203,10 @@ impl web::Pages for NodePages {
                     let content_type = "text/plain; version=0.0.4; charset=utf-8";
                     Some(web::Page::new(StatusCode::OK, content_type, self.collect().await))
                 }
-                // Always report healthy: after a fatal error the process would have exited.
+                "/healthy" | "/ready" if self.sources.is_stuck() => {
+                    Some(web::Page::text(StatusCode::SERVICE_UNAVAILABLE, "the threads that handle requests are stuck"))
+                }
+                // After a fatal error the process would have exited.
                 "/healthy" => Some(web::Page::text(StatusCode::OK, "healthy")),
                 "/ready" => Some(match self.sources.missing() {
                     // Only on request: where traffic goes only to ready brokers, each would wait for the other.
@@ -303,6 +306,10 @@ impl Sources {
 
     fn is_reached(&self) -> bool {
         self.broker.as_ref().is_none_or(|(broker, _)| broker.lifecycle.is_reached())
+    }
+
+    fn is_stuck(&self) -> bool {
+        self.broker.as_ref().is_some_and(|(broker, _)| broker.lifecycle.is_stuck())
     }
 
     /// Returns why this node is not ready, or `None` if it is. A rolling restart must wait until the node is ready.
