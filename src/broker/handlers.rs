@@ -3,6 +3,7 @@
 mod admin;
 mod audit;
 mod auto_topic_creation;
+mod cut_off;
 mod groups;
 mod records;
 mod security;

@@ -7,6 +7,7 @@
 //! 4. [`BrokerLifecycle::shut_down`] moves partition leadership to other brokers.
 
 mod checks;
+mod pings;
 pub mod registration;
 mod restarted_peers;
 #[cfg(test)]
@@ -25,7 +26,7 @@ use host::troubles::Trouble;
 use metadata::MetadataVersion;
 use model::{ErrorCode, Offset};
 use quorum::LastingWait;
-use replicas::{DoubtedReplicas, Healing, MetadataCache};
+use replicas::{Contacts, DoubtedReplicas, Healing, MetadataCache};
 use storage::manager::LogManager;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
@@ -203,6 +204,7 @@ pub struct HeartbeatSender {
     pub logs: Arc<LogManager>,
     pub healing: Arc<Healing>,
     pub doubts: Arc<DoubtedReplicas>,
+    pub contacts: Arc<Contacts>,
     pub peers: Arc<RestartedPeers>,
 }
 
@@ -216,12 +218,14 @@ impl HeartbeatSender {
     fn spawn(self, tasks: &Essential) -> Worker {
         // Detect new failures by counting the offline directories: a failed directory stays offline until a restart.
         let reported_offline = self.logs.offline_dirs().len();
+        let session_ms = self.metadata.config().kraft.broker_session_timeout_ms;
+        let pings = Arc::new(pings::Pings { metadata: self.metadata.clone(), contacts: self.contacts.clone() });
         Worker::essential(tasks, "heartbeats", |stop| async move {
             tokio::select! {
                 biased;
                 () = stop.wait() => {}
-                () = self.controllers.ping(self.metadata.epoch()) => {}
-                () = self.lifecycle.watch_workers(self.metadata.config().kraft.broker_session_timeout_ms) => {}
+                () = self.controllers.ping(pings) => {}
+                () = self.lifecycle.watch_workers(&self.contacts, session_ms) => {}
                 () = self.run(reported_offline) => {}
             }
         })

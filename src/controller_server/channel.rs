@@ -23,7 +23,7 @@ use host::task::{BoxFuture, compiled_once};
 use kafka_protocol::messages::EnvelopeRequest;
 use kafka_protocol::protocol::Request;
 use metadata::Image;
-use model::{BrokerEpoch, ErrorCode, NodeId, Offset};
+use model::{ErrorCode, NodeId, Offset};
 use quorum::{AppliedImage, Status};
 use requests::FileSlice;
 use requests::own_requests::{api_of, final_response};
@@ -148,8 +148,8 @@ impl Controllers {
 
     /// Pings all controllers for this incarnation of the broker, until the future is dropped.
     #[compiled_once]
-    pub async fn ping(&self, epoch: BrokerEpoch) {
-        Pinger::new(self.local.clone()).run(epoch).await;
+    pub async fn ping(&self, sender: Arc<dyn crate::PingSender>) {
+        Pinger::new(self.local.clone()).run(sender).await;
     }
 
     /// Sends a request to the active controller, without retries.

@@ -14,6 +14,7 @@ mod server;
 
 pub use channel::{Addresses, ControllerChannel, ControllerError, Controllers, MetadataFetcher, VoterTransport};
 pub use controller_registration::ControllerRegistration;
+pub use liveness::pings::PingSender;
 pub use liveness::silence::SilenceMonitor;
 pub use liveness::{BrokerLivenessMonitor, LIVENESS_CLIENT_ID};
 pub use server::{ControllerNode, ControllerService, is_forwardable};

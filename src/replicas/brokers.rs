@@ -2,6 +2,7 @@
 //! broker is active (neither fenced nor in controlled shutdown) and its broker epoch is current.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use metadata::Image;
@@ -9,10 +10,14 @@ use model::{BrokerEpoch, NodeId};
 use replication::leader::BrokerView;
 use sorting::Collect as _;
 
+use crate::contacts::Contacts;
+
 /// Epoch and fencing state of every registered broker, shared by all partitions of this broker.
 #[derive(Default)]
 pub struct Brokers {
     registered: ArcSwap<BTreeMap<NodeId, Registered>>,
+    /// What this broker hears of the others.
+    pub contacts: Arc<Contacts>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

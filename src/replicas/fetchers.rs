@@ -6,6 +6,7 @@
 //! `replication::follower` decides what to do with each response.
 
 mod fetcher_task;
+mod link;
 mod mirrored_tails;
 pub mod request;
 mod space;
@@ -89,6 +90,7 @@ struct LeaderFetcher {
     /// The partitions whose log start offsets the leader may learn once they are stored.
     unstored: Mutex<BTreeSet<TopicIdPartition>>,
     sizes: space::LeaderSizes,
+    link: link::Link,
 }
 
 /// How a follower's log is truncated.
@@ -99,6 +101,18 @@ enum Cut {
 }
 
 impl Fetchers {
+    /// Returns the leaders that this broker can neither fetch from nor connect to. Call it regularly.
+    pub(crate) fn lost_leaders(&self) -> Vec<NodeId> {
+        let fetch_wait_ms = self.local.metadata.config().replication.fetch_wait_max_ms;
+        let mut lost = Vec::new();
+        for FetcherTask { leader, .. } in self.tasks.lock().values() {
+            if leader.link.is_lost(fetch_wait_ms) && !lost.contains(&leader.node) {
+                lost.push(leader.node);
+            }
+        }
+        lost
+    }
+
     pub(crate) fn new(local: LocalReplicas) -> Self {
         Self { local: Arc::new(local), tasks: Mutex::default() }
     }
@@ -121,9 +135,9 @@ impl Fetchers {
                 continue;
             }
             let task = tasks.entry(id).or_insert_with(|| {
-                let (fetcher, changed, held, unstored, sizes) = Default::default();
+                let (fetcher, changed, held, unstored, sizes, link) = Default::default();
                 let state =
-                    Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, changed, held, unstored, sizes });
+                    Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, changed, held, unstored, sizes, link });
                 let (weak, task_state) = (Arc::downgrade(local), state.clone());
                 let run = move |stop| fetcher_task::run(weak.clone(), task_state.clone(), stop);
                 FetcherTask { leader: state, worker: Worker::restarted("fetcher", run) }
@@ -255,7 +269,7 @@ impl LeaderFetcher {
     /// a follower in `epoch`.
     fn truncate(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, cut: Cut) {
         let now = host::clock::now();
-        let high_watermark = partition.log().high_watermark();
+        let (high_watermark, end_before) = (partition.log().high_watermark(), partition.log().end_offset());
         let (target, result) = match cut {
             Cut::At(offset) => (offset, partition.truncate_to(epoch, offset, now)),
             Cut::Fully(producers) => (producers.end_offset(), partition.reset(epoch, Beginning::after(producers), now)),
@@ -264,6 +278,7 @@ impl LeaderFetcher {
         match result {
             Ok(()) => {
                 self.report_truncation(partition, target, high_watermark);
+                truncation::count(local, partition, end_before);
                 local.doubts.check(partition, epoch);
                 let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
                 self.update(partition, epoch, |follower| follower.truncated(end, last_epoch));

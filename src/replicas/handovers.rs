@@ -43,6 +43,14 @@ enum Cause {
     Stall,
     Damage,
     FullDisk,
+    LostFollowers,
+}
+
+/// The followers that count as successors.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Successors {
+    Fetching,
+    InSync,
 }
 
 impl Handovers {
@@ -81,6 +89,19 @@ impl Handovers {
         self.handed_over.retain(|(partition, _)| partition.standing() != Standing::Serving);
     }
 
+    /// Hands over those of these partitions that are on this disk: their followers run, but none reaches this broker.
+    pub fn leave_to_followers(&mut self, replicas: &ReplicaManager, partitions: &[Arc<Partition>]) {
+        let before = self.handed_over.len();
+        for partition in partitions {
+            if self.has(partition) && can_hand_over_to(replicas, partition, Successors::InSync) {
+                self.begin(partition.clone(), Cause::LostFollowers);
+            }
+        }
+        if let partitions @ 1.. = self.handed_over.len() - before {
+            tracing::warn!(partitions, "no follower can reach this broker; handing over the leaderships");
+        }
+    }
+
     fn begin_handovers(&mut self, replicas: &ReplicaManager, waited_ms: i64) {
         let mut partitions = replicas.partitions.all();
         partitions.retain(|it| self.can_begin(replicas, it));
@@ -116,7 +137,9 @@ impl Handovers {
     }
 
     fn can_begin(&self, replicas: &ReplicaManager, partition: &Arc<Partition>) -> bool {
-        self.has(partition) && partition.standing() == Standing::Serving && can_hand_over(replicas, partition)
+        self.has(partition)
+            && partition.standing() == Standing::Serving
+            && can_hand_over_to(replicas, partition, Successors::Fetching)
     }
 
     fn begin(&mut self, partition: Arc<Partition>, cause: Cause) {
@@ -132,8 +155,14 @@ impl Handovers {
         let me = replicas.metadata.id();
         let is_over = self.stall.is_none() || !self.has(partition);
         let report = |directory| replicas.assignments.add(partition.topic_id, partition.id.partition, directory);
+        let is_called_off = || match cause {
+            // These followers cannot fetch what they lack.
+            Cause::LostFollowers => !partition.is_drained(),
+            Cause::Stall if is_over => true,
+            _ => !can_hand_over_to(replicas, partition, Successors::Fetching),
+        };
         match partition.standing() {
-            Standing::Draining if (is_over && cause == Cause::Stall) || !can_hand_over(replicas, partition) => {
+            Standing::Draining if is_called_off() => {
                 partition.set_standing(Standing::Serving);
             }
             Standing::Draining if partition.is_drained() || partition.is_blocked_by_damage() => {
@@ -170,7 +199,7 @@ fn registration(replicas: &ReplicaManager, partition: &Arc<Partition>) -> Option
 
 /// Only a leader gives up, and only if enough replicas remain. So disks that stall together leave a partition a leader,
 /// and as many in-sync replicas as its writes need.
-fn can_hand_over(replicas: &ReplicaManager, partition: &Arc<Partition>) -> bool {
+fn can_hand_over_to(replicas: &ReplicaManager, partition: &Arc<Partition>, successors: Successors) -> bool {
     let Some(registered) = registration(replicas, partition) else { return false };
     if registered.leader != replicas.metadata.id()
         || replicas.assignments.assigned(partition) == AssignedDirectory::Unsupported
@@ -182,8 +211,8 @@ fn can_hand_over(replicas: &ReplicaManager, partition: &Arc<Partition>) -> bool 
         let mut eligible = registered.isr.iter().chain(&registered.elr).filter(|id| **id != registered.leader);
         return replicas.metadata.with_image(|image| eligible.any(|id| image.is_active(*id)));
     }
-    let successors = if partition.is_suspended() {
-        // The replica was elected during the stall, so that only the metadata knows its followers.
+    let successors = if successors == Successors::InSync || partition.is_suspended() {
+        // A suspended replica was elected during the stall, so that only the metadata knows its followers.
         registered.isr.len().saturating_sub(1)
     } else {
         // A follower that has stopped stays in the ISR for a while, so count only those that keep fetching.

@@ -8,6 +8,8 @@ mod alter_log_dirs;
 mod assignments;
 mod brokers;
 mod cleaner;
+mod contact_watch;
+mod contacts;
 mod controller_link;
 mod doubts;
 mod fetchers;
@@ -38,6 +40,8 @@ mod topic_settings;
 mod unfit;
 
 pub use cleaner::Cleaner;
+pub use contact_watch::ContactWatch;
+pub use contacts::Contacts;
 pub use controller_link::ControllerLink;
 pub use doubts::DoubtedReplicas;
 pub use handovers::Handovers;

@@ -23,6 +23,7 @@ use storage::manager::LogManager;
 use crate::alter_log_dirs::AlterLogDirsManager;
 use crate::assignments::Assignments;
 use crate::brokers::Brokers;
+use crate::contacts::Contacts;
 use crate::controller_link::ControllerLink;
 use crate::doubts::DoubtedReplicas;
 use crate::fetchers::{Fetchers, LocalReplicas};
@@ -139,6 +140,11 @@ impl ReplicaManager {
             metrics,
             brokers: Arc::default(),
         }
+    }
+
+    /// Returns this broker's contact with the voters and its followers.
+    pub fn contacts(&self) -> &Arc<Contacts> {
+        &self.brokers.contacts
     }
 
     /// Stops the fetchers and the moves, and waits for their tasks, and for the logs that are being created or deleted.

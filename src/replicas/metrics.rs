@@ -11,6 +11,8 @@ pub struct ReplicaMetrics {
     pub isr_shrinks: Counter,
     /// Number of ISR expansions.
     pub isr_expands: Counter,
+    /// Offsets that replicas have dropped to follow a leader.
+    pub truncated_offsets: Counter,
     /// Number of segments that were mended, and of stretches of records that were copied into holes.
     pub repairs: Counter,
     /// The size of those stretches.

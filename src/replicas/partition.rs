@@ -1,5 +1,6 @@
 //! A partition with a replica on this broker, as its leader or as a follower (Kafka's `Partition`).
 
+mod contact;
 mod extent;
 mod following;
 mod future_replica;
@@ -33,6 +34,7 @@ use telemetry::TopicMetrics;
 
 use crate::brokers::Brokers;
 use crate::purgatory::{Alarms, DelayedFetches, Watchers};
+pub(crate) use contact::InSyncFollower;
 pub use following::{FetchedRecords, FollowerError};
 pub use future_replica::{FutureReplica, ReplaceLogError};
 pub use leading::{LeaderAppend, LeaderAppendError};
@@ -95,6 +97,7 @@ pub struct Partition {
     standing: AtomicUsize,
     /// True while `role` is outdated, and cannot be changed because a write to this replica's log holds it.
     is_suspended: AtomicBool,
+    contact: contact::Contact,
     syncs: syncs::Syncs,
     /// Appends hold this lock, so that no append is in progress when the role changes or the log is replaced.
     role: RoleLock,
@@ -152,6 +155,7 @@ impl Partition {
             membership: Mutex::default(),
             standing: AtomicUsize::new(Standing::Serving as usize),
             is_suspended: AtomicBool::new(false),
+            contact: contact::Contact::default(),
             syncs: syncs::Syncs::default(),
             role: RoleLock::new(Role::Follower { last_term: 0 }),
             brokers,

@@ -25,6 +25,7 @@ pub mod fetch_sessions;
 pub mod follower;
 pub mod head;
 pub mod leader;
+pub mod lease;
 pub mod producers;
 pub mod repair;
 #[cfg(test)]

@@ -384,6 +384,8 @@ metrics! {
     Gauge LOST_OFFSETS "ottla_lost_offsets" "Offsets of this broker's replicas of which no good copy is left.";
     Gauge RECORDS_DROPPED "ottla_records_dropped_timestamp_seconds"
         "When a replica dropped committed records, by topic, partition and offsets. The latest 100 of the last 24 hours.";
+    Counter TRUNCATED_OFFSETS "ottla_truncated_offsets_total"
+        "Offsets that replicas have dropped because the next leader lacked them. With acks=1, they may have been acknowledged.";
     Counter REPAIRS "ottla_repairs_total" "Damaged segments and missing stretches of records that were repaired.";
     Counter REPAIRED_BYTES "ottla_repaired_bytes_total" "Bytes that repairs have copied from other replicas or from the tier.";
     Counter SCRUBBED_BYTES "ottla_scrubbed_bytes_total" "Bytes that the scrubber and ottla partition verify have checked.";

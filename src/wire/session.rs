@@ -40,6 +40,8 @@ pub struct Session {
     pub is_own: bool,
     /// Number of partitions that this connection's delayed fetches are waiting on.
     pub delayed_partitions: Arc<AtomicUsize>,
+    /// What the client has met on a leader that is cut off.
+    pub stale_leader: Arc<StaleLeader>,
     /// The port of the client's connection; 0 if it is unknown.
     pub port: u16,
     /// The name and version of the client's software (KIP-511), see [`Session::software`].
@@ -50,6 +52,15 @@ pub struct Session {
     pub rejected_batches: Arc<crate::RejectedBatches>,
     /// What ends the share sessions that the connection has opened. It is dropped with the connection.
     pub share_sessions: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
+}
+
+/// What a connection has met on a leader that is cut off from its cluster.
+#[derive(Debug, Default)]
+pub struct StaleLeader {
+    /// True once a write was refused.
+    pub was_refused: AtomicBool,
+    /// The uptime at which a fetch first found nothing left to read.
+    pub waiting_since: OnceLock<model::Timestamp>,
 }
 
 impl Session {
@@ -65,6 +76,7 @@ impl Session {
             got_not_controller: Arc::default(),
             forwarding_error: None,
             is_own: false,
+            stale_leader: Arc::default(),
             delayed_partitions: Arc::default(),
             port: 0,
             software: Arc::default(),

@@ -43,11 +43,12 @@ pub fn write(page: &mut Page, replicas: &ReplicaManager) {
         let mut family = page.topic_family(metric, counter(&sums, index));
         topics.iter().for_each(|(topic, metrics)| family.add(&[("topic", topic)], counter(metrics, index)));
     }
-    let counters: [(&Metric, &Counter); 7] = [
+    let counters: [(&Metric, &Counter); 8] = [
         (&metrics::REPLICATION_BYTES_IN, &replicas.metrics.topics.replication_bytes_in),
         (&metrics::REPLICATION_BYTES_OUT, &replicas.metrics.topics.replication_bytes_out),
         (&metrics::ISR_SHRINKS, &replicas.metrics.isr_shrinks),
         (&metrics::ISR_EXPANDS, &replicas.metrics.isr_expands),
+        (&metrics::TRUNCATED_OFFSETS, &replicas.metrics.truncated_offsets),
         (&metrics::REPAIRS, &replicas.metrics.repairs),
         (&metrics::REPAIRED_BYTES, &replicas.metrics.repaired_bytes),
         (&metrics::SCRUBBED_BYTES, &replicas.metrics.scrubbed_bytes),

@@ -107,6 +107,7 @@ impl RunningBroker {
             logs,
             healing: replicas.healing.clone(),
             doubts: replicas.doubts.clone(),
+            contacts: replicas.contacts().clone(),
             peers: peers.clone(),
         };
         let mut heartbeats = sender.clone().start(tasks).await;

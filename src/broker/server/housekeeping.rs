@@ -7,7 +7,7 @@ use std::time::Duration;
 use host::task::{Essential, StopSignal, Worker};
 use host::troubles::Trouble;
 use net::SharedLimits;
-use replicas::{Handovers, ReplicaManager};
+use replicas::{ContactWatch, Handovers, ReplicaManager};
 use storage::dirs::LogDir;
 use storage::manager::LogManager;
 use tracing::{error, warn};
@@ -43,9 +43,12 @@ impl Housekeeping {
         let task = Worker::essential(tasks, "housekeeping", |stop| async move {
             // These wait for other nodes, so each has its own loop.
             let watching = async {
+                let mut contacts = ContactWatch::default();
                 loop {
                     host::task::sleep_about(TICK).await;
+                    let unreached = contacts.check(&self.replicas);
                     for watch in &mut watches {
+                        watch.leave_to_followers(&self.replicas, &unreached);
                         watch.check(&self.replicas);
                     }
                 }

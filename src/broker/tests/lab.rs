@@ -11,6 +11,7 @@ use config::NodeConfig;
 use host::net::Stream;
 use host::simulation::{DiskFaults, Machine, World};
 use host::system::PerProcess;
+use host::troubles::Trouble;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
@@ -78,6 +79,28 @@ impl Lab {
         &self.nodes[id as usize - 1].0
     }
 
+    /// Drops all packets between each of some nodes and each of some others.
+    pub fn cut(&self, some: &[i32], others: &[i32]) {
+        for one in some {
+            for other in others {
+                self.node(*one).cut_to(self.node(*other));
+                self.node(*other).cut_to(self.node(*one));
+            }
+        }
+    }
+
+    /// Returns the leader and the sorted ISR of partition 0, according to a broker.
+    pub fn leader_and_isr(&self, id: i32, topic: &str) -> (i32, Vec<i32>) {
+        let partition = self.topic(id, topic).partitions.remove(0);
+        (partition.leader_id.0, (1..=3).filter(|id| partition.isr_nodes.contains(&BrokerId(*id))).collect())
+    }
+
+    /// Returns the subjects of a kind of trouble on a node.
+    pub fn troubles(&self, id: i32, kind: Trouble) -> Vec<String> {
+        let all = self.world.run(self.node(id), SECOND, async { host::troubles::lasting() }).unwrap();
+        all.into_iter().filter(|it| it.kind == kind).map(|it| it.subject).collect()
+    }
+
     /// Shuts a node down cleanly.
     pub fn stop(&self, id: i32) {
         self.node(id).spawn(async { STOP.get().notify_one() });
@@ -117,6 +140,22 @@ impl Lab {
             }
         });
         pending
+    }
+
+    /// Sends encoded requests over one connection, each after the last response. Returns how many were answered.
+    pub fn answers_until_closed(&self, id: i32, frames: Vec<Bytes>) -> usize {
+        let talk = async move {
+            let (host, deadline) = (format!("node{id}"), host::clock::monotonic().plus(SECOND));
+            let connected = client::connect(&host, 9092, &ChannelBuilder::default(), -1, deadline).await;
+            let (requests, mut responses) = connected.unwrap();
+            for (answered, frame) in frames.iter().enumerate() {
+                if requests.send(frame).await.is_err() || responses.next().await.is_err() {
+                    return answered;
+                }
+            }
+            frames.len()
+        };
+        self.world.run(&self.client, 30 * SECOND, talk).unwrap()
     }
 
     /// Returns the response to a request, which must come within three seconds.

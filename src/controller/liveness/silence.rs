@@ -7,10 +7,12 @@
 //! |---|---|
 //! | each of its partitions keeps `min.insync.replicas` | is fenced |
 //! | some do not | keeps its place in those until its session expires, and leaves the ISRs of the others |
+//!
+//! It also keeps leading the topics that it has claimed (`replication::lease`): a successor may lack acknowledged records.
 
 use machine::EventContext;
 use metadata::{Image, Partition, Record};
-use model::{BrokerEpoch, NodeId};
+use model::{BrokerEpoch, NodeId, TopicId};
 
 use super::{FORGIVEN_MS, Liveness, State};
 use crate::draft::Draft;
@@ -20,7 +22,7 @@ use crate::sessions::Elapsed;
 use crate::{Controller, Decision, Reply};
 
 /// A broker whose pings the active controller misses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SilentBroker {
     /// The broker.
     pub broker: NodeId,
@@ -28,6 +30,8 @@ pub struct SilentBroker {
     pub epoch: BrokerEpoch,
     /// For how long a majority of the voters have missed them; 0 if they have not.
     pub silent_ms: i64,
+    /// The topics whose records it acknowledges alone. The id zero stands for all topics.
+    pub claims: Vec<TopicId>,
 }
 
 impl Controller {
@@ -40,9 +44,11 @@ impl Controller {
                 continue;
             }
             let (image, records) = draft.next_step();
-            let outcome = match self.remove_silent(image, report.broker, silent, records) {
+            let outcome = match self.remove_silent(image, report, silent, records) {
                 0 => "it is fenced".to_owned(),
-                kept => format!("it leaves the ISRs, except in {kept} partitions that have too few other replicas"),
+                kept => format!(
+                    "it leaves the ISRs, except in {kept} partitions that have too few other replicas, or acks=1"
+                ),
             };
             notices.push(format!(
                 "most controllers have not heard from broker {} for {} ms; {outcome}",
@@ -80,20 +86,22 @@ impl Controller {
     fn remove_silent(
         &mut self,
         image: &Image,
-        id: NodeId,
+        report: &SilentBroker,
         silent: &[SilentBroker],
         records: &mut Vec<Record>,
     ) -> usize {
+        let id = report.broker;
         let is_heard = |replica: &&NodeId| image.is_active(**replica) && silent.iter().all(|it| it.broker != **replica);
         let heard_in_sync = |partition: &Partition| partition.isr.iter().filter(is_heard).count();
         let defaults = self.effective_config.election_defaults(image);
         let mut kept = 0;
         for topic in image.topics() {
+            let is_claimed = report.claims.contains(&topic.id) || report.claims.contains(&TopicId::ZERO);
             let mut settings = None;
             for (index, partition) in topic.partitions.iter().filter(|(_, partition)| partition.isr.contains(&id)) {
                 let settings = *settings.get_or_insert_with(|| defaults.for_topic(image, topic));
                 let (min_isr, _) = settings;
-                if heard_in_sync(partition) < min_isr.max(1) {
+                if heard_in_sync(partition) < min_isr.max(1) || (is_claimed && partition.leader == id) {
                     kept += 1;
                     continue;
                 }

@@ -21,7 +21,12 @@ fn be_silent(script: &mut Script, brokers: &[i32], silent_ms: i64) {
 }
 
 fn report(script: &mut Script, brokers: &[i32], silent_ms: i64) {
-    let silent = |id: &i32| SilentBroker { broker: NodeId(*id), epoch: heartbeat(script, *id).epoch, silent_ms };
+    let silent = |id: &i32| SilentBroker {
+        broker: NodeId(*id),
+        epoch: heartbeat(script, *id).epoch,
+        silent_ms,
+        claims: Vec::new(),
+    };
     let event = Event::SilentBrokers(brokers.iter().map(silent).collect());
     send(script, "silent", event);
 }

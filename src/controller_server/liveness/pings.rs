@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use client::{Address, Pool};
 use host::task::{JoinSet, next_round, sleep_about, sleep_until};
-use model::{BrokerEpoch, NodeId};
+use model::{NodeId, Timestamp};
 use sorting::Collect as _;
 use wire::messages::api_versions::ApiVersionsRequest;
 use wire::own_fields::{self, Ping, Pong};
@@ -24,6 +24,16 @@ const IGNORED_INTERVAL_MS: u64 = 30_000;
 /// A new voter is pinged within this time.
 const VOTERS_CHECK: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The broker for which pings are sent.
+pub trait PingSender: Send + Sync {
+    /// Learns which of how many voters are pinged from now on.
+    fn on_voters(&self, pinged: &[NodeId], all: usize);
+    /// Returns the next ping.
+    fn ping(&self) -> Ping;
+    /// Takes the response to a ping that was sent at this uptime; `None` if the voter ignores pings.
+    fn on_pong(&self, voter: NodeId, sent_at: Timestamp, pong: Option<&Pong>);
+}
 
 /// Sends pings over connections of its own.
 pub(crate) struct Pinger {
@@ -51,32 +61,37 @@ impl Pinger {
     }
 
     /// Pings the voters on other nodes for this incarnation of the broker, until the future is dropped.
-    pub(crate) async fn run(self: Arc<Self>, broker_epoch: BrokerEpoch) {
-        let ping = Ping { broker_id: self.node.id(), broker_epoch, ..Default::default() };
+    pub(crate) async fn run(self: Arc<Self>, sender: Arc<dyn PingSender>) {
         // Dropping a set ends its task.
         let mut tasks: BTreeMap<NodeId, JoinSet<()>> = BTreeMap::new();
         loop {
             let mut controllers = self.node.voter_ids().collect_set();
+            let all = controllers.len();
             controllers.remove(&self.node.id());
             if controllers.len() < 2 || self.node.config.broker_silence_timeout_ms().is_none() {
                 controllers.clear();
             }
+            sender.on_voters(&Vec::from_iter(controllers.iter().copied()), all);
             tasks.retain(|id, _| controllers.contains(id));
             for id in controllers {
                 let task = tasks.entry(id).or_default();
                 if task.is_empty() {
-                    task.spawn(self.clone().keep_pinging(id, ping.clone()));
+                    task.spawn(self.clone().keep_pinging(id, sender.clone()));
                 }
             }
             sleep_about(VOTERS_CHECK).await;
         }
     }
 
-    async fn keep_pinging(self: Arc<Self>, controller: NodeId, ping: Ping) {
+    async fn keep_pinging(self: Arc<Self>, controller: NodeId, sender: Arc<dyn PingSender>) {
         let mut has_failed = false;
         loop {
             let usually = next_round(INTERVAL_MS);
-            let result = self.ping(controller, &ping).await;
+            let sent_at = host::clock::uptime();
+            let result = self.ping(controller, &sender.ping()).await;
+            if let Ok(pong) = &result {
+                sender.on_pong(controller, sent_at, pong.as_ref());
+            }
             let next = match &result {
                 Ok(Some(pong)) => {
                     self.pass_on_leader(pong);

@@ -52,7 +52,8 @@ impl SilenceMonitor {
             sleep_about(Duration::from_millis(TICK_MS)).await;
             // A late tick means that this node was paused or starved, and pings may be waiting unread.
             let listened_ms = since.elapsed_ms().min(2 * TICK_MS);
-            self.node.witness.on_listened(listened_ms as i64, limit_ms);
+            let image = self.node.image();
+            self.node.witness.on_listened(listened_ms as i64, limit_ms, &|broker| image.is_active(broker));
             if self.node.is_active() && self.missed().iter().any(|broker| broker.silent_ms >= self.timeout_ms) {
                 self.is_overdue.notify_one();
             }
@@ -118,7 +119,12 @@ fn agreed(own: &MissedPings, others: &[Vec<MissedPings>], voters: usize) -> Sile
     let mut silences: Vec<_> = others.iter().flatten().filter(is_same).map(|other| other.silent_ms).collect();
     silences.order_by(|a, b| b.cmp(a));
     let confirmed_ms = silences.get(other_witnesses(voters) - 1).copied().unwrap_or(0);
-    SilentBroker { broker: own.broker_id, epoch: own.broker_epoch, silent_ms: confirmed_ms.min(own.silent_ms) }
+    // Any majority has a voter that has granted a claim.
+    let mut claims = own.claims.clone();
+    for other in others.iter().flatten().filter(is_same) {
+        claims.extend(&other.claims);
+    }
+    SilentBroker { broker: own.broker_id, epoch: own.broker_epoch, silent_ms: confirmed_ms.min(own.silent_ms), claims }
 }
 
 #[cfg(test)]

@@ -86,6 +86,9 @@ troubles! {
         "replace the disk or move the replica; the broker tries again in an hour, or at `ottla partition verify`";
     Fetch "fetch" DEGRADED "cannot fetch from broker", CONNECTION;
     Follower "follower" DEGRADED "cannot replicate", RETRIES;
+    SlowFollower "slow_follower" WARNING "has writes with acks=all that wait for broker", "check that broker's disk, network and load";
+    LostAcks "lost_acks" WARNING "has dropped records with acks=1 or acks=0 that the next leader lacked, in",
+        "have their producers use acks=all; see \"Fast failover and acks=1\" in docs/reliability.md";
     Move "move" DEGRADED "sees no progress in the moves to broker",
         "see that it runs, and that the throttle exceeds what producers write, or run `ottla partition move --cancel`";
     DirectoryMove "directory_move" DEGRADED "cannot move between its disks", RETRIES;

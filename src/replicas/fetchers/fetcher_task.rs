@@ -16,7 +16,7 @@ use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::follower::{Follower, FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition, Truncation};
 
 use super::tier::Restarts;
-use super::{Cut, LeaderFetcher, LocalReplicas, mirrored_tails, request, space};
+use super::{Cut, LeaderFetcher, LocalReplicas, link, mirrored_tails, request, space};
 use crate::partition::{FetchedRecords, Partition};
 use crate::room;
 use crate::special_timestamps::{EARLIEST, LATEST};
@@ -38,6 +38,7 @@ pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>, stop: S
         () = stop.wait() => {}
         () = fetch(local.clone(), leader.clone()) => {}
         () = space::ask_for_sizes(local.clone(), leader.clone()) => {}
+        () = link::probe(local.clone(), leader.clone()) => {}
         () = mirrored_tails::compare_held(local, leader) => {}
     }
 }
@@ -74,6 +75,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             (fetcher.request(now), fetcher.next_ready())
         };
         let Some(request) = request else {
+            leader.link.end_waiting();
             if wake.is_none() {
                 failing = None;
             }
@@ -85,6 +87,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         // session, interrupting the fetch requires a reconnect. To get a session quickly, the first fetch after
         // connecting or after an interruption does not wait for records.
         let is_short_poll = connection.is_none() || is_interrupted;
+        leader.link.begin_waiting(now);
         let round_trip = async {
             if connection.is_none() {
                 connection = Some(connect(&local, &leader).await?);
@@ -104,6 +107,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
         is_interrupted = outcome.is_none();
         match outcome {
             Some(Ok(response)) => {
+                leader.link.end_waiting();
                 (failing, errors) = (None, 0);
                 let is_doubted = connection.as_ref().is_some_and(|it| it.is_doubted_after(&response));
                 let out_of_range = leader.handle_response(&local, response).await;

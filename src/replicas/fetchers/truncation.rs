@@ -1,10 +1,17 @@
 //! Carries out a leader's order to truncate, unless it costs committed records that an election can save.
 
+use std::time::Duration;
+
+use host::troubles::Trouble;
+use model::Offset;
 use replication::follower::{Cost, LogKind, Truncation};
 use replication::validate::Writers;
 
 use super::{Cut, LeaderFetcher, LocalReplicas};
 use crate::partition::Partition;
+
+/// A trouble lasts for twice its pause, so health warns for an hour.
+const HALF_OF_WARNING: Duration = Duration::from_secs(1_800);
 
 impl LeaderFetcher {
     pub(super) fn truncate_or_object(&self, local: &LocalReplicas, partition: &Partition, order: Truncation) {
@@ -39,4 +46,17 @@ fn kind_of(partition: &Partition) -> LogKind {
     } else {
         LogKind::Plain
     }
+}
+
+/// Counts what a truncation has dropped, and tells health if this broker had acknowledged some of it.
+pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Offset) {
+    local.metrics.truncated_offsets.add(u64::try_from(end_before.0 - partition.log().end_offset().0).unwrap_or(0));
+    let lost = partition.take_lost_acknowledgements();
+    if lost.is_empty() {
+        return;
+    }
+    let (first, last) = (lost.start, lost.end.plus(-1));
+    tracing::warn!(partition = %partition.id, %first, %last, "dropped records with acks=1 or acks=0 that the next leader lacks");
+    let cause = format!("{} offsets, from {first} to {last}", lost.end.0 - first.0);
+    Trouble::LostAcks.recurs(&partition.id, cause, HALF_OF_WARNING);
 }

@@ -8,6 +8,11 @@ use tokio::sync::Notify;
 
 use crate::partition::{LeaderAppend, Partition};
 
+/// How often an append with acks=1 looks whether the lease is back. Only a commit wakes it.
+const LEASE_CHECK: Duration = Duration::from_millis(20);
+/// Kafka ignores the timeout with acks=1, so a short one must not fail a write within a session.
+const MIN_LEASE_WAIT: Duration = Duration::from_secs(15);
+
 /// An append that cannot be acknowledged yet.
 pub struct DelayedProduce<P> {
     /// The position of the partition in the response.
@@ -38,7 +43,7 @@ impl<P> DelayedProduce<P> {
         if self.acks_all {
             self.partition.acknowledged(self.end_offset, self.leader_term)
         } else {
-            Some(self.partition.acknowledged_alone(self.end_offset, self.leader_term))
+            self.partition.acknowledged_alone(self.end_offset, self.leader_term)
         }
     }
 }
@@ -72,6 +77,10 @@ pub async fn wait_for_isr<P>(
         }
         if delayed.iter().any(|delayed| delayed.needs_sync) {
             watcher.notified().await;
+        } else if delayed.iter().any(|delayed| !delayed.acks_all) {
+            let _ = host::task::timeout(LEASE_CHECK, watcher.notified()).await;
+            let now = host::clock::monotonic();
+            in_time = now < *deadline.get_or_insert_with(|| now.plus(timeout.max(MIN_LEASE_WAIT)));
         } else {
             let deadline = *deadline.get_or_insert_with(|| host::clock::monotonic().plus(timeout));
             in_time = host::task::timeout_at(deadline, watcher.notified()).await.is_ok();

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use host::sync::Mutex;
 use host::task::Turn;
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use replication::leader::Leader;
 use replication::validate::{Validated, Writers};
 use storage::log::{AppendError, LogAppendInfo};
 use storage::space::Writer;
@@ -19,7 +21,7 @@ const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
 pub struct LeaderAppend {
     /// The offsets that the log assigned.
     pub appended: LogAppendInfo,
-    /// The outcome, or `None` while the records wait for their sync or, with acks=all, for the high watermark.
+    /// The outcome, or `None` while the records wait for their sync, for the followers or for the lease.
     pub acknowledged: Option<Result<(), ErrorCode>>,
     /// True if the append waits for the ISR.
     pub acks_all: bool,
@@ -119,17 +121,37 @@ impl Partition {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         }
         if !acks_all && !needs_sync {
-            self.acknowledge_early(acknowledged_early, end).map_err(LeaderAppendError::Rejected)?;
-            acknowledged = Some(Ok(()));
+            acknowledged = self.acknowledge_early(leader, acknowledged_early, end);
+            acknowledged.transpose().map_err(LeaderAppendError::Rejected)?;
         }
         Ok(LeaderAppend { appended, acknowledged, acks_all, needs_sync, leader_term: *leader_term })
     }
 
-    /// Notes that the records below `end` are acknowledged before they are replicated, unless a handover has begun.
-    fn acknowledge_early(&self, acknowledged_early: &AtomicI64, end: Offset) -> Result<(), ErrorCode> {
-        // Either a handover sees this offset, or the check below sees the handover.
-        acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
-        if self.refuses_writes(false) { Err(ErrorCode::NotLeaderOrFollower) } else { Ok(()) }
+    /// Acknowledges the records below `end` before they are committed, unless a successor might lack them.
+    fn acknowledge_early(
+        &self,
+        leader: &Mutex<Leader>,
+        acknowledged_early: &AtomicI64,
+        end: Offset,
+    ) -> Option<Result<(), ErrorCode>> {
+        let (has_followers, is_replicated) = {
+            let leader = leader.lock();
+            (leader.has_followers(), leader.is_replicated(end))
+        };
+        // The topic is claimed even if the ISR has the records: a follower may join it with only the committed ones.
+        let is_safe = !has_followers || self.has_lease() || is_replicated;
+        if is_safe {
+            // Either a handover sees this offset, or the check below sees the handover.
+            acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
+        }
+        if self.refuses_writes(false) {
+            return Some(Err(ErrorCode::NotLeaderOrFollower));
+        }
+        if !is_safe {
+            return None;
+        }
+        self.note_acknowledged_alone(end);
+        Some(Ok(()))
     }
 
     /// Returns the outcome of the sync of an append that ends at `end_offset`, or `None` until it has ended.
@@ -143,13 +165,14 @@ impl Partition {
         }
     }
 
-    /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync.
-    pub(crate) fn acknowledged_alone(&self, end_offset: Offset, leader_term: u64) -> Result<(), ErrorCode> {
+    /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync, or `None` while this
+    /// broker has no lease and a follower lacks the records.
+    pub(crate) fn acknowledged_alone(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
         match &*self.role.read() {
-            Role::Leader { leader_term: current, acknowledged_early, .. } if *current == leader_term => {
-                self.acknowledge_early(acknowledged_early, end_offset)
+            Role::Leader { leader, leader_term: current, acknowledged_early } if *current == leader_term => {
+                self.acknowledge_early(leader, acknowledged_early, end_offset)
             }
-            _ => Err(ErrorCode::NotLeaderOrFollower),
+            _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
         }
     }
 
@@ -158,7 +181,8 @@ impl Partition {
     pub fn acknowledged(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
         match &*self.role.read() {
             Role::Leader { leader, leader_term: current, .. } if *current == leader_term && !self.is_suspended() => {
-                leader.lock().acknowledged(end_offset)
+                let outcome = leader.lock().acknowledged(end_offset);
+                if outcome.is_none() && self.is_cut_off() { Some(Err(ErrorCode::NotLeaderOrFollower)) } else { outcome }
             }
             _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
         }

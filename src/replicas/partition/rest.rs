@@ -56,6 +56,7 @@ impl Partition {
         is_at_end
             && log.start_offset() == quiet.log_start_offset
             && !log.is_offline()
+            && !self.is_cut_off()
             && self.check_leads(claimed_epoch).is_ok()
     }
 

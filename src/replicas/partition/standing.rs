@@ -51,6 +51,6 @@ impl Partition {
     /// acknowledged before it is replicated. One with acks=all is safe, but would get stuck in the disk.
     pub(super) fn refuses_writes(&self, acks_all: bool) -> bool {
         let is_handing_over = matches!(self.standing(), Standing::Draining | Standing::Leaving);
-        self.is_suspended() || (is_handing_over && (!acks_all || self.log.load().disk().is_slow()))
+        self.is_suspended() || self.is_cut_off() || (is_handing_over && (!acks_all || self.log.load().disk().is_slow()))
     }
 }

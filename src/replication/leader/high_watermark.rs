@@ -55,6 +55,17 @@ impl Leader {
         })
     }
 
+    /// Returns true if each follower that could be elected has the records below `end`. Unlike the high watermark, this
+    /// does not stand still below `min.insync.replicas`.
+    pub fn is_replicated(&self, end: Offset) -> bool {
+        self.followers.iter().all(|(id, progress)| progress.end() >= end || !self.in_maximal_isr(*id))
+    }
+
+    /// Returns true if the partition has other replicas.
+    pub fn has_followers(&self) -> bool {
+        !self.followers.is_empty()
+    }
+
     /// Returns `min.insync.replicas`, limited to the number of replicas.
     ///
     /// Unlike in Kafka, a new replica counts only once it has been in sync, so that adding it stops no writes. That is

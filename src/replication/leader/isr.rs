@@ -141,6 +141,19 @@ impl Leader {
         Some(self.propose(isr, None, brokers))
     }
 
+    /// Proposes an ISR without followers that are known to be unable to fetch, unless that would stop the high watermark.
+    /// Removing only some of them would gain nothing.
+    pub fn evict(&mut self, followers: &[NodeId], brokers: &impl BrokerView) -> LeaderEffects {
+        let isr = Vec::from_iter(self.isr.iter().copied().filter(|id| !followers.contains(id)));
+        if self.pending.is_some() || isr.len() == self.isr.len() || isr.len() < self.effective_min_isr() {
+            return LeaderEffects::default();
+        }
+        for (_, progress) in self.followers.iter_mut().filter(|(id, _)| followers.contains(id)) {
+            progress.forget_catching_up();
+        }
+        LeaderEffects { isr_change: Some(self.propose(isr, None, brokers)), ..LeaderEffects::default() }
+    }
+
     /// Returns true if a follower may join the ISR: it is not spared, its broker is active, and its last fetch carried
     /// the registered broker epoch or -1 (KIP-903).
     pub(super) fn is_eligible(&self, id: NodeId, progress: &Progress, brokers: &impl BrokerView) -> bool {

@@ -1,6 +1,6 @@
 //! Whether nodes reach each other at their addresses.
 
-use model::{BrokerEpoch, LeaderEpoch, NodeId};
+use model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicId};
 
 use super::OwnField;
 use crate::schema;
@@ -25,6 +25,15 @@ schema! {
         broker_id: NodeId, 0+;
         /// The broker's incarnation.
         broker_epoch: BrokerEpoch, 0+;
+        /// The topics whose records it acknowledges alone, and so must keep leading until its session expires. The id
+        /// zero stands for all topics.
+        claims: Vec<TopicId>, 0+, tag 0;
+        /// Rises whenever they change.
+        claims_version: i64, 0+, tag 1;
+        /// The leaders that it can neither fetch from nor connect to.
+        lost_leaders: Vec<NodeId>, 0+, tag 2;
+        /// True if one of its disks has stalled.
+        has_stalled_disk: bool, 0+, tag 3;
     }
 
     /// The response to a [`Ping`].
@@ -35,6 +44,24 @@ schema! {
         leader_epoch: LeaderEpoch, 0+;
         /// The brokers whose pings have stopped.
         missed: Vec<MissedPings>, 0+;
+        /// This controller's `ottla.broker.silence.timeout.ms`; -1 if it has none, and 0 if its release does not tell.
+        silence_timeout_ms: i64, 0+, tag 0;
+        /// The newest version of the sender's claims that this controller honours; -1 if the sender is fenced.
+        claims_version: i64, 0+, tag 1;
+        /// The last metadata offset that this controller has applied.
+        metadata_offset: Offset, 0+, tag 2;
+        /// The brokers that this controller hears, and that cannot replicate.
+        complaints: Vec<Complaint>, 0+, tag 3;
+    }
+
+    /// Why a broker cannot replicate, from its last [`Ping`].
+    struct Complaint {
+        /// The broker.
+        broker_id: NodeId, 0+;
+        /// See [`Ping::lost_leaders`].
+        lost_leaders: Vec<NodeId>, 0+;
+        /// See [`Ping::has_stalled_disk`].
+        has_stalled_disk: bool, 0+;
     }
 
     /// A broker whose pings have stopped.
@@ -45,6 +72,8 @@ schema! {
         broker_epoch: BrokerEpoch, 0+;
         /// For how long the controller has listened since.
         silent_ms: i64, 0+;
+        /// See [`Ping::claims`]. Only other controllers are told.
+        claims: Vec<TopicId>, 0+, tag 0;
     }
 }
 

@@ -24,6 +24,9 @@ impl Handle<MetadataRequest> for Node {
         context: &Context,
         request: MetadataRequest,
     ) -> HandlerResponse<MetadataResponse, FileSlice> {
+        if self.sends_producer_away(context) {
+            return HandlerResponse::Close;
+        }
         let null_name = request.topics.iter().flatten().any(|topic| topic.name.is_none());
         if (request.topics.is_none() && !context.may_be_null(MetadataNull::Topics))
             || (null_name && !context.may_be_null(MetadataNull::Name))

@@ -35,6 +35,7 @@ impl Handle<FetchRequest> for Node {
         // network thread: otherwise it could queue behind other expensive requests and delay acks=all writes.
         let is_follower = replica_of(&request) >= 0 && self.security.may_replicate(context);
         if is_follower {
+            self.replicas.contacts().note_fetch(NodeId(replica_of(&request)));
             self.replicas.partitions.room.note_fetch(NodeId(replica_of(&request)), &request.unknown_tagged_fields);
         }
         let is_long = !is_follower && self.fetches.sessions.expected_reads(request.session_id) > LONG_REQUEST_ENTRIES;
@@ -112,6 +113,9 @@ impl Node {
             self.update_rests(context, &mut session, &params, alarm);
         }
         let mut partitions = self.partitions_to_read(context, &session, &params);
+        if replica_id < 0 && self.sends_consumer_away(context, &partitions) {
+            return HandlerResponse::Close;
+        }
         self.resolve_topic_names(session.session_id());
         if replaces_session {
             let hosted_partitions = partitions

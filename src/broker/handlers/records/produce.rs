@@ -273,8 +273,7 @@ impl Node {
     /// (KIP-951).
     fn produce_response(&self, context: &Context, mut responses: Vec<TopicProduceResponse>) -> ProduceResponse {
         let mut leaders = BTreeSet::new();
-        let topics = responses.iter_mut().filter(|_| context.has_current_leader());
-        for topic in topics {
+        for topic in &mut responses {
             let (name, id) = (&topic.name, topic.topic_id);
             for response in &mut topic.partition_responses {
                 if response.error_code != ErrorCode::NotLeaderOrFollower.code() {
@@ -282,7 +281,10 @@ impl Node {
                 }
                 let topic = if context.topics_by_id() { Some(id.into()) } else { self.metadata.topic_id(name) };
                 let current_leader = topic.and_then(|id| self.metadata.leader_of(id, PartitionIndex(response.index)));
-                if let Some((leader, epoch)) = current_leader {
+                let Some((leader, epoch)) = current_leader else { continue };
+                if leader == self.metadata.id() {
+                    self.note_refused_producer(context);
+                } else if context.has_current_leader() {
                     leaders.insert(leader);
                     response.current_leader =
                         LeaderIdAndEpoch::default().with_leader_id(BrokerId(leader.0)).with_leader_epoch(epoch.0);

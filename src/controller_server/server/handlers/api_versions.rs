@@ -21,7 +21,7 @@ impl Handle<ApiVersionsRequest> for ControllerNode {
         {
             // The sender reads nothing else.
             let mut response = ApiVersionsResponse::default();
-            own_fields::insert_tag(&mut response.unknown_tags, &self.pong(&ping));
+            own_fields::insert_tag(&mut response.unknown_tags, &self.pong(ping));
             return response.into();
         }
         let applied = self.images.borrow().clone();
@@ -43,12 +43,27 @@ impl Handle<ApiVersionsRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    fn pong(&self, ping: &Ping) -> Pong {
-        if self.image().brokers.get(&ping.broker_id).is_some_and(|it| it.broker_epoch == ping.broker_epoch) {
-            self.witness.on_ping(ping.broker_id, ping.broker_epoch);
+    fn pong(&self, ping: Ping) -> Pong {
+        let (status, applied) = (self.status.borrow().clone(), self.images.borrow().clone());
+        let mut pong = Pong {
+            leader_id: status.leader.unwrap_or(NodeId::NONE),
+            leader_epoch: status.epoch,
+            silence_timeout_ms: self.config.broker_silence_timeout_ms().unwrap_or(-1),
+            claims_version: -1,
+            metadata_offset: applied.end.plus(-1),
+            ..Default::default()
+        };
+        match applied.image.brokers.get(&ping.broker_id) {
+            Some(broker) if broker.broker_epoch == ping.broker_epoch && pong.silence_timeout_ms > 0 => {
+                let honoured = self.witness.on_ping(ping);
+                if !broker.fenced {
+                    pong.claims_version = honoured;
+                    pong.complaints = self.witness.complaints_for(broker.broker_id);
+                }
+            }
+            Some(_) => {}
+            None => pong.missed = self.witness.missed(),
         }
-        let status = self.status.borrow().clone();
-        let leader_id = status.leader.unwrap_or(NodeId::NONE);
-        Pong { leader_id, leader_epoch: status.epoch, missed: self.witness.missed(), ..Default::default() }
+        pong
     }
 }

@@ -1,0 +1,73 @@
+//! The periodic check of a broker's contacts. It counts its own checks, not time, so a pause of this broker is nobody's
+//! silence.
+//!
+//! | the voters | followers | then the leader |
+//! |---|---|---|
+//! | answer | fetch | acknowledges acks=1 alone (`replication::lease`) |
+//! | do not | fetch | acknowledges once the ISR has the records |
+//! | do not | one in the ISR does not | is cut off, and sends its clients away (`cut_off.rs`) |
+//! | answer | some have told the voters that they cannot fetch | evicts them, or hands over (`followers.rs`) |
+
+mod cut_off;
+mod followers;
+mod slow;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::NodeId;
+use wire::own_fields::Complaint;
+
+use self::cut_off::CutOff;
+use self::followers::LostFollowers;
+use self::slow::SlowFollowers;
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+
+/// The time between two checks.
+const CHECK_MS: i64 = 500;
+/// How much later than `replica.fetch.wait.max.ms` a follower's next fetch may come.
+const LATE_MS: i64 = 1_500;
+
+/// Acts on the [`Contacts`](crate::contacts::Contacts).
+#[derive(Default)]
+pub struct ContactWatch {
+    fetches: Fetches,
+    cut_off: CutOff,
+    lost: LostFollowers,
+    slow: SlowFollowers,
+}
+
+/// For how long each broker that has fetched lately may still take for its next fetch.
+#[derive(Default)]
+struct Fetches(BTreeMap<NodeId, i64>);
+
+impl Fetches {
+    fn is_silent(&self, follower: NodeId) -> bool {
+        !self.0.contains_key(&follower)
+    }
+}
+
+impl ContactWatch {
+    /// Call it twice a second. Returns the partitions that this broker should hand over.
+    pub fn check(&mut self, replicas: &ReplicaManager) -> Vec<Arc<Partition>> {
+        let contacts = replicas.contacts();
+        let lost_leaders = replicas.fetchers.lost_leaders();
+        let has_stalled_disk = replicas.logs.dirs().any(|dir| dir.is_online() && dir.disk().is_stalled());
+        *contacts.own.lock() = Complaint { lost_leaders, has_stalled_disk, ..Default::default() };
+        let lag_max_ms = replicas.metadata.config().replication.lag_time_max_ms;
+        contacts.lease.lock().expire_claims(host::clock::uptime(), lag_max_ms);
+
+        let patience_ms = i64::from(replicas.metadata.config().replication.fetch_wait_max_ms) + LATE_MS;
+        self.fetches.0.retain(|_, left_ms| {
+            *left_ms -= CHECK_MS;
+            *left_ms > 0
+        });
+        let fetched = std::mem::take(&mut *contacts.fetched.lock());
+        self.fetches.0.extend(fetched.into_iter().map(|follower| (follower, patience_ms)));
+
+        self.cut_off.check(replicas, &self.fetches);
+        self.slow.check(replicas, patience_ms);
+        self.lost.check(replicas, &self.fetches)
+    }
+}

@@ -1,0 +1,50 @@
+//! This broker's contact with the voters and with its followers. Pings and fetches report here, and `contact_watch.rs`
+//! acts on it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use host::sync::Mutex;
+use model::NodeId;
+use replication::lease::Lease;
+use wire::own_fields::{Complaint, Ping};
+
+/// What this broker has heard, and what it has to say in its pings.
+#[derive(Default)]
+pub struct Contacts {
+    /// The claims and the grants.
+    pub lease: Mutex<Lease>,
+    /// The followers that have fetched since the last check.
+    pub(crate) fetched: Mutex<BTreeSet<NodeId>>,
+    /// The complaints that the voters have passed on since the last check.
+    pub(crate) complaints: Mutex<BTreeMap<NodeId, Complaint>>,
+    /// What this broker complains of.
+    pub(crate) own: Mutex<Complaint>,
+    pub(crate) is_cut_off: AtomicBool,
+}
+
+impl Contacts {
+    /// Returns a ping without its sender.
+    pub fn ping(&self) -> Ping {
+        let (claims, claims_version) = self.lease.lock().claims();
+        let Complaint { lost_leaders, has_stalled_disk, .. } = self.own.lock().clone();
+        Ping { claims, claims_version, lost_leaders, has_stalled_disk, ..Default::default() }
+    }
+
+    /// Takes the complaints in a voter's response.
+    pub fn note_complaints(&self, complaints: &[Complaint]) {
+        for complaint in complaints {
+            self.complaints.lock().insert(complaint.broker_id, complaint.clone());
+        }
+    }
+
+    /// Notes a fetch request of a follower.
+    pub fn note_fetch(&self, follower: NodeId) {
+        self.fetched.lock().insert(follower);
+    }
+
+    /// Returns true if any partition [is cut off](crate::Partition::is_cut_off).
+    pub fn is_cut_off(&self) -> bool {
+        self.is_cut_off.load(Relaxed)
+    }
+}

@@ -1,0 +1,85 @@
+//! What a leader does about its [contact](crate::contacts) with the voters and its followers.
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+
+use model::{NodeId, Offset};
+use replication::leader::IsrChange;
+
+use super::{Partition, Role};
+
+/// A partition asks for its topic's lease at least so often, which keeps the claim alive.
+const RENEWAL_MS: i64 = 1_000;
+
+pub(super) struct Contact {
+    /// An uptime up to which the lease is known to last, so that most appends take no lock of the whole broker.
+    leased_until: AtomicI64,
+    /// The end of the last records that this process has acknowledged alone.
+    acknowledged_alone: AtomicI64,
+    is_cut_off: AtomicBool,
+}
+
+impl Default for Contact {
+    fn default() -> Self {
+        Self { leased_until: i64::MIN.into(), acknowledged_alone: 0.into(), is_cut_off: false.into() }
+    }
+}
+
+/// How far a follower in the ISR has fetched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct InSyncFollower {
+    pub id: NodeId,
+    pub end: Offset,
+    /// True if it holds the high watermark back.
+    pub is_behind: bool,
+}
+
+impl Partition {
+    /// Claims the topic, and returns true if this broker has its lease.
+    pub(super) fn has_lease(&self) -> bool {
+        let now = host::clock::uptime();
+        if now.0 < self.contact.leased_until.load(Relaxed) {
+            return true;
+        }
+        let until = self.brokers.contacts.lease.lock().claim(self.topic_id, now).min(now.plus_ms(RENEWAL_MS));
+        self.contact.leased_until.store(until.0, Relaxed);
+        now < until
+    }
+
+    pub(super) fn note_acknowledged_alone(&self, end: Offset) {
+        self.contact.acknowledged_alone.fetch_max(end.0, Relaxed);
+    }
+
+    /// Call it after a truncation. Returns the dropped offsets up to the last that was acknowledged alone.
+    pub(crate) fn take_lost_acknowledgements(&self) -> Range<Offset> {
+        let end = self.log().end_offset();
+        end..Offset(self.contact.acknowledged_alone.fetch_min(end.0, Relaxed))
+    }
+
+    /// Returns true if this broker leads as far as it knows, but misses both the voters and an in-sync follower.
+    pub fn is_cut_off(&self) -> bool {
+        self.contact.is_cut_off.load(Relaxed)
+    }
+
+    pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
+        if self.contact.is_cut_off.swap(is_cut_off, Relaxed) != is_cut_off {
+            self.wake();
+        }
+    }
+
+    /// Returns nothing if this broker does not lead.
+    pub(crate) fn in_sync_followers(&self) -> Vec<InSyncFollower> {
+        let Role::Leader { leader, .. } = &*self.role.read() else { return Vec::new() };
+        let leader = leader.lock();
+        let follower = |id: &NodeId| {
+            let end = leader.end_of(*id)?;
+            Some(InSyncFollower { id: *id, end, is_behind: end.max(leader.high_watermark()) < leader.end() })
+        };
+        leader.isr().iter().filter_map(follower).collect()
+    }
+
+    /// See [`Leader::evict`](replication::leader::Leader::evict).
+    pub(crate) fn evict(&self, followers: &[NodeId]) -> Option<IsrChange> {
+        self.decide(|leader, _| Ok(leader.evict(followers, &*self.brokers)))?.ok()?
+    }
+}
