@@ -193,7 +193,7 @@ fn elect(
     if kind == ElectionKind::Unclean && compares_logs(image, partition) && running(image, partition).next().is_some() {
         let not_yet =
             ApiError::new(ErrorCode::LeaderNotAvailable, "Not all running replicas have reported their logs yet.");
-        let choice = reports.choose(image, (topic.id, index), partition, min_isr).ok_or(not_yet)?;
+        let choice = reports.choose(image, (topic.id, index), partition, (min_isr, true)).ok_or(not_yet)?;
         return choice.record(image, (topic.id, index), partition, min_isr).ok_or(unavailable);
     }
     let change = PartitionChange { election, ..PartitionChange::new(image, partition, min_isr) };

@@ -17,7 +17,7 @@ impl Controller {
     /// ELRs. An ELR is stale if its partition has a leader and at least the new minimum number of in-sync replicas.
     pub(crate) fn with_cleared_elr(&mut self, image: &Image, records: Vec<ConfigRecord>) -> Vec<Record> {
         for record in records.iter().filter(|it| it.name == MIN_ISR) {
-            self.reports.absentees.note_new_min_isr(image, record);
+            self.reports.memories.note_new_min_isr(image, record);
         }
         let changes: Vec<_> = records.iter().filter(|it| it.name == MIN_ISR && image.has_elr()).cloned().collect();
         let mut all: Vec<_> = records.into_iter().map(Record::from).collect();

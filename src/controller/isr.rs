@@ -39,10 +39,10 @@ impl Controller {
         check(image, broker, partition, &wanted).map_err(ApiError::code)?;
         // The new ISR may complete the move.
         if partition.is_reassigning() {
-            self.reports.absentees.note_change((topic.id, wanted.partition), partition);
+            self.reports.memories.note_new_rules((topic.id, wanted.partition), partition);
         }
         if partition.recovering {
-            self.reports.note_unclean_election((topic.id, wanted.partition), partition.leader_epoch);
+            self.reports.memories.of_mut((topic.id, wanted.partition)).unclean_election = Some(partition.leader_epoch);
         }
         let (min_isr, unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
         let change = PartitionChange {

@@ -223,9 +223,9 @@ impl Machine for Controller {
     type Effect = Effect;
 
     fn decide(&mut self, image: &Image, at: EventContext, Request { to, event }: Request) -> Outcome<Self> {
-        self.reports.absentees.note_first_metadata(image);
+        self.reports.memories.note_first_metadata(image);
         let Decision { records, reply: body, atomic } = self.decide_event(image, at, event);
-        self.reports.last_commits.note(image, self.effective_config.election_defaults(image), &records);
+        self.reports.memories.note_decision(image, self.effective_config.election_defaults(image), &records);
         Outcome { records, effects: vec![Effect::Reply { to, body }], atomic, scope: Scope::All }
     }
 

@@ -67,7 +67,7 @@ impl Controller {
         let index = wanted.partition;
         let partition = topic.partitions.get(&index);
         let partition = partition.ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
-        self.reports.absentees.note_change((topic.id, index), partition);
+        self.reports.memories.note_new_rules((topic.id, index), partition);
         match &wanted.replicas {
             None => self.cancel(image, topic, index, partition),
             Some(replicas) => self.start(image, topic, index, (partition, replicas), allow_factor_change),

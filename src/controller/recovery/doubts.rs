@@ -8,27 +8,12 @@ use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Topic};
 use model::{LeaderEpoch, LogSummary, NodeId};
 
-use super::{Evidence, Key, compares_logs, find};
+use super::memory::{Deposition, PendingElection};
+use super::{Key, compares_logs, find};
 use crate::brokers::check_epoch;
 use crate::draft::Draft;
 use crate::partition_change::PartitionChange;
 use crate::{Controller, Decision, Doubts, Reply, Rulings, invariants};
-
-/// The last time that an objection has ended a leadership of a partition.
-pub(super) struct Deposition {
-    pub(super) leader: NodeId,
-    /// The leader epoch in which the logs are compared.
-    pub(super) leaderless_epoch: LeaderEpoch,
-    /// The followers that have caused this comparison, or those directly before it.
-    objectors: Vec<NodeId>,
-}
-
-impl Deposition {
-    pub(super) fn has_heard_both(&self, evidence: &Evidence<'_>) -> bool {
-        let has_reported = |id: &NodeId| evidence.log_of(*id).is_some();
-        has_reported(&self.leader) && self.objectors.last().is_some_and(has_reported)
-    }
-}
 
 impl Controller {
     pub(crate) fn rule_on_doubts(&mut self, image: &Image, doubts: Doubts) -> Decision {
@@ -70,9 +55,12 @@ impl Controller {
                 partition.leader, topic.name, key.1
             ));
         }
-        for (key, (epoch, replica, start)) in &self.reports.required_starts {
-            if *replica == broker {
-                rulings.starts.insert(*key, (*epoch, *start));
+        for (key, memory) in &self.reports.memories.partitions {
+            if let Some(PendingElection { leaderless_epoch, required_start: Some((replica, start)), .. }) =
+                memory.pending
+                && replica == broker
+            {
+                rulings.starts.insert(*key, (leaderless_epoch, start));
             }
         }
         Decision::of(draft.into_records(), Reply::Rulings(rulings))
@@ -104,7 +92,7 @@ impl Controller {
     fn is_loss_accepted(&mut self, image: &Image, key: Key, log: &LogSummary) -> bool {
         let Some((topic, partition)) = find(image, key) else { return false };
         let (_, allows_unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
-        let has_missed_one = self.reports.unclean_elections.get(&key).copied() > log.last_epoch();
+        let has_missed_one = self.reports.memories.of(key).unclean_election > log.last_epoch();
         // Nobody has ordered the election that ends a comparison, so a replica that was down then gets its own.
         let follows_objection = !self.earlier_objectors(key, partition).is_empty();
         allows_unclean || (!follows_objection && (partition.recovering || has_missed_one))
@@ -112,7 +100,7 @@ impl Controller {
 
     /// Returns the followers whose objections have led to the election of the current leader.
     fn earlier_objectors(&self, key: Key, partition: &Partition) -> Vec<NodeId> {
-        match self.reports.depositions.get(&key) {
+        match &self.reports.memories.of(key).deposition {
             Some(last) if next(last.leaderless_epoch) == partition.leader_epoch => last.objectors.clone(),
             _ => Vec::new(),
         }
@@ -124,7 +112,8 @@ impl Controller {
         debug_assert!(!objectors.contains(&objector), "a follower should get one comparison in a row");
         objectors.push(objector);
         let leaderless_epoch = next(partition.leader_epoch);
-        self.reports.depositions.insert(key, Deposition { leader: partition.leader, leaderless_epoch, objectors });
+        self.reports.memories.of_mut(key).deposition =
+            Some(Deposition { leader: partition.leader, leaderless_epoch, objectors });
         let record = PartitionChangeRecord {
             topic_id: key.0,
             partition_id: key.1,

@@ -13,22 +13,54 @@
 use metadata::Partition;
 use model::{LeaderEpoch, LogSummary, NodeId, Offset, Origin};
 
+use super::memory::{Deposition, Memory, last_led};
+
 pub(super) struct Evidence<'a> {
     pub(super) partition: &'a Partition,
-    pub(super) min_isr: usize,
+    min_isr: usize,
     /// The logs of the replicas that run.
     pub(super) logs: Vec<(NodeId, &'a LogSummary)>,
     /// The metadata forgets a last leader that returns with a new disk.
-    pub(super) last_leader: Option<NodeId>,
-    /// A leader that a follower has found to lack committed records. It is short without knowing it.
-    pub(super) deposed: Option<NodeId>,
-    /// See [`super::absentees`].
-    pub(super) absentees: Vec<NodeId>,
-    /// See [`super::last_commits`].
-    pub(super) last_commit: Option<LeaderEpoch>,
+    last_leader: Option<NodeId>,
+    /// Set if a follower has just found the leader to lack committed records. That one is short without knowing it.
+    deposition: Option<&'a Deposition>,
+    absentees: &'a [NodeId],
+    last_commit: Option<LeaderEpoch>,
 }
 
-impl Evidence<'_> {
+impl<'a> Evidence<'a> {
+    pub(super) fn new(
+        partition: &'a Partition,
+        min_isr: usize,
+        logs: Vec<(NodeId, &'a LogSummary)>,
+        memory: &'a Memory,
+    ) -> Self {
+        // A partition with few replicas has committed records without those that a move is adding.
+        let settled = partition.replicas.len().saturating_sub(partition.adding_replicas.len());
+        // A leader that was deposed lacked committed records, so those of its epoch show nothing.
+        let deposed_in = memory.deposition.as_ref().map(|it| it.leaderless_epoch);
+        Self {
+            partition,
+            min_isr: min_isr.min(settled.max(1)),
+            logs,
+            last_leader: partition.last_known_elr.first().copied(),
+            deposition: memory.deposition.as_ref().filter(|it| it.leaderless_epoch == partition.leader_epoch),
+            absentees: &memory.absentees,
+            last_commit: memory.last_commit.filter(|epoch| deposed_in <= Some(*epoch)),
+        }
+    }
+
+    /// Returns true if a deposed leader and the follower that has objected to it have both reported.
+    pub(super) fn has_heard_both_sides(&self) -> bool {
+        let has_reported = |id: &NodeId| self.log_of(*id).is_some();
+        self.deposition.is_some_and(|it| has_reported(&it.leader) && it.objectors.last().is_some_and(has_reported))
+    }
+
+    /// Returns true if each reported log is blank, or knows that it has lost records.
+    pub(super) fn are_all_lacking(&self) -> bool {
+        self.logs.iter().all(|(_, log)| log.is_blank() || log.is_short())
+    }
+
     pub(super) fn log_of(&self, replica: NodeId) -> Option<&LogSummary> {
         self.logs.iter().find(|(id, _)| *id == replica).map(|(_, log)| *log)
     }
@@ -55,8 +87,7 @@ impl Evidence<'_> {
         if last_leaders_log.is_some_and(|log| !log.is_blank()) {
             return None;
         }
-        // The epoch rose when the partition lost its leader.
-        let last_led = LeaderEpoch(self.partition.leader_epoch.0 - 1);
+        let last_led = last_led(self.partition);
         let epochs = self.last_commit.unwrap_or(last_led)..=last_led;
         let witnesses = self.logs.iter().filter(|(_, log)| log.last_epoch().is_some_and(|it| epochs.contains(&it)));
         witnesses.max_by_key(|(_, log)| (log.last_epoch(), log.end, log.start)).map(|(id, _)| *id)
@@ -127,7 +158,7 @@ impl Evidence<'_> {
     }
 
     fn has_lost_records(&self, id: NodeId, log: &LogSummary) -> bool {
-        log.is_short() || self.deposed == Some(id)
+        log.is_short() || self.deposition.is_some_and(|it| it.leader == id)
     }
 
     fn is_intact(&self, id: NodeId, log: &LogSummary) -> bool {

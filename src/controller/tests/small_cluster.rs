@@ -21,8 +21,8 @@ struct Bounds {
     /// False for the feature levels of Apache Kafka 3.9, without eligible leader replicas.
     has_elr: bool,
     is_mirror: bool,
-    /// True if the controller remembers in which leader epoch the partition could last commit.
-    remembers_last_commit: bool,
+    /// True if one controller keeps its record of the partition throughout. Otherwise each call meets a new one.
+    remembers: bool,
     /// True if the partition begins with a committed record.
     has_first_record: bool,
     writes: u8,
@@ -41,7 +41,7 @@ struct Bounds {
 const ONE_FAULT: Bounds = Bounds {
     has_elr: true,
     is_mirror: false,
-    remembers_last_commit: false,
+    remembers: false,
     has_first_record: true,
     writes: 1,
     trims: 1,
@@ -62,6 +62,11 @@ fn check(bounds: Bounds) {
 #[test]
 fn one_fault_with_eligible_replicas() {
     check(ONE_FAULT);
+}
+
+#[test]
+fn one_fault_under_one_controller() {
+    check(Bounds { remembers: true, ..ONE_FAULT });
 }
 
 #[test]
@@ -89,7 +94,7 @@ fn three_kills_with_forks_and_a_lost_disk() {
     // It takes the third for the branch of the earlier epoch to be the committed one.
     let forks = Bounds { has_first_record: false, writes: 2, trims: 0, exits: &[Exit::Kill], ..TWO_FAULTS };
     let losses = seed::short_or_long(0, 1);
-    check(Bounds { faults: 3, losses, remembers_last_commit: true, kinds_of_loss: &[Loss::Wiped], ..forks });
+    check(Bounds { faults: 3, losses, remembers: true, kinds_of_loss: &[Loss::Wiped], ..forks });
 }
 
 #[test]

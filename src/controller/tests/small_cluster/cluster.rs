@@ -10,6 +10,7 @@ use super::Bounds;
 use super::log::Log;
 use super::metadata::Metadata;
 use super::steps::{Exit, Loss};
+use crate::recovery::Memory;
 
 /// The index of a broker.
 pub(super) type Id = usize;
@@ -109,9 +110,18 @@ impl Cluster {
         bytes.extend_from_slice(&[partition.leader.0 as u8, partition.recovering as u8, self.has_hidden_loss as u8]);
         bytes.extend_from_slice(&[bits(&partition.isr), bits(&partition.elr), bits(&partition.last_known_elr)]);
         epochs.push(partition.leader_epoch);
-        let last_commit = self.metadata.last_commit();
-        bytes.push(last_commit.is_some() as u8);
-        epochs.extend(last_commit);
+        // Time stands still, so a pending election follows from the logs.
+        if let Some(Memory { absentees, last_commit, unclean_election, deposition, pending: _ }) =
+            self.metadata.memory()
+        {
+            bytes.extend_from_slice(&[bits(absentees), last_commit.is_some() as u8, unclean_election.is_some() as u8]);
+            epochs.extend(last_commit.iter().chain(unclean_election));
+            if let Some(deposition) = deposition {
+                bytes.extend([deposition.leader].iter().chain(&deposition.objectors).map(|id| id.0 as u8));
+                epochs.push(deposition.leaderless_epoch);
+            }
+            bytes.push(END);
+        }
         for (offset, epoch) in &self.committed {
             bytes.push(offset.0 as u8);
             epochs.push(*epoch);

@@ -1,7 +1,7 @@
 //! The real controller, as a function from one version of the metadata to the next.
 //!
 //! Each call goes to a controller that has just become active, so its outcome depends on the metadata alone, and on the
-//! last commit if that is remembered. Many states of the search share a version, which therefore remembers the outcomes.
+//! partition's [`Memory`] if that is carried along. Many states of the search share a version, which therefore remembers the outcomes.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -10,13 +10,13 @@ use machine::EventContext;
 use metadata::records::{BrokerFeature, PartitionChangeRecord};
 use metadata::{ConfigResource, Image, Partition, Record};
 use mirroring::Mark;
-use model::{BrokerEpoch, LeaderEpoch, LogSummary, NodeId, Offset, PartitionIndex, Timestamp, TopicPartition};
+use model::{BrokerEpoch, LogSummary, NodeId, Offset, PartitionIndex, Timestamp, TopicPartition};
 use replication::leader::{BrokerView, IsrChange};
 
 use super::Bounds;
 use super::cluster::{BROKERS, Id, node};
 use crate::configs::config_record;
-use crate::recovery::LastCommits;
+use crate::recovery::Memory;
 use crate::tests::kit;
 use crate::*;
 
@@ -73,7 +73,7 @@ impl Metadata {
             controller,
             image: script.shard.latest().clone(),
             next: script.shard.next_offset(),
-            last_commits: bounds.remembers_last_commit.then(LastCommits::default),
+            memory: bounds.remembers.then(Memory::default),
         };
         for id in BROKERS {
             quorum.start(id, Arrival { was_clean: false, has_new_disk: true, is_short: false });
@@ -101,8 +101,8 @@ impl Metadata {
         })
     }
 
-    pub(super) fn last_commit(&self) -> Option<LeaderEpoch> {
-        self.quorum.last_commits.as_ref()?.of((kit::id(TOPIC), PARTITION))
+    pub(super) fn memory(&self) -> Option<&Memory> {
+        self.quorum.memory.as_ref()
     }
 
     pub(super) fn after(&self, call: Call) -> Outcome {
@@ -138,14 +138,16 @@ struct Quorum {
     controller: Rc<RefCell<Controller>>,
     image: Image,
     next: Offset,
-    last_commits: Option<LastCommits>,
+    memory: Option<Memory>,
 }
 
 impl Quorum {
     fn call(&mut self, call: &Call) {
         self.controller.borrow_mut().become_active();
         // It stands for one that knows that neither the replicas nor their minimum have ever changed.
-        self.controller.borrow_mut().reports.absentees.note_first_metadata(&Image::default());
+        self.controller.borrow_mut().reports.memories.note_first_metadata(&Image::default());
+        *self.controller.borrow_mut().reports.memories.of_mut((kit::id(TOPIC), PARTITION)) =
+            self.memory.clone().unwrap_or_default();
         match call {
             Call::Start(id, arrival) => self.start(*id, *arrival),
             Call::Fence(id) => {
@@ -248,14 +250,11 @@ impl Quorum {
     fn submit(&mut self, event: Event) -> Reply {
         let at = EventContext { now: Timestamp(0), wall: Timestamp(0), next: self.next };
         let mut controller = self.controller.borrow_mut();
-        controller.reports.last_commits = self.last_commits.clone().unwrap_or_default();
         let decision = controller.decide_event(&self.image, at, event);
-        if let Some(last_commits) = &mut self.last_commits {
-            last_commits.note(
-                &self.image,
-                controller.effective_config.election_defaults(&self.image),
-                &decision.records,
-            );
+        if let Some(memory) = &mut self.memory {
+            let defaults = controller.effective_config.election_defaults(&self.image);
+            controller.reports.memories.note_decision(&self.image, defaults, &decision.records);
+            memory.clone_from(controller.reports.memories.of((kit::id(TOPIC), PARTITION)));
         }
         drop(controller);
         for record in decision.records {
