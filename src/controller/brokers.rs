@@ -51,6 +51,7 @@ impl Controller {
             return Decision::reply(Reply::BrokerHeartbeat(Err(ApiError::code(ErrorCode::StaleBrokerEpoch))));
         };
         let elapsed = self.sessions.advance(image, at.now);
+        let was_unheard = self.sessions.is_unheard(id);
         let session = self.sessions.touch(id, request.epoch);
         let registration_offset = session.registration_offset.unwrap_or(Offset(broker.broker_epoch.0));
         let caught_up = request.metadata_offset >= registration_offset;
@@ -76,6 +77,12 @@ impl Controller {
         if reports_failed_directory(image, &request) {
             let (image, records) = draft.next_step();
             self.write_offline_directories(image, broker, &request.offline_log_dirs, records);
+        }
+        if was_unheard && state == BrokerState::Unfenced && next == state {
+            let (image, records) = draft.next_step();
+            let has_waited =
+                |it: &metadata::Partition| it.leader == NodeId::NONE && (it.isr.contains(&id) || it.elr.contains(&id));
+            self.update_leaders(image, BrokerChange::None, records, has_waited);
         }
         let mut records = draft.into_records();
         write_cordoned_directories(image, broker, request.cordoned_log_dirs, &mut records);

@@ -206,6 +206,7 @@ impl<'a> PartitionChange<'a> {
         let is_reached = |id: &NodeId| !self.sessions.is_some_and(|it| it.awaits_peers(self.image, *id));
         let preferred = self.replicas.first().filter(|id| self.election == Election::Preferred && is_electable(id));
         if let Some(leader) = preferred
+            && !self.may_be_dead(*leader)
             && is_reached(leader)
         {
             return clean(*leader);
@@ -213,6 +214,7 @@ impl<'a> PartitionChange<'a> {
         if is_electable(&old.leader) {
             return clean(old.leader);
         }
+        let is_electable = |id: &NodeId| is_electable(id) && !self.may_be_dead(*id);
         if let Some(leader) = self.replicas.iter().find(|id| is_electable(id) && is_reached(id)) {
             return clean(*leader);
         }
@@ -236,6 +238,18 @@ impl<'a> PartitionChange<'a> {
             Some(leader) if self.election == Election::Unclean => Elected { leader: *leader, unclean: true },
             _ => clean(NodeId::NONE),
         }
+    }
+
+    /// Returns true for a broker that may have died in an outage of the whole cluster. Its first heartbeat elects it.
+    ///
+    /// If it were elected before, it would pass for the last leader, and the partition could not do without it. An
+    /// ordinary failover under a new controller does not wait for that heartbeat.
+    fn may_be_dead(&self, broker: NodeId) -> bool {
+        let Some(sessions) = self.sessions.filter(|sessions| sessions.is_unheard(broker)) else { return false };
+        let follows_outage = matches!(self.broker_change, BrokerChange::UncleanShutdown(_))
+            || self.partition.leader == NodeId::NONE
+            || !sessions.is_valid(broker);
+        follows_outage && self.image.has_elr() && compares_logs(self.image, self.partition)
     }
 
     /// Returns the broker that reports its replica in a new directory, because the former one is gone. That replica may

@@ -162,6 +162,11 @@ impl BrokerSessions {
         self.brokers.get(&broker).is_some_and(|session| session.has_sent_heartbeat)
     }
 
+    /// Returns true if the broker has a session, but has sent no heartbeat to this active controller.
+    pub(crate) fn is_unheard(&self, broker: NodeId) -> bool {
+        self.brokers.get(&broker).is_some_and(|session| !session.has_sent_heartbeat)
+    }
+
     /// Returns true if an active broker has not reached this one since it registered. As a leader, it would wait in vain
     /// for that follower.
     pub(crate) fn awaits_peers(&self, image: &Image, broker: NodeId) -> bool {

@@ -35,6 +35,8 @@ pub struct LogSummary {
     /// The `min.insync.replicas` under which the replica was last in sync, if it can show that it has lost nothing
     /// since. It is then *intact*.
     pub intact_min_isr: Option<usize>,
+    /// True if its broker found this log empty at its start, and it has been in sync since it was made.
+    pub was_found_empty: bool,
 }
 
 impl LogSummary {

@@ -19,6 +19,7 @@ mod lab;
 mod leases;
 mod names;
 mod open_transactions;
+mod outages;
 mod own_fields;
 mod secure_cluster;
 mod shared_syncs;

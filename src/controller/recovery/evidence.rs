@@ -8,7 +8,7 @@
 //! | intact | its broker shows that its machine and its directory are unchanged | all that it had |
 //! | a witness | it is intact, or its log is neither blank nor short | all that it had synced |
 //! | short | it knows that it had more | less; but once all have reported, no wait brings more |
-//! | blank | it has no trace of a record | nothing, and may be on a new disk |
+//! | blank | it has no trace of a record | nothing, and may be on a new disk unless its broker has found it so |
 
 use metadata::Partition;
 use model::{LeaderEpoch, LogSummary, NodeId, Offset, Origin};
@@ -102,8 +102,16 @@ impl<'a> Evidence<'a> {
         self.logs.iter().all(|(_, log)| log.is_blank())
     }
 
-    /// Returns true if the replicas that are not intact are too few to have committed a record among themselves.
+    /// Returns true if the last leader is intact, or if the replicas that are not are too few to have committed a record
+    /// among themselves.
     pub(super) fn has_enough_intact(&self) -> bool {
+        if let Some(id) = self.last_leader
+            && let Some(log) = self.log_of(id)
+            && self.is_intact(id, log)
+            && !self.lacks_known_commit(log)
+        {
+            return true;
+        }
         let has_earlier_commits =
             self.logs.iter().any(|(id, log)| self.is_intact(*id, log) && !self.absentees.contains(id));
         if !has_earlier_commits {
@@ -178,6 +186,9 @@ impl<'a> Evidence<'a> {
         let Some(log) = self.log_of(id) else { return false };
         if self.is_witness(id, log) {
             return self.has_heard_all() || !self.lacks_known_commit(log);
+        }
+        if log.was_found_empty && (self.are_all_blank() || self.has_heard_all()) {
+            return true;
         }
         // A log that was removed before its first checkpoint is blank too. So a second blank log must confirm that
         // the partition has had no records, and no other may speak against that.

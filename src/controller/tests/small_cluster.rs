@@ -1,4 +1,4 @@
-//! An exhaustive search of one partition with three replicas and `min.insync.replicas=2`, on the real controller,
+//! An exhaustive search of one partition with two or three replicas and a minimum ISR of 1 or 2, on the real controller,
 //! leader, follower, leader epochs and head. docs/internals/simulation.md says what it leaves out.
 //!
 //! A counterexample has a line for each step. Brokers count from 0. `1+[1, 3] hw 2` is a log that starts at offset 1,
@@ -18,6 +18,8 @@ use steps::{Exit, Loss};
 /// A cluster, and how often each thing may happen to it.
 #[derive(Clone, Copy)]
 struct Bounds {
+    replicas: usize,
+    min_isr: usize,
     /// False for the feature levels of Apache Kafka 3.9, without eligible leader replicas.
     has_elr: bool,
     is_mirror: bool,
@@ -39,6 +41,8 @@ struct Bounds {
 
 /// The product of all bounds is too large. So one fault meets everything else, and two faults a part in each test.
 const ONE_FAULT: Bounds = Bounds {
+    replicas: 3,
+    min_isr: 2,
     has_elr: true,
     is_mirror: false,
     remembers: false,
@@ -56,7 +60,8 @@ const TWO_FAULTS: Bounds = Bounds { faults: 2, fetches: 0, ..ONE_FAULT };
 fn check(bounds: Bounds) {
     let states = search(bounds);
     eprintln!("{states} states");
-    assert!(states > 5_000, "the search should not end after {states} states");
+    let least = if bounds.replicas == 2 { 300 } else { 2_000 };
+    assert!(states > least, "the search should not end after {states} states");
 }
 
 #[test]
@@ -120,4 +125,28 @@ fn two_stops_with_eligible_replicas() {
 #[test]
 fn two_stops_without_eligible_replicas() {
     check(Bounds { has_elr: false, trims: 0, exits: &[Exit::Stop], ..TWO_FAULTS });
+}
+
+/// Searches a new partition and one with a record, under one controller.
+fn check_replication(replicas: usize, min_isr: usize) {
+    for has_first_record in [false, true] {
+        let one = Bounds { replicas, min_isr, has_first_record, remembers: true, ..ONE_FAULT };
+        check(one);
+        check(Bounds { faults: 2, fetches: 0, trims: 0, losses: seed::short_or_long(0, 1), ..one });
+    }
+}
+
+#[test]
+fn three_replicas_with_a_minimum_of_one() {
+    check_replication(3, 1);
+}
+
+#[test]
+fn two_replicas_with_a_minimum_of_one() {
+    check_replication(2, 1);
+}
+
+#[test]
+fn two_replicas_with_a_minimum_of_two() {
+    check_replication(2, 2);
 }

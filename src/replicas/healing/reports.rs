@@ -51,6 +51,7 @@ impl Healing {
             // A kill can fall between the truncation of a mirrored tail and the append that replaces it.
             if !partition.has_mirrored_tail() {
                 extent.intact_min_isr = self.logs.intact_min_isr(&partition.id).unwrap_or(0).try_into().unwrap_or(0);
+                extent.was_found_empty = self.logs.was_found_empty(&partition.id);
             }
             Some(extent)
         });

@@ -211,7 +211,10 @@ impl ReplicaManager {
     /// Lets an in-sync replica count as intact in an election. Without a leader, the ISR may list a crashed one.
     pub(super) fn note_if_in_sync(&self, partition: &Partition, registered: &PartitionRegistration) {
         let is_in_sync = registered.leader != NodeId::NONE && registered.isr.contains(&self.metadata.id());
-        if is_in_sync && partition.log().lost_end().is_none() {
+        if registered.replicas.len() == 1 {
+            // No election compares it with another.
+            self.logs.note_not_intact(&partition.id);
+        } else if is_in_sync && partition.log().lost_end().is_none() {
             // The leader may commit without the replicas that a move is adding.
             let settled = registered.replicas.len().saturating_sub(registered.adding_replicas.len());
             self.logs.note_in_sync(&partition.id, partition.min_insync_replicas().min(settled));

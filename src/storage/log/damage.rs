@@ -107,6 +107,8 @@ pub(super) struct Damage {
     may_have_replayed_holes: AtomicBool,
     /// True if recovery has removed bytes from the end of the log.
     pub(super) was_cut_at_load: AtomicBool,
+    /// See [`Log::note_has_been_in_sync`].
+    pub(super) has_been_in_sync: AtomicBool,
     /// True once corruption has been reported at error level.
     pub(super) is_reported: AtomicBool,
 }
@@ -122,6 +124,7 @@ impl Default for Damage {
             salvage: Mutex::default(),
             may_have_replayed_holes: false.into(),
             was_cut_at_load: false.into(),
+            has_been_in_sync: false.into(),
             is_reported: false.into(),
         }
     }

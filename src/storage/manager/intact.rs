@@ -26,6 +26,8 @@ const FILE: &str = "ottla-intact-logs";
 #[derive(Debug, Default)]
 pub(super) struct IntactLogs {
     logs: BTreeMap<TopicPartition, Intact>,
+    /// The logs that were empty when they were loaded, with no sign of a loss.
+    found_empty: BTreeMap<TopicPartition, Weak<Log>>,
     /// The log directories whose files are out of date.
     changed: BTreeSet<PathBuf>,
     /// The log directories that have a file.
@@ -47,14 +49,11 @@ type Listed = BTreeMap<PathBuf, (String, usize)>;
 impl LogManager {
     /// Notes that a log has all committed records, and that at least `min_isr` replicas will get each further one.
     pub fn note_in_sync(&self, at: &TopicPartition, min_isr: usize) {
-        // One replica that commits alone can leave all others behind.
-        if min_isr < 2 {
-            return self.note_not_intact(at);
-        }
         if self.intact_min_isr(at) == Some(min_isr) {
             return;
         }
         let Some(hosted) = self.logs.read().get(at).cloned() else { return };
+        hosted.log.note_has_been_in_sync();
         let mut intact = self.intact.lock();
         intact.logs.insert(at.clone(), Intact { log: Arc::downgrade(&hosted.log), min_isr, identity: None });
         intact.changed.insert(hosted.dir.path().to_owned());
@@ -79,6 +78,12 @@ impl LogManager {
         (entry.log.as_ptr() == Arc::as_ptr(&log)).then_some(entry.min_isr)
     }
 
+    /// See [`model::LogSummary::was_found_empty`]. Does not block.
+    pub fn was_found_empty(&self, at: &TopicPartition) -> bool {
+        let Some(log) = self.get(at) else { return false };
+        self.intact.lock().found_empty.get(at).is_some_and(|found| found.as_ptr() == Arc::as_ptr(&log))
+    }
+
     /// Reads and removes the files, before recovery can cut any log.
     pub(super) fn take_intact_files(&self) -> Listed {
         let mut listed = Listed::new();
@@ -98,13 +103,18 @@ impl LogManager {
     }
 
     /// Takes the loaded logs for intact that were listed, and show no sign of a loss.
-    pub(super) fn adopt_intact(&self, listed: &Listed) {
+    pub(super) fn adopt_intact(&self, listed: &Listed, has_high_watermark: &dyn Fn(&TopicPartition) -> bool) {
         for (at, log) in self.all() {
-            let Some((identity, min_isr)) = listed.get(&log.dir()) else { continue };
-            let is_same_directory = host::fs::file_identity(&log.dir()).as_ref() == Some(identity);
             // Above the stored high watermark, recovery cannot tell a torn write from damage to committed records.
-            let may_be_cut = log.was_cut_at_load() || log.lost_end().is_some() || !log.files_set_aside().is_empty();
-            if is_same_directory && !may_be_cut {
+            if log.was_cut_at_load() || log.lost_end().is_some() || !log.files_set_aside().is_empty() {
+                continue;
+            }
+            if log.end_offset().0 == 0 && has_high_watermark(&at) {
+                log.note_has_been_in_sync();
+                self.intact.lock().found_empty.insert(at.clone(), Arc::downgrade(&log));
+            }
+            let Some((identity, min_isr)) = listed.get(&log.dir()) else { continue };
+            if host::fs::file_identity(&log.dir()).as_ref() == Some(identity) {
                 self.note_in_sync(&at, *min_isr);
             }
         }

@@ -166,7 +166,7 @@ impl LogManager {
         *self.logs.write() = logs;
         *self.future_logs.write() = future_logs;
         self.note_vanished(missing);
-        self.adopt_intact(&intact);
+        self.adopt_intact(&intact, &|at| checkpoints.iter().any(|it| it.high_watermark.contains_key(at)));
         self.dirs().for_each(|dir| dir.disk().note_change());
         self.take_failed_dirs_offline();
         let loaded = LoadSummary { logs: count, recovered, strays, future_logs: moving, took_ms: started.elapsed_ms() };

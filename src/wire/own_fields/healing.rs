@@ -109,6 +109,8 @@ schema! {
         lost_end: i64, 0+, tag 2;
         /// See [`model::LogSummary::intact_min_isr`]; 0 for none.
         intact_min_isr: i32, 0+, tag 3;
+        /// See [`model::LogSummary::was_found_empty`].
+        was_found_empty: bool, 0+, tag 4;
     }
 
     /// The start of a leader epoch.
@@ -254,6 +256,7 @@ impl LogExtent {
             origin: origins.into_iter().find(|origin| Self::origin_code(*origin) == self.origin),
             lost_end: is_short.then_some(Offset(self.lost_end.max(self.end.0.saturating_add(1)))),
             intact_min_isr: usize::try_from(self.intact_min_isr).ok().filter(|count| *count > 0),
+            was_found_empty: self.was_found_empty,
         }
     }
 }

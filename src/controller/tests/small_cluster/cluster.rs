@@ -86,6 +86,11 @@ impl Cluster {
         cluster
     }
 
+    /// Returns the brokers that have a replica.
+    pub(super) fn ids(&self) -> std::ops::Range<Id> {
+        0..self.left.replicas
+    }
+
     pub(super) fn runs(&self, id: Id) -> bool {
         self.brokers[id].exit.is_none()
     }
@@ -137,6 +142,7 @@ impl Cluster {
                 log.head.start.0 as u8,
                 log.head.origin as u8,
                 log.intact_min_isr.is_some() as u8,
+                (log.was_found_empty && log.records.is_empty()) as u8,
                 log.head.had.map_or(END, |it| it.0 as u8),
                 log.high_watermark.0 as u8,
                 log.records.len() as u8,

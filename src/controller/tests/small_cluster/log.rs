@@ -14,6 +14,7 @@ pub(super) struct Log {
     pub(super) high_watermark: Offset,
     /// See [`LogSummary::intact_min_isr`].
     pub(super) intact_min_isr: Option<usize>,
+    pub(super) was_found_empty: bool,
 }
 
 impl Log {
@@ -89,6 +90,7 @@ impl Log {
             origin: Some(self.head.origin),
             lost_end: self.lost_end(),
             intact_min_isr: self.intact_min_isr,
+            was_found_empty: self.was_found_empty,
         }
     }
 }

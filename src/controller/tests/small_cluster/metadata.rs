@@ -28,8 +28,8 @@ const KAFKA_3_9: i16 = 21;
 /// What the controller is told.
 #[derive(PartialEq)]
 pub(super) enum Call {
-    /// A broker registers, is unfenced, and names the directory of its replica.
-    Start(Id, Arrival),
+    /// A broker registers, is unfenced, and names the directory of its replica. The controller hears these others.
+    Start(Id, Arrival, Vec<Id>),
     Fence(Id),
     AlterIsr(IsrChange),
     Report(Vec<(Id, LogSummary)>),
@@ -78,7 +78,11 @@ impl Metadata {
         for id in BROKERS {
             quorum.start(id, Arrival { was_clean: false, has_new_disk: true, is_short: false });
         }
-        quorum.submit(kit::create_with_min_isr_2(TOPIC, &[(0, &[1, 2, 3])]));
+        let configs = vec![("min.insync.replicas".to_owned(), Some(bounds.min_isr.to_string()))];
+        quorum.submit(kit::create(vec![NewTopic {
+            configs,
+            ..kit::assigned("t", TOPIC, &[(0, &[1, 2, 3][..bounds.replicas])])
+        }]));
         quorum.write(
             PartitionChangeRecord {
                 topic_id: kit::id(TOPIC),
@@ -149,7 +153,12 @@ impl Quorum {
         *self.controller.borrow_mut().reports.memories.of_mut((kit::id(TOPIC), PARTITION)) =
             self.memory.clone().unwrap_or_default();
         match call {
-            Call::Start(id, arrival) => self.start(*id, *arrival),
+            Call::Start(id, arrival, others) => {
+                for other in others {
+                    self.controller.borrow_mut().sessions.touch(node(*other), self.epoch(node(*other)));
+                }
+                self.start(*id, *arrival);
+            }
             Call::Fence(id) => {
                 self.submit(Event::FenceBroker(node(*id)));
             }

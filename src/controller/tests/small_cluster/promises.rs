@@ -3,7 +3,7 @@
 use model::Offset;
 use replication::follower::LogView;
 
-use super::cluster::{BROKERS, Cluster, Id, node};
+use super::cluster::{Cluster, Id, node};
 use super::log::Log;
 use super::steps::{Exit, Loss};
 
@@ -21,6 +21,15 @@ impl Cluster {
         if self.brokers.iter().any(|broker| broker.loss.is_some()) {
             return false;
         }
+        // With a minimum of 1, the metadata vouches for one replica alone. Only a loss that shows can be made up for.
+        if self.left.min_isr == 1 {
+            let has_copy = self.ids().any(|other| {
+                other != id && self.has_committed(other) && self.brokers[other].log.start() >= self.trimmed
+            });
+            if !has_copy || matches!(loss, Loss::Unsynced | Loss::RolledBack) {
+                return false;
+            }
+        }
         let exit = self.brokers[id].exit;
         // A backup that lacks no record is not short, and brings back those that were deleted since.
         let log = &self.brokers[id].log;
@@ -36,7 +45,7 @@ impl Cluster {
             Loss::RolledBack => {
                 let Some((last, _)) = self.committed.last() else { return false };
                 let knows = |other: Id| other != id && self.brokers[other].log.high_watermark > *last;
-                self.left.faults == 0 && BROKERS.into_iter().any(knows)
+                self.left.faults == 0 && self.ids().any(knows)
             }
             Loss::Unsynced => {
                 let crashed = self.brokers.iter().filter(|broker| broker.worst_exit > Some(Exit::Stop));
@@ -50,7 +59,7 @@ impl Cluster {
         if self.leading.as_ref().is_none_or(|leading| leading.leader.check_min_isr().is_err()) {
             return;
         }
-        for id in BROKERS {
+        for id in self.ids() {
             if self.runs(id) && self.is_in_sync(id) {
                 self.brokers[id].worst_exit = None;
                 self.brokers[id].loss = None;
@@ -80,7 +89,7 @@ impl Cluster {
 
     /// Checks what holds in every state.
     pub(super) fn check_safety(&self) -> Verdict {
-        if !BROKERS.into_iter().any(|id| self.has_committed(id)) {
+        if !self.ids().any(|id| self.has_committed(id)) {
             return Err("no replica has all committed records");
         }
         // A replica with a hidden loss may lead until a follower objects.
@@ -102,7 +111,7 @@ impl Cluster {
         if leaders_log.end() < self.trimmed && !self.left.is_mirror {
             return Err("the leader would use the offset of a committed record again");
         }
-        if BROKERS.into_iter().any(|id| self.is_in_sync(id) && !self.has_committed(id)) {
+        if self.ids().any(|id| self.is_in_sync(id) && !self.has_committed(id)) {
             return Err("a replica in the ISR lacks a committed record");
         }
         Ok(())
@@ -115,14 +124,18 @@ impl Cluster {
 
     /// Returns true if other faults, with other committed records, would have left the same logs.
     fn is_undecidable(&self) -> bool {
-        let mut kept = Vec::from_iter(BROKERS);
+        let mut kept = Vec::from_iter(self.ids());
         kept.retain(|id| self.runs(*id) && self.brokers[*id].loss.is_none());
+        // A replica that has lost its log may have committed records alone.
+        if self.left.min_isr == 1 && self.brokers.iter().any(|broker| broker.loss.is_some()) {
+            return true;
+        }
         // After a power cut, a log that no record has reached looks like a new disk.
         let looks_wiped = |id: &Id| {
             let log = &self.brokers[*id].log;
             log.end() == Offset(0) && self.brokers[*id].worst_exit == Some(Exit::PowerCut)
         };
-        if kept.len() == 2 && kept.iter().any(looks_wiped) {
+        if kept.len() + 1 == self.left.replicas && kept.iter().any(looks_wiped) {
             return true;
         }
         kept.retain(|id| !looks_wiped(id));
@@ -134,24 +147,37 @@ impl Cluster {
         !has_last_leader && (may_fork(one, other) || may_fork(other, one))
     }
 
+    /// Returns true if Apache Kafka would elect this broker as the last leader, and no replica has lost anything.
+    fn is_trusted_last_leader(&self, id: Id) -> bool {
+        let partition = &self.metadata.partition;
+        let has_no_loss = self.brokers.iter().all(|broker| broker.loss.is_none());
+        // An empty log beside one with records may have been removed.
+        let is_doubted = self.brokers[id].log.end() == Offset(0)
+            && self.ids().any(|other| self.brokers[other].log.end() > Offset(0));
+        partition.last_known_elr == [node(id)] && partition.elr.is_empty() && has_no_loss && !is_doubted
+    }
+
     /// Checks a state in which nothing more happens by itself.
     pub(super) fn check_progress(&self) -> Verdict {
-        let running = Vec::from_iter(BROKERS.into_iter().filter(|id| self.runs(*id)));
+        let running = Vec::from_iter(self.ids().filter(|id| self.runs(*id)));
         let Some(leading) = &self.leading else {
+            if running.iter().any(|id| self.is_trusted_last_leader(*id)) {
+                return Err("the last leader is back with its log, and none leads");
+            }
             if self.is_undecidable() {
                 return Ok(());
             }
-            if running.len() == BROKERS.len() {
+            if running.len() == self.left.replicas {
                 return Err("all brokers run, and none leads");
             }
             let brokers = running.iter().map(|id| &self.brokers[*id]);
             let whole = brokers.filter(|it| it.loss.is_none() && it.worst_exit < Some(Exit::PowerCut));
-            if whole.count() == 2 {
-                return Err("two brokers run that have lost nothing, and none leads");
+            if self.left.replicas - whole.count() < self.left.min_isr {
+                return Err("enough brokers run that have lost nothing, and none leads");
             }
             return Ok(());
         };
-        if running.len() == BROKERS.len() {
+        if running.len() == self.left.replicas {
             self.check_leadership()?;
         }
         let end = self.brokers[leading.id].log.end();
@@ -163,7 +189,7 @@ impl Cluster {
             if log.lost_end().is_some() {
                 return Err("a replica stays short");
             }
-            if running.len() > 1 && log.high_watermark < end {
+            if running.len() >= self.left.min_isr && log.high_watermark < end {
                 return Err("a record is never committed");
             }
         }

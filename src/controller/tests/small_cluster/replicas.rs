@@ -7,13 +7,13 @@ use replication::follower::{Backoff, Cost, Follower, FollowerStep, LogKind, LogV
 use replication::head::Origin;
 use replication::leader::{FollowerFetch, IsrChangeResult, IsrConfig, Leader, LeaderEffects, PartitionLeadership};
 
-use super::cluster::{BROKERS, Cluster, Id, Leading, node};
+use super::cluster::{Cluster, Id, Leading, node};
 use super::log::Log;
 use super::metadata::{Call, Metadata, Outcome};
 
 /// Time stands still. What it would bring about is a step of the search.
 const NOW: Timestamp = Timestamp(0);
-const CONFIG: IsrConfig = IsrConfig { min_insync: 2, lag_max_ms: 1 };
+const LAG_MAX_MS: i64 = 1;
 const SOURCE_EPOCH: LeaderEpoch = LeaderEpoch(0);
 
 impl Cluster {
@@ -37,16 +37,17 @@ impl Cluster {
 
     pub(super) fn take_roles(&mut self) {
         self.update_leader();
+        let min_isr = self.left.min_isr;
         if self.metadata.partition.leader == NodeId::NONE {
             return;
         }
-        for id in BROKERS {
+        for id in self.ids() {
             if self.runs(id) && self.brokers[id].log.intact_min_isr.is_none() && self.is_in_sync(id) {
                 let log = self.log_mut(id);
                 if let Some(had) = log.lost_end() {
                     log.head.give_up(log.end()..had, NOW);
                 }
-                log.intact_min_isr = Some(CONFIG.min_insync);
+                log.intact_min_isr = Some(min_isr);
             }
         }
     }
@@ -54,7 +55,7 @@ impl Cluster {
     fn update_leader(&mut self) {
         let metadata = self.metadata.clone();
         let partition = &metadata.partition;
-        let Some(id) = BROKERS.into_iter().find(|id| node(*id) == partition.leader && self.runs(*id)) else {
+        let Some(id) = self.ids().find(|id| node(*id) == partition.leader && self.runs(*id)) else {
             self.leading = None;
             return;
         };
@@ -70,11 +71,12 @@ impl Cluster {
             self.lead(|leader, metadata| leader.on_brokers_changed(NOW, metadata));
             return;
         }
+        let config = IsrConfig { min_insync: self.left.min_isr, lag_max_ms: LAG_MAX_MS };
         let log = self.log_mut(id);
         let end = log.end();
         assert!(log.latest_epoch() < Some(partition.leader_epoch), "a new leader should have a new epoch");
         log.epochs.assign(partition.leader_epoch, end);
-        let (mut leader, effects) = Leader::new(node(id), leadership, end, log.high_watermark, CONFIG, NOW, &*metadata);
+        let (mut leader, effects) = Leader::new(node(id), leadership, end, log.high_watermark, config, NOW, &*metadata);
         leader.require_start(log.start());
         self.leading = Some(Rc::new(Leading { id, leader, fetches: [None; 3], is_deleting: false }));
         self.carry_out(effects);
@@ -153,13 +155,13 @@ impl Cluster {
 
     /// Lets `replica.lag.time.max.ms` pass for the followers that are behind.
     pub(super) fn lag(&mut self) {
-        self.lead(|leader, metadata| leader.on_tick(NOW.plus_ms(CONFIG.lag_max_ms + 1), metadata));
+        self.lead(|leader, metadata| leader.on_tick(NOW.plus_ms(LAG_MAX_MS + 1), metadata));
     }
 
     /// Does the next thing that happens by itself: sessions expire, or else brokers report, or else followers fetch.
     pub(super) fn calm(&mut self) {
         let mut has_fenced = false;
-        for id in BROKERS {
+        for id in self.ids() {
             if !self.runs(id) && self.metadata.is_unfenced[id] {
                 has_fenced |= self.call(Call::Fence(id));
             }
@@ -168,12 +170,12 @@ impl Cluster {
             return;
         }
         if self.metadata.partition.leader == NodeId::NONE {
-            let running = BROKERS.into_iter().filter(|id| self.runs(*id));
+            let running = self.ids().filter(|id| self.runs(*id));
             let logs = running.map(|id| (id, self.brokers[id].log.summary())).collect();
             self.call(Call::Report(logs));
             return;
         }
-        for id in BROKERS {
+        for id in self.ids() {
             if self.follows(id) {
                 self.fetch(id);
             }

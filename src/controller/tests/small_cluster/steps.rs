@@ -2,7 +2,7 @@
 
 use replication::follower::LogView;
 
-use super::cluster::{BROKERS, Cluster, Id};
+use super::cluster::{Cluster, Id};
 use super::log::Log;
 use super::metadata::{Arrival, Call};
 
@@ -52,7 +52,7 @@ pub(super) enum Loss {
 impl Cluster {
     pub(super) fn steps(&self) -> Vec<Step> {
         let mut steps = vec![Step::Calm];
-        for id in BROKERS {
+        for id in self.ids() {
             if self.runs(id) {
                 continue;
             }
@@ -81,7 +81,7 @@ impl Cluster {
         } else if self.left.trims > 0 && log.high_watermark > log.start() {
             steps.push(Step::Trim);
         }
-        for id in BROKERS {
+        for id in self.ids() {
             if self.left.fetches > 0 && self.follows(id) {
                 steps.push(Step::Fetch(id));
             }
@@ -96,7 +96,7 @@ impl Cluster {
             if !self.survives_exit(exit) {
                 continue;
             }
-            for id in BROKERS {
+            for id in self.ids() {
                 if self.runs(id) {
                     steps.push(Step::One(exit, id));
                 }
@@ -146,15 +146,15 @@ impl Cluster {
     }
 
     fn end_all(&mut self, exit: Exit, fenced_last: Option<Id>) {
-        for id in BROKERS {
+        for id in self.ids() {
             if self.runs(id) {
                 self.end(id, exit);
             }
         }
         self.leading = None;
         if let Some(last) = fenced_last {
-            for distance in 1..=BROKERS.len() {
-                self.call(Call::Fence((last + distance) % BROKERS.len()));
+            for distance in 1..=self.left.replicas {
+                self.call(Call::Fence((last + distance) % self.left.replicas));
             }
         }
     }
@@ -193,6 +193,10 @@ impl Cluster {
         let has_new_disk = loss == Some(Loss::Wiped);
         let was_clean = exit == Some(Exit::Stop) && !has_new_disk && loss != Some(Loss::RolledBack);
         let is_short = self.brokers[id].log.lost_end().is_some();
-        self.call(Call::Start(id, Arrival { was_clean, has_new_disk, is_short }));
+        let has_been_in_sync = self.brokers[id].loss != Some(Loss::Wiped);
+        let log = self.log_mut(id);
+        log.was_found_empty = has_been_in_sync && !is_short && log.end().0 == 0;
+        let others = self.ids().filter(|other| *other != id && self.runs(*other)).collect();
+        self.call(Call::Start(id, Arrival { was_clean, has_new_disk, is_short }, others));
     }
 }
