@@ -174,7 +174,9 @@ impl Journal {
     /// Returns true if the last entry, purged or not, is from the leader's term or a later one. An entry from the
     /// leader's term proves that the journal matches the leader's log up to that entry (Raft's log matching property).
     pub(crate) fn has_entries_since(&self, leader_term: u64) -> bool {
-        self.last().is_some_and(|last| entry::term(&last) >= leader_term)
+        // No leader has sent a synthetic entry. That of a former observer has the current term.
+        let last = self.last().filter(|last| Some(*last) != super::position::synthetic_log_id(self.base().1));
+        last.is_some_and(|last| entry::term(&last) >= leader_term)
     }
 
     /// Returns the end of the metadata log once all entries are applied.

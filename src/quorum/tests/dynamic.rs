@@ -340,3 +340,22 @@ async fn a_lost_majority_returns_with_its_recorded_directory_ids() {
     assert_works(&cluster, "after", &ALL).await;
     assert_eq!(cluster.at(ONE).watch().borrow().image.topics().count(), 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_former_broker_becomes_a_voter() {
+    let mut cluster = started(1, 1).await;
+    let broker = observer::ObserverNode::formatted(|config| config.static_voters.clear());
+    let (running, ..) = broker.start(observer::controllers_of(&cluster)).await;
+    observer::reaches(&running, cluster.at(ONE).status().end).await;
+    running.shutdown().await;
+
+    let dir = cluster.members[&FIVE[1]].dir.path().join(METADATA_DIR);
+    host::fs::create_dir_all(&dir).unwrap();
+    for file in host::fs::list_dir(broker.metadata_dir()).unwrap() {
+        host::fs::rename(&file.path, dir.join(&file.name)).unwrap();
+    }
+    cluster.start(FIVE[1]).await;
+    assert_works(&cluster, "observed", &[ONE]).await;
+    add(&cluster, FIVE[1]).await;
+    assert_works(&cluster, "added", &FIVE[..2]).await;
+}
