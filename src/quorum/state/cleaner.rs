@@ -85,6 +85,11 @@ impl Snapshots {
         }
     }
 
+    /// Returns the file of the oldest snapshot that has records.
+    pub(crate) fn oldest_path(&self) -> Option<std::path::PathBuf> {
+        self.ids.iter().find(|id| id.end > Offset(0)).map(|id| self.dir.join(id.file_name()))
+    }
+
     /// Removes the snapshots older than `id`. Called when the snapshot `id` is installed.
     pub(crate) fn remove_before(&mut self, dir: &Path, id: SnapshotId) -> io::Result<()> {
         for old in self.ids.extract_if(.., |old| *old < id) {
@@ -113,8 +118,9 @@ impl Snapshots {
             let path = self.dir.join(oldest.file_name());
             let total = i64::try_from(snapshots_size.saturating_add(log.size())).unwrap_or(i64::MAX);
             let too_large = self.config.retention_bytes >= 0 && total > self.config.retention_bytes;
+            // The records up to the next snapshot go too, and after a quiet week they may be new.
             let too_old = self.config.retention_ms >= 0
-                && now.ms_since(snapshot::last_contained(&path)?) > self.config.retention_ms;
+                && now.ms_since(snapshot::last_contained(&self.dir.join(next.file_name()))?) > self.config.retention_ms;
             if !too_large && !too_old {
                 break;
             }
@@ -202,4 +208,28 @@ pub(crate) enum CleanError {
     Snapshot(#[from] SnapshotError),
     #[error(transparent)]
     Log(#[from] LogError),
+}
+
+#[cfg(test)]
+mod tests {
+    use model::LeaderEpoch;
+
+    use super::*;
+
+    #[test]
+    fn an_old_snapshot_stays_until_the_records_after_it_are_old_too() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = MetadataLogConfig { retention_ms: 100, ..Default::default() };
+        let log = MetadataLog::open(dir.path(), &config, Timestamp(0)).unwrap();
+        let mut snapshots = Snapshots::new(dir.path(), &config, Vec::new(), clock::monotonic());
+        for (epoch, at) in [(1, Timestamp(1)), (2, Timestamp(1_000))] {
+            let id = SnapshotId { end: Offset(0), epoch: LeaderEpoch(epoch) };
+            snapshot::write(dir.path(), id, (at, at), &Default::default(), []).unwrap();
+            snapshots.add(id);
+        }
+        for (now, kept) in [(1_100, 2), (1_101, 1)] {
+            snapshots.clean(&log, Timestamp(now)).unwrap();
+            assert_eq!(snapshots.all().len(), kept, "at {now}");
+        }
+    }
 }

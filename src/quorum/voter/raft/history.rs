@@ -120,7 +120,11 @@ impl History {
         let start = self.state_machine.lock().log().start();
         let stored = self.stored(start.max(Offset(1))).await?;
         let stored = if stored.is_some() { stored } else { self.stored(start.plus(1)).await? };
-        stored.map(|(_, timestamp)| timestamp).ok_or(MessageError::Unavailable)
+        // After a quiet time, the log may have only new records, or none.
+        let path = self.state_machine.lock().snapshots.oldest_path();
+        let in_snapshot = host::task::blocking(move || crate::files::snapshot::last_contained(&path?).ok()).await;
+        let known = [stored.map(|(_, timestamp)| timestamp), in_snapshot.ok().flatten().filter(|it| it.0 > 0)];
+        known.into_iter().flatten().min().ok_or(MessageError::Unavailable)
     }
 
     /// Returns the point of the last committed entry; `None` if there is none, or if it stands for an unconfirmed log.
