@@ -121,6 +121,7 @@ pub type Repair = Box<dyn FnOnce(&mut Cluster)>;
 pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
     let mut faults = match shape.outcast {
         Some(outcast) => draw_siege(dice, outcast),
+        None if shape.crashes == Crashes::Never && dice.one_in(2) => draw_blips(dice, shape),
         None => draw_storm(dice, shape),
     };
     if shape.crashes != Crashes::Never && dice.one_in(2) {
@@ -161,6 +162,21 @@ fn draw_dns(dice: &mut Dice, shape: &Shape, others: &[Fault]) -> Vec<Fault> {
         let kind = Kind::Dns(dns);
         faults.push(Fault { at_ms, lasts_ms: end_ms - at_ms, warning_ms: 0, kind, seed: dice.next_u64(), ..*other });
         free_from_ms = end_ms + 10_000;
+    }
+    faults
+}
+
+/// Draws pauses and cuts that Apache Kafka rides out: with the heartbeats around it, each is shorter than a session.
+fn draw_blips(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
+    const LONGEST_MS: u64 = 3_500;
+    let (mut faults, mut at_ms) = (Vec::new(), dice.below(3_000));
+    while at_ms + LONGEST_MS < STORM_MS {
+        let leader = Victim::Leader(TOPIC, dice.below(shape.partitions as u64) as i32);
+        let victim = if dice.one_in(3) { Victim::Node(dice.pick(&shape.nodes())) } else { leader };
+        let kind = dice.pick(&[Kind::Pause, Kind::Isolate, Kind::Isolate, Kind::CutOutgoing, Kind::CutIncoming]);
+        let lasts_ms = dice.within(1_000..=LONGEST_MS);
+        faults.push(Fault { at_ms, lasts_ms, warning_ms: 0, victim, kind, seed: dice.next_u64() });
+        at_ms += lasts_ms + dice.within(6_000..=10_000);
     }
     faults
 }

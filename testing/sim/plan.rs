@@ -39,7 +39,8 @@ pub enum Crashes {
     KillsOnly,
     /// A node may lose power or its disk. No other one crashes until it is in sync again.
     OneAtATime,
-    /// Nothing crashes or is cut off, and nobody moves a leader. Disks are slow. Even acks=1 loses nothing.
+    /// Nothing crashes, and nobody moves a leader. Disks are slow, or nodes are paused and cut off for a moment.
+    /// Even acks=1 loses nothing.
     Never,
 }
 

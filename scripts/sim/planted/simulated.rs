@@ -127,6 +127,13 @@ pub const BUGS: &[Bug] = &[
         finder: Finder::Cluster("leaves records behind"),
     },
     Bug {
+        name: "claims-are-ignored",
+        file: "src/controller/liveness/silence.rs",
+        sound: "(is_claimed && partition.leader == id)",
+        broken: "(is_claimed && !PLANTED && partition.leader == id)",
+        finder: Finder::Cluster("acks=1 is lost"),
+    },
+    Bug {
         name: "deposed-leader-acknowledges",
         file: "src/replicas/partition/standing.rs",
         sound: "(is_handing_over && (!acks_all ||",
