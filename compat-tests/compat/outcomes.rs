@@ -3,6 +3,7 @@
 //! A [row](table) is settings, a load and perhaps an accident. It runs unchanged on both brokers, and yields
 //! [counts](counts::Count). Ottla's may be no worse than Kafka's in `recorded/outcomes.txt`, within each count's margin.
 
+mod accidents;
 mod backlog;
 mod cleanup;
 mod consumer;
@@ -87,6 +88,7 @@ fn run(harness: &Harness, name: &str, row: &Row, kind: Kind) -> Result<Counts> {
         Load::TransactionalIds => together::transactional_ids(stage),
         Load::Compaction { keys, rounds } => cleanup::compaction(stage, keys, rounds),
         Load::Retention { kib } => cleanup::retention(stage, kib),
+        Load::Stream(accident, _) => accidents::during_writes(stage, accident),
         Load::SlowUploads => uploads::beside_a_producer(stage),
         Load::Java { kib } => real_clients::java(stage, &harness.tools, kib),
         Load::Librdkafka { kib } => real_clients::librdkafka(stage, kib),

@@ -78,7 +78,7 @@ fn first_request(stage: &Stage<'_>) -> Result<FetchRequest> {
 }
 
 /// Returns the numbers of the records in a batch. A marker has none.
-pub fn numbers_in(batch: &[u8]) -> Result<Vec<usize>> {
+fn numbers_in(batch: &[u8]) -> Result<Vec<usize>> {
     let keys = record::read(batch)?.into_iter().flat_map(|batch| batch.records).filter_map(|record| record.key);
     Ok(keys.filter_map(|key| String::from_utf8_lossy(&key).parse().ok()).collect())
 }

@@ -32,6 +32,25 @@ pub enum Load {
     Java { kib: usize },
     /// The same with kcat.
     Librdkafka { kib: usize },
+    /// A producer writes one record after the other, while the cluster has an accident.
+    Stream(Accident, Controllers),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Accident {
+    /// The leader is paused for three seconds.
+    Pause,
+    /// It is cut off from the other nodes for three seconds, but not from the producer.
+    Cut,
+    /// All nodes are killed at once, and all but the last follower start again.
+    Outage,
+}
+
+/// Where the three controllers run.
+#[derive(Clone, Copy, Debug)]
+pub enum Controllers {
+    Combined,
+    Separate,
 }
 
 pub struct Row {

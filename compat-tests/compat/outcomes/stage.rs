@@ -10,7 +10,7 @@ use kafka_protocol::messages::create_topics_request::{
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest};
 
-use super::row::{Load, Row, Settings};
+use super::row::{Controllers, Load, Row, Settings};
 use crate::crash::node_failures::nodes::Nodes;
 use crate::crash::node_failures::state;
 use crate::kit::{Kind, Layout, paths, segments};
@@ -151,6 +151,11 @@ impl<'a> Stage<'a> {
 }
 
 fn nodes_of(row: &Row, kind: Kind, dir: &Path) -> Result<Nodes> {
+    match row.load {
+        Load::Stream(_, Controllers::Combined) => return Nodes::in_network(kind, dir, row.broker.all()),
+        Load::Stream(_, Controllers::Separate) => return Nodes::with_separate_controllers(kind, dir, row.broker.all()),
+        _ => {}
+    }
     let keys = [row.broker.all(), &[PATIENT]].concat();
     if row.replicas > 1 {
         return Nodes::new(kind, dir, &keys);

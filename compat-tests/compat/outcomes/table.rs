@@ -2,6 +2,8 @@
 //! others are the ends of a setting's range.
 
 use super::counts::Count;
+use super::row::Accident::{Cut, Outage, Pause};
+use super::row::Controllers::{Combined, Separate};
 use super::row::Load::{
     Aborts, Backlog, CatchUp, Commits, Compaction, Java, Librdkafka, Producers, Retention, SlowUploads,
     TransactionalIds,
@@ -12,7 +14,7 @@ const SMALL: Load = Backlog { kib: 1 << 10 };
 const LARGE: Load = Backlog { kib: 5 << 10 };
 
 pub fn rows() -> Vec<Row> {
-    [consumers(), producers(), topics(), syncs(), cleanup(), replication(), real_clients()]
+    [consumers(), producers(), topics(), syncs(), cleanup(), replication(), real_clients(), accidents()]
         .into_iter()
         .flatten()
         .collect()
@@ -165,4 +167,31 @@ fn real_clients() -> Vec<Row> {
             .consumer("max.partition.fetch.bytes=65536 fetch.min.bytes=65536")
             .slow(),
     ]
+}
+
+/// Each accident meets each value of each setting.
+fn accidents() -> Vec<Row> {
+    const ONE: &str = "min.insync.replicas=1";
+    const TWO: &str = "min.insync.replicas=2";
+    let cases = [
+        (Pause, "acks=1", 3, TWO, Combined),
+        (Pause, "acks=1", 2, ONE, Separate),
+        (Pause, "acks=-1", 3, ONE, Combined),
+        (Cut, "acks=1", 3, TWO, Separate),
+        (Cut, "acks=1", 2, ONE, Combined),
+        (Cut, "acks=-1", 2, TWO, Combined),
+        (Outage, "acks=-1", 3, ONE, Combined),
+        (Outage, "acks=-1", 3, TWO, Separate),
+        (Outage, "acks=1", 2, ONE, Combined),
+    ];
+    let rows = cases.map(|(accident, acks, replicas, min_isr, controllers)| {
+        let name =
+            format!("one {accident:?} with {acks}, {replicas} replicas, {min_isr} and {controllers:?} controllers");
+        row(&name.to_lowercase(), Load::Stream(accident, controllers))
+            .producer(acks)
+            .replicas(replicas)
+            .topic(min_isr)
+            .slow()
+    });
+    rows.into()
 }

@@ -92,6 +92,39 @@ impl Nodes {
         Self::with_network(kind, dir, keys, (Some(Arc::default()), true))
     }
 
+    /// Does the same as [`Nodes::in_network`], with the controllers on the nodes 4 to 6.
+    ///
+    /// # Errors
+    /// The same as for [`Nodes::new`].
+    pub fn with_separate_controllers(kind: Kind, dir: &Path, keys: &[(&str, &str)]) -> Result<Self> {
+        let network = Arc::new(Network::default());
+        let mut ports = Vec::new();
+        for id in 1..=6 {
+            let inner = port::free()?;
+            ports.push((id, inner, network.proxy_port(id, inner)?));
+        }
+        let voters =
+            Vec::from_iter(ports[3..].iter().map(|(id, _, proxy)| format!("{id}@127.0.0.1:{proxy}"))).join(",");
+        let mut servers = Vec::new();
+        for (id, inner, proxy) in ports {
+            let clients = port::free()?;
+            let (role, listeners) = match id {
+                ..=3 => ("broker", format!("PLAINTEXT://127.0.0.1:{clients},BROKER")),
+                _ => ("controller", "CONTROLLER".to_owned()),
+            };
+            let layout = Layout { node_id: id, quorum: Quorum::Static, ..Layout::default() }
+                .with("process.roles", role)
+                .with("controller.quorum.voters", &voters)
+                .with("listeners", &format!("{listeners}://127.0.0.1:{inner}"))
+                .with("advertised.listeners", &format!("{listeners}://127.0.0.1:{proxy}"))
+                .with("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT")
+                .with("inter.broker.listener.name", "BROKER");
+            let node = Node::at(&dir.join(format!("node-{id}")), with_keys(layout, keys), clients, inner)?;
+            servers.push(Server { id, kind, node, process: None });
+        }
+        Ok(Self { controllers: servers.split_off(3), servers, network: Some(network) })
+    }
+
     /// Creates one broker for each entry of `brokers`, with the ids 1, 2, ..., and one dedicated controller. If
     /// `is_secure`, the nodes connect to each other over SASL_SSL.
     ///
@@ -222,7 +255,7 @@ impl Nodes {
             server.node.format(server.kind)?;
         }
         for server in self.controllers.iter_mut().filter(|server| server.process.is_none()) {
-            server.process = Some(server.node.spawn(server.kind)?);
+            server.process = Some(spawn_server(server, self.network.as_deref())?);
         }
         for server in self.servers.iter_mut().filter(|server| ids.contains(&server.id)) {
             ensure!(server.process.is_none(), "node {} is already running", server.id);
@@ -297,6 +330,14 @@ impl Nodes {
     pub fn kill(&mut self, id: i32) -> Result<()> {
         self.take(id)?.kill();
         Ok(())
+    }
+
+    /// Kills all brokers and controllers at once: none sees another end.
+    pub fn kill_all(&mut self) {
+        let servers = self.controllers.iter_mut().chain(&mut self.servers);
+        let processes = Vec::from_iter(servers.filter_map(|server| server.process.take()));
+        processes.iter().for_each(Process::pause);
+        processes.iter().for_each(Process::kill);
     }
 
     /// Simulates a power cut on a node. `disk` must hold the node's log directory.

@@ -1,0 +1,110 @@
+//! A load of single records, during which the leader is paused or cut off, or all nodes are killed.
+
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+
+use super::counts::{Count, Counts};
+use super::producer::{acks, error_of, record};
+use super::row::Accident;
+use super::stage::{LEADER, Stage, TOPIC};
+use crate::kit::Stopwatch;
+use crate::pause;
+use crate::raw::leader::{Leader, produce};
+use crate::raw::record::{BatchOptions, Codec, encode_batch};
+use crate::raw::{frames, reader};
+
+const BLIP: Duration = Duration::from_secs(3);
+/// The writes go on for this long before and after it.
+const CALM: Duration = Duration::from_secs(2);
+/// Several times a session and `ottla.leader.recovery.wait.ms`.
+const ELECTION_WAIT: Duration = Duration::from_secs(40);
+/// The number of the records that are not counted.
+const PROBE: usize = usize::MAX;
+
+pub fn during_writes(stage: &mut Stage<'_>, accident: Accident) -> Result<Counts> {
+    let replicas = Vec::from_iter(LEADER..=stage.row.replicas);
+    let leader = &mut Leader::create(&stage.nodes.addresses(), TOPIC, &replicas, &[])?;
+    let (acks, is_over) = (acks(stage)?, AtomicBool::new(false));
+    let written = std::thread::scope(|scope| {
+        let writer = scope.spawn(|| write_until(&is_over, leader, acks));
+        let struck = strike(stage, accident);
+        is_over.store(true, SeqCst);
+        struck?;
+        writer.join().map_err(|_| anyhow!("the producer panicked"))?
+    })?;
+    ensure!(!written.is_empty(), "nothing was written");
+    let is_served = accident != Accident::Outage || is_served_without_last_follower(stage, leader)?;
+
+    leader.wait_for_isr(&replicas)?;
+    let batches = leader.call("the records are read", |connection, topic| {
+        // All before this one are committed then.
+        produce(connection, topic, &batch_of(PROBE)?)?;
+        reader::fetch_all(connection, topic, 0, 0, 1 << 20)
+    })?;
+    let keys = Vec::from_iter(batches.into_iter().flat_map(|batch| batch.records).filter_map(|record| record.key));
+    let lost = written.iter().filter(|number| !keys.contains(&number.to_string().into_bytes())).count();
+    Ok(Counts::default().with(Count::Lost, lost as u64).with(Count::ExpiredWaits, u64::from(!is_served)))
+}
+
+fn strike(stage: &mut Stage<'_>, accident: Accident) -> Result<()> {
+    pause::until(Stopwatch::start(), CALM);
+    let since = Stopwatch::start();
+    match accident {
+        Accident::Pause => {
+            stage.nodes.process(LEADER)?.pause();
+            pause::until(since, BLIP);
+            stage.nodes.process(LEADER)?.resume();
+        }
+        Accident::Cut => {
+            let network = stage.nodes.network().context("the nodes have no network to cut")?;
+            (LEADER + 1..=6).for_each(|other| network.cut(LEADER, other));
+            pause::until(since, BLIP);
+            network.heal();
+        }
+        Accident::Outage => stage.nodes.kill_all(),
+    }
+    pause::until(Stopwatch::start(), CALM);
+    Ok(())
+}
+
+/// Starts all nodes. That follower comes last: when the partition has taken a write, or has had its time.
+fn is_served_without_last_follower(stage: &mut Stage<'_>, leader: &mut Leader) -> Result<bool> {
+    let last = stage.row.replicas;
+    stage.nodes.start(&Vec::from_iter(stage.nodes.ids().into_iter().filter(|id| *id != last)))?;
+    let since = Stopwatch::start();
+    let mut is_served = false;
+    while !is_served && since.left_of(ELECTION_WAIT).is_some() {
+        is_served = write(leader, 1, &batch_of(PROBE)?);
+        pause::until(Stopwatch::start(), Duration::from_millis(100));
+    }
+    stage.nodes.start(&[last])?;
+    Ok(is_served)
+}
+
+/// Returns the numbers of the acknowledged records.
+fn write_until(is_over: &AtomicBool, leader: &mut Leader, acks: i16) -> Result<Vec<usize>> {
+    let mut written = Vec::new();
+    for number in (0..PROBE).take_while(|_| !is_over.load(SeqCst)) {
+        if write(leader, acks, &batch_of(number)?) {
+            written.push(number);
+        }
+        pause::short();
+    }
+    Ok(written)
+}
+
+/// Returns true if the batch is acknowledged.
+fn write(leader: &mut Leader, acks: i16, batch: &[u8]) -> bool {
+    let written = leader.attempt(|connection, topic| {
+        let code = error_of(connection.exchange(frames::produce(topic, acks, &[(0, batch)])?)?)?;
+        ensure!(code == 0, "error {code}");
+        Ok(())
+    });
+    written.is_ok()
+}
+
+fn batch_of(number: usize) -> Result<Vec<u8>> {
+    encode_batch(&[record(number, 100)], BatchOptions { codec: Codec::None, producer: None, is_transactional: false })
+}
