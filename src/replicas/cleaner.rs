@@ -1,6 +1,7 @@
 //! Runs log compaction in the background, and limits its I/O (`LogCleaner`, `Throttler`).
 
 mod holds;
+mod removals;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use tracing::warn;
 use crate::manager::ReplicaManager;
 use crate::throttles::Throttler;
 use holds::Holds;
+use removals::Removals;
 
 /// Interval between checks for a changed configuration.
 const CONFIG_CHECK: Duration = Duration::from_millis(500);
@@ -137,8 +139,22 @@ async fn clean_one(
     .await?;
     let Some(mut job) = job else { return Ok(false) };
     let (log, id) = (job.log().clone(), job.partition().clone());
-    let least_compacted = replicas.others.least_compacted(&id).await;
+    let (least_compacted, without_report) = replicas.others.least_compacted(&id).await;
     job.set_compacted_elsewhere(least_compacted.upto);
+    let mut kept_by_kafka = None;
+    if !without_report.is_empty() {
+        let key = (log.topic_id().unwrap_or_default(), id.partition);
+        let mut removals = Removals::new(log.clone(), key, &without_report);
+        // What an error leaves uncompared stays until the next compaction.
+        while !stop.is_set()
+            && let Ok(Some(bytes)) = removals.step(&replicas.others).await
+        {
+            pace(throttler, bytes, stop).await;
+        }
+        let found = removals.finish();
+        kept_by_kafka = found.first_kept;
+        job.set_removed_elsewhere(found.removed);
+    }
     while !stop.is_set() {
         let logs = manager.clone();
         let bytes;
@@ -150,16 +166,20 @@ async fn clean_one(
         // After a panic, mark the log as uncleanable. Otherwise it would be picked again and starve all other logs.
         .inspect_err(|panic| log.set_uncleanable(Trouble::Uncleanable.hold(log.dir().display(), panic)))?;
         let Some(bytes) = bytes else { break };
-        let wait = throttler.lock().charge(bytes, host::clock::monotonic());
-        if wait > 0 {
-            stop.sleep(Duration::from_millis(wait)).await;
-        }
+        pace(throttler, bytes, stop).await;
     }
-    holds.note(id, job.has_kept_for_others().then_some(least_compacted));
+    holds.note(id, job.has_kept_for_others().then_some(least_compacted).or(kept_by_kafka));
     let has_failed = job.has_failed();
     // Drop the job on a blocking thread, since dropping it deletes its unfinished files.
     host::task::blocking(move || drop(job)).await?;
     Ok(!has_failed)
+}
+
+async fn pace(throttler: &Mutex<Throttler>, bytes: u64, stop: &StopSignal) {
+    let wait = throttler.lock().charge(bytes, host::clock::monotonic());
+    if wait > 0 {
+        stop.sleep(Duration::from_millis(wait)).await;
+    }
 }
 
 #[cfg(test)]

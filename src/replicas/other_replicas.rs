@@ -123,32 +123,27 @@ impl OtherReplicas {
         response.responses.pop().and_then(|mut topic| topic.partitions.pop()).ok_or(io::ErrorKind::InvalidData.into())
     }
 
-    /// Returns the other replica that is compacted least far.
-    ///
-    /// Apache Kafka does not tell. While its replica is in sync, it gets every tombstone and marker, and Kafka's rule
-    /// holds: they may go after `delete.retention.ms`.
-    pub async fn least_compacted(&self, id: &TopicPartition) -> CompactedReplica {
+    /// Returns the other replica that is compacted least far, and the brokers that do not tell, such as Apache Kafka.
+    pub async fn least_compacted(&self, id: &TopicPartition) -> (CompactedReplica, Vec<NodeId>) {
         let key = self.metadata.topic_id(&id.topic).map(|topic| (topic, id.partition));
         let Some((key, others)) = key.and_then(|key| Some((key, self.of(key)?))) else {
-            return CompactedReplica { broker: NodeId::NONE, upto: Offset::NONE };
+            return (CompactedReplica { broker: NodeId::NONE, upto: Offset::NONE }, Vec::new());
         };
         let mut least = CompactedReplica { broker: NodeId::NONE, upto: Offset(i64::MAX) };
+        let mut without_report = Vec::new();
         for broker in others {
             let upto = match self.report(broker, key).await {
                 Ok(Some(it)) if !it.is_suspect && it.holes.is_empty() => it.compacted_upto,
-                Ok(None) if self.is_in_sync(broker, key) => continue,
-                _ => return CompactedReplica { broker, upto: Offset::NONE },
+                Ok(None) => {
+                    without_report.push(broker);
+                    continue;
+                }
+                _ => return (CompactedReplica { broker, upto: Offset::NONE }, Vec::new()),
             };
             if upto < least.upto {
                 least = CompactedReplica { broker, upto };
             }
         }
-        least
-    }
-
-    fn is_in_sync(&self, broker: NodeId, (topic, index): TopicIdPartition) -> bool {
-        let published = self.metadata.published();
-        let registered = published.image.topic_by_id(topic).and_then(|topic| topic.partitions.get(&index));
-        registered.is_some_and(|registered| registered.isr.contains(&broker))
+        (least, without_report)
     }
 }

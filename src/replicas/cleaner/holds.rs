@@ -64,7 +64,12 @@ impl Holds {
                 continue;
             }
             // The next compaction may be weeks away, so ask whether the cause is still there.
-            if replicas.others.least_compacted(&partition).await != replica {
+            let (least_compacted, without_report) = replicas.others.least_compacted(&partition).await;
+            if replica.upto != Offset::NONE && without_report.contains(&replica.broker) {
+                if since.elapsed_ms() < usual_delay_of_kafka_ms(replicas, &partition) {
+                    continue;
+                }
+            } else if least_compacted != replica {
                 self.0.lock().remove(&partition);
                 continue;
             }
@@ -75,6 +80,13 @@ impl Holds {
             Trouble::CompactionHeld.recurs(partition, cause, CHECK);
         }
     }
+}
+
+/// Apache Kafka removes a tombstone in its second compaction, and each may wait for a new segment.
+fn usual_delay_of_kafka_ms(replicas: &ReplicaManager, partition: &TopicPartition) -> u64 {
+    let Some(log) = replicas.logs.get(partition) else { return u64::MAX };
+    let config = log.config();
+    config.segment_ms.saturating_mul(2).saturating_add(config.delete_retention_ms).unsigned_abs()
 }
 
 /// Since when each log has waited at the same offset.
@@ -148,7 +160,7 @@ mod tests {
         };
         broker.apply([config.into()]);
         let (holds, replicas) = (Arc::new(Holds::default()), broker.replicas.clone());
-        holds.note(partition.id.clone(), Some(replicas.others.least_compacted(&partition.id).await));
+        holds.note(partition.id.clone(), Some(replicas.others.least_compacted(&partition.id).await.0));
         let _watch = Worker::restarted("holds", move |stop| holds.clone().watch(replicas.clone(), stop));
         sleep(CHECK * 58).await;
         assert_eq!(warning(&partition.id), None);

@@ -139,6 +139,8 @@ pub struct Cleaning {
     pub(super) max_segment_bytes: u64,
     /// See [`Cleaning::set_compacted_elsewhere`].
     compacted_elsewhere: Offset,
+    /// See [`Cleaning::set_removed_elsewhere`].
+    removed_elsewhere: Option<Vec<Range<Offset>>>,
     checks: Checks,
     map: OffsetMap,
     transactions: Transactions,
@@ -278,6 +280,7 @@ impl Log {
             now,
             max_segment_bytes: output::MAX_POSITION,
             compacted_elsewhere: Offset(i64::MAX),
+            removed_elsewhere: None,
             checks: Checks::starting_at(range.first_dirty),
             map: OffsetMap::new(cleaner_config.map_bytes, cleaner_config.load_factor, max_keys, secret),
             transactions: Transactions::default(),
@@ -313,6 +316,11 @@ impl Cleaning {
     /// removed the records that it is for: those may still be served, or copied in a repair.
     pub fn set_compacted_elsewhere(&mut self, offset: Offset) {
         self.compacted_elsewhere = offset;
+    }
+
+    /// Lets only the batches that start in these sorted ranges lose their tombstones or their marker.
+    pub fn set_removed_elsewhere(&mut self, ranges: Vec<Range<Offset>>) {
+        self.removed_elsewhere = Some(ranges);
     }
 
     /// The statistics so far.
@@ -481,6 +489,7 @@ impl Cleaning {
             delete_retention_ms: log.config().delete_retention_ms,
             first_dirty: self.range.first_dirty,
             compacted_elsewhere: self.compacted_elsewhere,
+            removed_elsewhere: self.removed_elsewhere.as_deref(),
             retried: &group.retried,
         };
         let bytes = reading.next(&mut self.buffer, self.cleaner_config.buffer_bytes)?;

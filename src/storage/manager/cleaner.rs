@@ -38,6 +38,11 @@ impl CleaningJob {
         self.cleaning.set_compacted_elsewhere(offset);
     }
 
+    /// See [`Cleaning::set_removed_elsewhere`].
+    pub fn set_removed_elsewhere(&mut self, ranges: Vec<std::ops::Range<Offset>>) {
+        self.cleaning.set_removed_elsewhere(ranges);
+    }
+
     /// Returns true if another replica has kept the compaction from removing tombstones or markers.
     pub fn has_kept_for_others(&self) -> bool {
         self.cleaning.stats().kept_for_others > 0

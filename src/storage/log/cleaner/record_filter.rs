@@ -1,6 +1,7 @@
 //! Decides which batches and records compaction retains (`Cleaner.cleanInto`, `Cleaner.shouldRetainRecord`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use model::batch::{Batch, BatchError, Record};
 use model::{Offset, ProducerEpoch, ProducerId, Timestamp};
@@ -31,6 +32,8 @@ pub(super) struct RecordFilter<'a> {
     pub(super) first_dirty: Offset,
     /// The same for the other replica that is furthest behind.
     pub(super) compacted_elsewhere: Offset,
+    /// Where the replicas that do not tell that have removed their tombstones and markers; `None` if all tell.
+    pub(super) removed_elsewhere: Option<&'a [Range<Offset>]>,
     /// The last offsets of the batches that their producers may send again. A follower learns of them from the headers.
     pub(super) retried: &'a BTreeSet<Offset>,
 }
@@ -66,7 +69,8 @@ impl RecordFilter<'_> {
         // the transaction's records still needs the marker.
         let is_past_horizon = batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
         // It may have become obsolete through any record up to `first_dirty`.
-        let is_obsolete_elsewhere = batch.next_offset().max(self.first_dirty) <= self.compacted_elsewhere;
+        let is_obsolete_elsewhere =
+            batch.next_offset().max(self.first_dirty) <= self.compacted_elsewhere && self.is_removed_elsewhere(batch);
         Ok(BatchRetention {
             drop_records: obsolete && (!batch.is_control() || (is_past_horizon && is_obsolete_elsewhere)),
             keep_empty: self.is_last_of_producer(batch)
@@ -83,6 +87,12 @@ impl RecordFilter<'_> {
         let is_past_horizon = batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
         let needed = if batch.is_control() { batch.next_offset().max(self.first_dirty) } else { batch.next_offset() };
         is_past_horizon && self.compacted_elsewhere < needed
+    }
+
+    fn is_removed_elsewhere(&self, batch: &Batch<'_>) -> bool {
+        let Some(ranges) = self.removed_elsewhere else { return true };
+        let next = ranges.partition_point(|range| range.end <= batch.base_offset());
+        ranges.get(next).is_some_and(|range| range.contains(&batch.base_offset()))
     }
 
     fn is_last_of_producer(&self, batch: &Batch<'_>) -> bool {
@@ -109,7 +119,8 @@ impl RecordFilter<'_> {
         let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
         let is_expired_tombstone = record.value.is_none()
             && offset < self.compacted_elsewhere
-            && batch.delete_horizon().is_some_and(|horizon| self.now >= horizon);
+            && batch.delete_horizon().is_some_and(|horizon| self.now >= horizon)
+            && self.is_removed_elsewhere(batch);
         is_latest && !is_expired_tombstone
     }
 
