@@ -147,7 +147,10 @@ pub enum Effect {
     /// attempt; the coordinator schedules any retry.
     WriteMarkers(MarkerRequest),
     /// Allocate producer ids.
-    AllocateProducerIds,
+    AllocateProducerIds {
+        /// How many are needed now. With fewer, the other requests wait for one more commit.
+        count: usize,
+    },
 }
 
 impl Effect {

@@ -283,7 +283,8 @@ impl Transactions {
     /// Handles the requests that waited for producer ids. If no ids were allocated, clients get
     /// COORDINATOR_LOAD_IN_PROGRESS and retry, as with Kafka's `RPCProducerIdManager`.
     fn on_producer_ids(&mut self, state: &State, ids: Range<i64>, out: &mut Decision) {
-        self.next_allocation = Timestamp::NONE;
+        // Ask for more only below, when it is known how many requests still wait.
+        self.next_allocation = out.now.plus_ms(RETRY_MS);
         let has_ids = !ids.is_empty();
         if has_ids {
             self.producer_ids = ids;
@@ -306,6 +307,10 @@ impl Transactions {
             };
             out.effects.push(waiting.fail(error));
         }
+        self.next_allocation = Timestamp::NONE;
+        if !self.waiting.is_empty() {
+            self.allocate_producer_ids(out);
+        }
     }
 
     /// Parks a request that needs a new producer id.
@@ -317,7 +322,7 @@ impl Transactions {
     fn allocate_producer_ids(&mut self, out: &mut Decision) {
         if out.now >= self.next_allocation {
             self.next_allocation = out.now.plus_ms(RETRY_MS);
-            out.effects.push(Effect::AllocateProducerIds);
+            out.effects.push(Effect::AllocateProducerIds { count: self.waiting.len().max(1) });
         }
     }
 

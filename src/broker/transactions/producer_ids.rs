@@ -72,6 +72,15 @@ impl ProducerIds {
         id.await.flatten().ok_or(ErrorCode::CoordinatorLoadInProgress)
     }
 
+    /// Returns from one to `count` consecutive ids. Waits and fails as [`ProducerIds::next`] does.
+    pub async fn take(self: &Arc<Self>, count: usize) -> Result<Range<i64>, ErrorCode> {
+        let ProducerId(first) = self.next().await?;
+        let current = &mut self.blocks.lock().current;
+        let more = if current.start == first + 1 { count.saturating_sub(1) } else { 0 };
+        let last = current.take(more).last().unwrap_or(first);
+        Ok(first..last + 1)
+    }
+
     /// Allocates the next block in the background if few ids are left. Returns the start time of the allocation in
     /// flight, if there is one.
     fn prefetch(self: &Arc<Self>) -> Option<Instant> {

@@ -18,8 +18,8 @@ const MANY_PARTITIONS: usize = 1000;
 pub enum Command {
     /// Writes the markers of a transaction.
     WriteMarkers(MarkerRequest),
-    /// Allocates a producer id.
-    AllocateProducerId,
+    /// Allocates up to this many producer ids.
+    AllocateProducerIds(usize),
 }
 
 /// The parts of the broker that are needed to run a [`Command`].
@@ -60,7 +60,7 @@ impl CoordinatorShard for TransactionShard {
         match effect {
             Effect::Response { to, body } => ShardEffect::Reply(to.0, body),
             Effect::WriteMarkers(request) => ShardEffect::Command(Command::WriteMarkers(request)),
-            Effect::AllocateProducerIds => ShardEffect::Command(Command::AllocateProducerId),
+            Effect::AllocateProducerIds { count } => ShardEffect::Command(Command::AllocateProducerIds(count)),
         }
     }
 
@@ -71,14 +71,16 @@ impl CoordinatorShard for TransactionShard {
     async fn run_command(command: Command, epoch: LeaderEpoch, services: Arc<Services>) -> Option<Event> {
         match command {
             Command::WriteMarkers(request) => Some(Event::MarkersWritten(services.markers.write(request, epoch).await)),
-            // Return a range of just one id: the broker's block of ids is shared by all its transaction coordinators.
-            Command::AllocateProducerId => Some(Event::ProducerIds(match services.producer_ids.next().await {
-                Ok(id) => id.0..id.0.saturating_add(1),
-                Err(error) => {
-                    tracing::warn!(%error, "failed to allocate a producer id");
-                    0..0
-                }
-            })),
+            // Take no more than are needed: the broker's block of ids is shared by all its transaction coordinators.
+            Command::AllocateProducerIds(count) => {
+                Some(Event::ProducerIds(match services.producer_ids.take(count).await {
+                    Ok(ids) => ids,
+                    Err(error) => {
+                        tracing::warn!(%error, "failed to allocate a producer id");
+                        0..0
+                    }
+                }))
+            }
         }
     }
 

@@ -202,7 +202,7 @@ impl World {
                     self.network.push(Message::FromCoordinator(from, body));
                 }
                 Effect::WriteMarkers(markers) => self.network.push(Message::Markers(markers, self.coordinator_epoch)),
-                Effect::AllocateProducerIds => {
+                Effect::AllocateProducerIds { .. } => {
                     let first = self.next_producer_id;
                     self.next_producer_id += 3;
                     self.event(Event::ProducerIds(first..first + 3));

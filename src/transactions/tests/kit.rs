@@ -38,7 +38,7 @@ impl Coordinator {
             match effect {
                 Effect::Response { body, .. } => responses.push(body),
                 Effect::WriteMarkers(markers) => self.markers.push(markers),
-                Effect::AllocateProducerIds => {
+                Effect::AllocateProducerIds { .. } => {
                     let first = self.next_id;
                     self.next_id += 2;
                     responses.extend(self.event(Event::ProducerIds(first..first + 2)));

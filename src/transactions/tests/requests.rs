@@ -278,3 +278,15 @@ fn an_id_expires_an_hour_after_its_machine_has_slept_for_weeks() {
         assert_eq!(coordinator.shard.latest().get(ID).is_some(), exists, "after {minutes} minutes");
     }
 }
+
+#[test]
+fn the_requests_that_wait_for_producer_ids_get_them_together() {
+    let Coordinator { mut shard, now, .. } = Coordinator::new(Settings::default());
+    for number in 0..5 {
+        let init = InitProducerId { id: number.to_string().as_str().into(), timeout_ms: TIMEOUT_MS, expected: None };
+        let _ = shard.on_event(now, Event::Request { to: Token(number), request: Request::InitProducerId(init) });
+    }
+    let mut effects = shard.on_event(now, Event::ProducerIds(7..8)).effects;
+    effects.extend(shard.on_committed(shard.next_offset()));
+    assert!(matches!(effects[..], [Effect::Response { .. }, Effect::AllocateProducerIds { count: 4 }]), "{effects:?}");
+}
