@@ -23,6 +23,8 @@ pub const LEADER: i32 = 1;
 /// Values of `ConfigResource.Type`.
 const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
+/// Apache Kafka needs its default heap for the uploads, and the proxies know a caller by its IPv4 socket.
+const JAVA_OPTIONS: &str = "-Xmx1g -Djava.net.preferIPv4Stack=true";
 const SYNC_COUNT: &str = "syncs";
 /// A busy machine must not move a leader.
 const PATIENT: (&str, &str) = ("broker.session.timeout.ms", "60000");
@@ -39,6 +41,7 @@ impl<'a> Stage<'a> {
         if matches!(row.load, Load::Producers | Load::Commits | Load::TransactionalIds) {
             stage.slow_down_syncs()?;
         }
+        stage.nodes.set_variable("_JAVA_OPTIONS", Path::new(JAVA_OPTIONS));
         stage.nodes.start(&stage.nodes.ids())?;
         stage.create_topic()?;
         stage.check_in_effect(BROKER_RESOURCE, "1", &row.broker)?;

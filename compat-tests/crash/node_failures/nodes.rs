@@ -286,9 +286,9 @@ impl Nodes {
         servers.for_each(|server| server.node.set_program(program.map(Path::to_owned)));
     }
 
-    /// Sets an environment variable for all brokers, from their next start on.
+    /// Sets an environment variable for all nodes, from their next start on.
     pub fn set_variable(&mut self, name: &'static str, value: &Path) {
-        for server in &mut self.servers {
+        for server in self.servers.iter_mut().chain(&mut self.controllers) {
             server.node.set_variable(name, value.display().to_string());
         }
     }
