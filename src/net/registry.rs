@@ -97,7 +97,8 @@ impl ResponseMemory {
 impl Registry {
     pub(crate) fn new(limits: SharedLimits) -> Arc<Self> {
         let all = limits.load().request_memory();
-        let (small, ordinary) = (all / 4, all / 8);
+        let small = all / 4;
+        let ordinary = all / 8;
         let large = all - small - ordinary;
         Arc::new(Self {
             connection_rates: ConnectionRates::new(&limits.load()),

@@ -62,7 +62,8 @@ impl Cleaner {
     /// Starts the cleaner tasks, if `log.cleaner.enable` is set.
     pub fn start(tasks: &Essential, replicas: Arc<ReplicaManager>, memory: Memory) -> Self {
         let holds = Arc::new(Holds::default());
-        let (watched, manager) = (holds.clone(), replicas.clone());
+        let watched = holds.clone();
+        let manager = replicas.clone();
         let mut workers =
             vec![Worker::restarted("held compactions", move |stop| watched.clone().watch(manager.clone(), stop))];
         if replicas.metadata.config().logs.cleaner_enable {
@@ -87,7 +88,9 @@ async fn supervise(replicas: Arc<ReplicaManager>, memory: Memory, holds: Arc<Hol
         let settings = Settings::of(&metadata.config(), memory);
         let throttler = Arc::new(Mutex::new(Throttler::new(settings.bytes_per_second, host::clock::monotonic())));
         let start = |_| {
-            let (replicas, throttler, holds) = (replicas.clone(), throttler.clone(), holds.clone());
+            let replicas = replicas.clone();
+            let throttler = throttler.clone();
+            let holds = holds.clone();
             Worker::restarted("log cleaner", move |stop| {
                 work(replicas.clone(), settings, throttler.clone(), holds.clone(), stop)
             })

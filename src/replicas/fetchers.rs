@@ -269,7 +269,8 @@ impl LeaderFetcher {
     /// a follower in `epoch`.
     fn truncate(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, cut: Cut) {
         let now = host::clock::now();
-        let (high_watermark, end_before) = (partition.log().high_watermark(), partition.log().end_offset());
+        let high_watermark = partition.log().high_watermark();
+        let end_before = partition.log().end_offset();
         let (target, result) = match cut {
             Cut::At(offset) => (offset, partition.truncate_to(epoch, offset, now)),
             Cut::Fully(producers) => (producers.end_offset(), partition.reset(epoch, Beginning::after(producers), now)),

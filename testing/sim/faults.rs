@@ -169,7 +169,8 @@ fn draw_dns(dice: &mut Dice, shape: &Shape, others: &[Fault]) -> Vec<Fault> {
 /// Draws pauses and cuts that Apache Kafka rides out: with the heartbeats around it, each is shorter than a session.
 fn draw_blips(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
     const LONGEST_MS: u64 = 3_500;
-    let (mut faults, mut at_ms) = (Vec::new(), dice.below(3_000));
+    let mut faults = Vec::new();
+    let mut at_ms = dice.below(3_000);
     while at_ms + LONGEST_MS < STORM_MS {
         let leader = Victim::Leader(TOPIC, dice.below(shape.partitions as u64) as i32);
         let victim = if dice.one_in(3) { Victim::Node(dice.pick(&shape.nodes())) } else { leader };
@@ -237,7 +238,8 @@ fn draw_kinds(dice: &mut Dice, shape: &Shape) -> Vec<Kind> {
 fn draw_storm(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
     use Kind as K;
     let kinds = draw_kinds(dice, shape);
-    let (mut faults, mut at_ms) = (Vec::new(), dice.below(3_000));
+    let mut faults = Vec::new();
+    let mut at_ms = dice.below(3_000);
     let longest_gap_ms = dice.pick(&[4_000, 8_000, 14_000]);
     while at_ms < STORM_MS {
         let longest_ms = dice.pick(&[300, 3_000, 6_000, 15_000]);

@@ -26,7 +26,8 @@ const PROBE: usize = usize::MAX;
 pub fn during_writes(stage: &mut Stage<'_>, accident: Accident) -> Result<Counts> {
     let replicas = Vec::from_iter(LEADER..=stage.row.replicas);
     let leader = &mut Leader::create(&stage.nodes.addresses(), TOPIC, &replicas, &[])?;
-    let (acks, is_over) = (acks(stage)?, AtomicBool::new(false));
+    let acks = acks(stage)?;
+    let is_over = AtomicBool::new(false);
     let written = std::thread::scope(|scope| {
         let writer = scope.spawn(|| write_until(&is_over, leader, acks));
         let struck = strike(stage, accident);

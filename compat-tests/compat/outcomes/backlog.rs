@@ -47,7 +47,10 @@ pub fn catch_up(stage: &mut Stage<'_>, kib: usize) -> Result<Counts> {
     let producer = write(stage, kib)?;
     let all = stage.kib_kept(LEADER)?;
     stage.nodes.spawn(follower)?;
-    let (since, mut grown, mut copied, mut expired_waits) = (Stopwatch::start(), Stopwatch::start(), 0, 0);
+    let since = Stopwatch::start();
+    let mut grown = Stopwatch::start();
+    let mut copied = 0;
+    let mut expired_waits = 0;
     // At the end of the backlog, every follower waits.
     while copied < all / 2 {
         ensure!(since.left_of(TIMEOUT).is_some(), "the follower has {copied} of {all} KiB");

@@ -24,7 +24,9 @@ pub fn read(stage: &Stage<'_>, written: &[usize]) -> Result<Counts> {
     let mut connection = stage.connect()?;
     let ends = admin::end_offsets(&mut connection, TOPIC, stage.row.partitions)?;
     let mut request = first_request(stage)?;
-    let (mut missing, mut requests, mut expired_waits) = (BTreeSet::from_iter(written.iter().copied()), 0, 0);
+    let mut missing = BTreeSet::from_iter(written.iter().copied());
+    let mut requests = 0;
+    let mut expired_waits = 0;
     let mut bytes_left = stage.kib_kept(LEADER)? << 10;
     let since = Stopwatch::start();
     while request.topics[0].partitions.iter().any(|it| Some(it.fetch_offset) < ends[it.partition as usize]) {

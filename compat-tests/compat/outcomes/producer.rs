@@ -20,7 +20,8 @@ pub fn text(number: usize, bytes: usize) -> Vec<u8> {
         "null,",
         "\"/api/items/",
     ];
-    let (mut dice, mut text) = (Dice::new(number as u64), Vec::with_capacity(bytes + 16));
+    let mut dice = Dice::new(number as u64);
+    let mut text = Vec::with_capacity(bytes + 16);
     while text.len() < bytes {
         text.extend_from_slice(WORDS[dice.index(WORDS.len())].as_bytes());
         text.push(b'0' + dice.below(10) as u8);
@@ -57,7 +58,8 @@ pub struct Producer {
 
 impl Producer {
     pub fn new(stage: &Stage<'_>) -> Result<Self> {
-        let (settings, record_bytes) = (&stage.row.producer, stage.row.record_bytes);
+        let settings = &stage.row.producer;
+        let record_bytes = stage.row.record_bytes;
         let mut connection = stage.connect()?;
         let codec = settings.text("compression.type").unwrap_or("none");
         let codec = Codec::ALL.into_iter().find(|it| format!("{it:?}").eq_ignore_ascii_case(codec));

@@ -16,7 +16,8 @@ use crate::raw::admin;
 const WAIT_MS: u64 = 25_000;
 
 pub fn java(stage: &Stage<'_>, tools: &Tools, kib: usize) -> Result<Counts> {
-    let (row, address) = (stage.row, stage.address()?);
+    let row = stage.row;
+    let address = stage.address()?;
     let records = (kib << 10) / row.record_bytes;
     let run = |tool: &str, options: String| {
         let line = format!("--bootstrap-server {address} --topic {TOPIC} {options}");
@@ -44,7 +45,8 @@ pub fn java(stage: &Stage<'_>, tools: &Tools, kib: usize) -> Result<Counts> {
 }
 
 pub fn librdkafka(stage: &Stage<'_>, kib: usize) -> Result<Counts> {
-    let (row, address) = (stage.row, stage.address()?);
+    let row = stage.row;
+    let address = stage.address()?;
     let records = (kib << 10) / row.record_bytes;
     let run = |line: String, input: &[u8]| kcat(&address, &Vec::from_iter(line.split_whitespace()), input)?.ok();
     let lines = Vec::from_iter((0..records).map(|number| text(number, row.record_bytes))).join(&b'\n');

@@ -100,7 +100,8 @@ impl<'a> Stage<'a> {
 
     fn slow_down_syncs(&mut self) -> Result<()> {
         let source = paths::checkout()?.join("compat-tests/compat/outcomes/slow_syncs.c");
-        let (library, count) = (self.dir.join("slow_syncs.so"), self.dir.join(SYNC_COUNT));
+        let library = self.dir.join("slow_syncs.so");
+        let count = self.dir.join(SYNC_COUNT);
         let mut compiler = Command::new("cc");
         compiler.args(["-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o"]).arg(&library).arg(source);
         checks::shell::output(compiler)?;

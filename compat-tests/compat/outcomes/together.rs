@@ -52,7 +52,8 @@ fn in_rounds(
 ) -> Result<Counts> {
     eventually("a first request succeeds", || check(stage.connect()?.exchange(request(CLIENTS * ROUNDS)?)?))?;
     let mut connections = (0..CLIENTS).map(|_| stage.connect()).collect::<Result<Vec<_>>>()?;
-    let (first, mut refused) = (stage.syncs()?, 0);
+    let first = stage.syncs()?;
+    let mut refused = 0;
     for round in 0..ROUNDS {
         let before = stage.syncs()?;
         for (client, connection) in connections.iter_mut().enumerate() {

@@ -20,8 +20,10 @@ const PAUSE: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_secs(4);
 
 pub fn beside_a_producer(stage: &Stage<'_>) -> Result<Counts> {
-    let (large, small) = (&request(stage.row.record_bytes)?, request(100_000)?);
-    let (mut refused, mut expired_waits) = (0, 0);
+    let large = &request(stage.row.record_bytes)?;
+    let small = request(100_000)?;
+    let mut refused = 0;
+    let mut expired_waits = 0;
     let mut connections = (0..UPLOADERS).map(|_| stage.connect()).collect::<Result<Vec<_>>>()?;
     // A connection that has sent a large request may get the memory for its next one at once.
     for connection in &mut connections {

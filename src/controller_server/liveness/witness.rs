@@ -68,7 +68,8 @@ impl Witness {
     /// Counts time in which this controller has listened, and forgets the brokers that are silent for `limit_ms`.
     pub(crate) fn on_listened(&self, ms: i64, limit_ms: i64, is_active: &dyn Fn(NodeId) -> bool) {
         let mut brokers = self.brokers.lock();
-        let (mut active, mut missed) = (0, 0);
+        let mut active = 0;
+        let mut missed = 0;
         brokers.retain(|id, heard| {
             heard.silent_ms += ms;
             heard.reported_for_ms =

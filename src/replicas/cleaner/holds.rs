@@ -135,7 +135,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_log_that_waits_at_one_offset_for_an_hour_is_reported() {
-        let (stuck, moving) = (TopicPartition::new("stuck", 0), TopicPartition::new("moving", 0));
+        let stuck = TopicPartition::new("stuck", 0);
+        let moving = TopicPartition::new("moving", 0);
         let mut delays = Delays::default();
         for minute in 0..=60 {
             assert_eq!(warning(&stuck), None);
@@ -159,7 +160,8 @@ mod tests {
             ..Default::default()
         };
         broker.apply([config.into()]);
-        let (holds, replicas) = (Arc::new(Holds::default()), broker.replicas.clone());
+        let holds = Arc::new(Holds::default());
+        let replicas = broker.replicas.clone();
         holds.note(partition.id.clone(), Some(replicas.others.least_compacted(&partition.id).await.0));
         let _watch = Worker::restarted("holds", move |stop| holds.clone().watch(replicas.clone(), stop));
         sleep(CHECK * 58).await;
@@ -167,7 +169,8 @@ mod tests {
         sleep(CHECK * 4).await;
         assert!(warning(&partition.id).unwrap().contains("broker 2"));
 
-        let (topic_id, replicas) = (partition.topic_id, Some(vec![NodeId(1)]));
+        let topic_id = partition.topic_id;
+        let replicas = Some(vec![NodeId(1)]);
         broker.apply([PartitionChangeRecord {
             topic_id,
             partition_id: PartitionIndex(0),

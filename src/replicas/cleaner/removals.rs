@@ -62,7 +62,8 @@ impl Removals {
         if self.unread.is_empty() || self.found.removed.len() >= MAX_RANGES {
             return Ok(None);
         }
-        let (log, unread) = (self.log.clone(), self.unread.clone());
+        let log = self.log.clone();
+        let unread = self.unread.clone();
         let own = host::task::blocking(move || {
             let bytes = log.read_checked(unread, READ_BYTES).map_err(io::Error::other)?.read_all()?;
             Stretch::of(&bytes, Some(host::clock::now()))
@@ -118,7 +119,8 @@ impl Stretch {
 
     /// With `expired_at`, lists only the batches whose delete horizon has passed then. Fails if there is no batch.
     fn of(bytes: &[u8], expired_at: Option<Timestamp>) -> io::Result<Self> {
-        let (mut end, mut batches) = (None, BTreeSet::new());
+        let mut end = None;
+        let mut batches = BTreeSet::new();
         // A response may end within a batch.
         for batch in Batches::new(bytes).map_while(Result::ok) {
             let counts = expired_at.is_none_or(|now| batch.delete_horizon().is_some_and(|horizon| horizon <= now));
@@ -148,7 +150,8 @@ mod tests {
     use super::*;
 
     fn batch(offset: i64, value: Option<&[u8]>, is_control: bool, horizon: Option<i64>) -> Vec<u8> {
-        let (base_offset, delete_horizon) = (Offset(offset), horizon.map(Timestamp));
+        let base_offset = Offset(offset);
+        let delete_horizon = horizon.map(Timestamp);
         let mut builder =
             BatchBuilder::new(BatchSettings { base_offset, is_control, delete_horizon, ..Default::default() });
         builder.append(Some(&[0; 4]), value, &[], Timestamp(1));

@@ -35,7 +35,8 @@ impl LostFollowers {
             return Vec::new();
         }
         let me = replicas.metadata.id();
-        let (mut to_hand_over, mut evictions) = (Vec::new(), 0);
+        let mut to_hand_over = Vec::new();
+        let mut evictions = 0;
         for partition in replicas.partitions.all() {
             let followers = partition.in_sync_followers();
             if followers.is_empty() || partition.standing() != Standing::Serving {

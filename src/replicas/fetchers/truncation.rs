@@ -55,7 +55,8 @@ pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Of
     if lost.is_empty() {
         return;
     }
-    let (first, last) = (lost.start, lost.end.plus(-1));
+    let first = lost.start;
+    let last = lost.end.plus(-1);
     tracing::warn!(partition = %partition.id, %first, %last, "dropped records with acks=1 or acks=0 that the next leader lacks");
     let cause = format!("{} offsets, from {first} to {last}", lost.end.0 - first.0);
     Trouble::LostAcks.recurs(&partition.id, cause, HALF_OF_WARNING);

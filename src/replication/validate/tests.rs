@@ -299,7 +299,8 @@ fn a_validation_is_quick_unless_it_compresses_or_decompresses_much() {
         (Compression::Zstd, 2_000_000, TargetCompression::Producer, false),
     ] {
         let batch = built(BatchSettings { compression: source, ..BatchSettings::default() }, Some(&vec![0; bytes]));
-        let (batch, rules) = (Bytes::from(batch), Rules { compression, ..Rules::default() });
+        let batch = Bytes::from(batch);
+        let rules = Rules { compression, ..Rules::default() };
         let expected = is_quick.then(|| Ok(validate(&batch, &rules, NOW).unwrap()));
         assert!(validate_if_quick(&batch, &rules, NOW) == expected, "{bytes} bytes, {source:?} to {compression:?}");
     }

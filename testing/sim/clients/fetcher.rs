@@ -154,7 +154,8 @@ impl Fetcher {
 
     async fn fetch(&mut self, topic: TopicId, wanted: &BTreeMap<i32, Wanted>) -> Vec<Failure> {
         let request = self.request(topic, wanted);
-        let (sent_ms, was_calm) = (self.client.all.journal.now_ms(), self.client.phase() == Phase::Ending);
+        let sent_ms = self.client.all.journal.now_ms();
+        let was_calm = self.client.phase() == Phase::Ending;
         let Some(response) = self.client.ask(self.node, self.style.version, &request).await else {
             self.session.failed();
             return wanted.keys().map(|partition| (*partition, None)).collect();

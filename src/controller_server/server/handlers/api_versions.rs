@@ -44,7 +44,8 @@ impl Handle<ApiVersionsRequest> for ControllerNode {
 
 impl ControllerNode {
     fn pong(&self, ping: Ping) -> Pong {
-        let (status, applied) = (self.status.borrow().clone(), self.images.borrow().clone());
+        let status = self.status.borrow().clone();
+        let applied = self.images.borrow().clone();
         let mut pong = Pong {
             leader_id: status.leader.unwrap_or(NodeId::NONE),
             leader_epoch: status.epoch,

@@ -18,7 +18,8 @@ fn a_pass_reads_no_more_of_a_longer_backlog() {
         let dir = tempfile::tempdir().unwrap();
         let log = fresh(&dir);
         put_keys(&log, keys);
-        let (mut cleaning, mut total) = (begin(&log, SMALL_MAP, NOW).unwrap(), 0);
+        let mut cleaning = begin(&log, SMALL_MAP, NOW).unwrap();
+        let mut total = 0;
         while let CleanStep::More(bytes) = cleaning.step().unwrap() {
             total += bytes;
         }
