@@ -283,7 +283,7 @@ fn an_id_expires_an_hour_after_its_machine_has_slept_for_weeks() {
 fn the_requests_that_wait_for_producer_ids_get_them_together() {
     let Coordinator { mut shard, now, .. } = Coordinator::new(Settings::default());
     for number in 0..5 {
-        let init = InitProducerId { id: number.to_string().as_str().into(), timeout_ms: TIMEOUT_MS, expected: None };
+        let init = InitProducerId { id: number.to_string().as_str().into(), timeout_ms: 60_000, expected: None };
         let _ = shard.on_event(now, Event::Request { to: Token(number), request: Request::InitProducerId(init) });
     }
     let mut effects = shard.on_event(now, Event::ProducerIds(7..8)).effects;
