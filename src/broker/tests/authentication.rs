@@ -50,7 +50,13 @@ async fn connect(address: SocketAddr, login: Option<(Mechanism, &str, &str)>) ->
 
 async fn brokers(connection: &mut Connection) -> io::Result<usize> {
     let deadline = host::clock::monotonic().plus_ms(30_000);
-    Ok(connection.call(&MetadataRequest::default(), deadline).await?.brokers.len())
+    loop {
+        // A new broker may serve before its own metadata shows it as unfenced.
+        let count = connection.call(&MetadataRequest::default(), deadline).await?.brokers.len();
+        if count > 0 || host::clock::monotonic() >= deadline {
+            return Ok(count);
+        }
+    }
 }
 
 /// Sends a request frame, and returns the response frame without its length prefix.
