@@ -9,13 +9,11 @@
 //! the indexes and never wait for a write. They see the log through `view.rs`; its start moves only in `change.rs`.
 
 mod append;
-mod candidates;
 mod change;
 mod cleaner;
 mod config;
 mod copy;
 mod damage;
-mod derived;
 mod divergence;
 mod durability;
 mod epoch_file;
@@ -23,7 +21,6 @@ mod error;
 mod files;
 mod flush;
 mod gaps;
-mod head_at_load;
 mod head_file;
 mod index;
 pub mod inspect;
@@ -36,12 +33,11 @@ mod open_files;
 mod output;
 mod own_file;
 mod positions;
+mod producer_replay;
 mod producers;
 mod read;
 mod read_on;
 mod readers;
-mod rebuild;
-mod recovery;
 pub mod remote_index;
 mod retention;
 mod roll;
@@ -144,7 +140,7 @@ struct Failure {
 }
 
 /// State that only appends, rolls, truncations and deletions use.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Writer {
     snapshots: Snapshots,
     savepoints: Savepoints,

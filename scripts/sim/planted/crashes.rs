@@ -26,14 +26,14 @@ pub const BUGS: &[Bug] = &[
     },
     Bug {
         name: "producers-in-the-tier-are-forgotten",
-        file: "src/storage/log/recovery.rs",
+        file: "src/storage/log/open/rebuild.rs",
         sound: "in_tier.or(deleted)",
         broken: "if PLANTED && in_tier.is_some() { None } else { in_tier.or(deleted) }",
         finder: Finder::Test { package: "storage", filter: "log::tests::crashes::missing_files" },
     },
     Bug {
         name: "producers-of-deleted-batches-are-forgotten",
-        file: "src/storage/log/recovery.rs",
+        file: "src/storage/log/open/rebuild.rs",
         sound: "(had_first && self.options",
         broken: "(!PLANTED && had_first && self.options",
         finder: Finder::Test { package: "storage", filter: "log::tests::crashes::missing_files" },

@@ -65,16 +65,16 @@ pub const BUGS: &[Bug] = &[
     },
     Bug {
         name: "recovery-forgets-aborts",
-        file: "src/storage/log/derived.rs",
-        sound: "Some(ended) if ended.aborted =>",
-        broken: "Some(ended) if ended.aborted && !PLANTED =>",
+        file: "src/storage/log/open/derived.rs",
+        sound: "|ended| ended.aborted",
+        broken: "|ended| ended.aborted && !PLANTED",
         finder: Finder::Cluster("read_committed gets an open or aborted record"),
     },
     Bug {
         name: "recovery-forgets-producers",
-        file: "src/storage/log/derived.rs",
-        sound: "update_producers(producers, &mut self.aborted, batch)?;",
-        broken: "if !PLANTED || batch.is_transactional() { update_producers(producers, &mut self.aborted, batch)?; }",
+        file: "src/storage/log/open/derived.rs",
+        sound: "= &mut self.state.producers {",
+        broken: "= &mut self.state.producers && (!PLANTED || batch.is_transactional()) {",
         finder: Finder::Cluster("is duplicated"),
     },
     Bug {

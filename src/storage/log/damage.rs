@@ -21,14 +21,14 @@
 pub(super) mod aborted;
 mod ahead;
 mod aside;
-mod at_load;
+pub(super) mod at_load;
 mod check;
 mod filling;
 pub(super) mod gap_file;
 mod mending;
 mod on_read;
 mod replay;
-mod rewrite;
+pub(super) mod rewrite;
 mod salvage;
 mod survey;
 pub(super) mod surviving;

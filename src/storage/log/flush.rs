@@ -18,7 +18,7 @@ use super::{CleanError, Log, StorageError, Writer, files};
 use crate::checkpoints;
 
 /// Unsynced changes outside of the segments.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Unsynced {
     /// The partition's directory is new or renamed: `partition.metadata` is unsynced, and so is the partition's entry
     /// in the log directory.

@@ -1,5 +1,18 @@
-//! Opens or creates a log, ready for appends (`UnifiedLog.create`).
+//! Opens or creates a log, ready for appends (`UnifiedLog.create`, `LogLoader`).
+//!
+//! Once an interrupted swap or reset is finished, `survey` reads the files, `plan` decides, and `apply` changes them.
 
+mod apply;
+mod derived;
+mod indexes;
+pub(super) mod plan;
+mod rebuild;
+mod start;
+mod survey;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,24 +21,30 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use host::sync::Mutex;
 use model::{Offset, Timestamp, TopicId, TopicPartition};
+use replication::epochs::EpochCache;
+use replication::head::Head;
+use replication::producers::Producers;
 
+use self::start::{BeforeSegments, FoundStart};
 use super::change::reset;
 use super::cleaner::CompactionState;
+use super::damage::{Damage, at_load::Damaged};
 use super::durability::Durability;
 use super::epoch_file::LeaderEpochs;
-use super::files::PartitionDir;
+use super::files::{DeletedFiles, PartitionDir};
 use super::flush::Unsynced;
-use super::head_at_load::BeforeSegments;
 use super::head_file::{self, HeadFile};
 use super::producers::ProducerState;
-use super::recovery::{LoadedLog, LogLoader};
+use super::savepoints::Savepoints;
+use super::segment::Segment;
+use super::snapshots::Snapshots;
 use super::view::{Shape, View};
-use super::{Log, LogConfig, LogEnd, OpenError, StorageError, Writer, files, head_at_load};
+use super::{Log, LogConfig, LogEnd, OpenError, StorageError, Writer, files, temporary};
 use crate::checkpoints::{DirCheckpoints, Limit};
 use crate::disk::Disk;
 
 /// Parameters for opening a log.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct OpenOptions {
     /// The partition's directory, created if missing.
     pub dir: PathBuf,
@@ -56,37 +75,93 @@ pub struct OpenOptions {
 impl OpenOptions {
     /// Options for a log without checkpoints: a new one, or one to be recovered completely.
     pub fn new(dir: impl Into<PathBuf>, config: LogConfig) -> Self {
-        let zero = Offset(0);
-        Self {
-            dir: dir.into(),
-            topic_id: None,
-            config,
-            clean: false,
-            is_in_sync_elsewhere: false,
-            recovery_point: zero,
-            log_start: zero,
-            high_watermark: zero,
-            cleaner_checkpoint: None,
-            checkpoints: None,
-            disk: Arc::default(),
-        }
+        Self { dir: dir.into(), config, ..Self::default() }
     }
 
-    /// Returns true for a compacted log that has no recovery point on disk, for example because it was moved here by
-    /// hand or restored from a backup. Recovery must not treat an offset gap in such a log as lost records, because
-    /// compaction may have left the gap.
-    pub(super) fn is_compacted_without_checkpoint(&self) -> bool {
+    /// Such a log was moved here by hand, or restored from a backup. Compaction may have left any of its gaps.
+    fn is_compacted_without_checkpoint(&self) -> bool {
         let Some((checkpoints, partition)) = &self.checkpoints else { return false };
         self.config.compact && !checkpoints.has_recovery_point(partition)
+    }
+
+    fn synced_upto(&self) -> Offset {
+        if self.is_compacted_without_checkpoint() {
+            return Offset(i64::MAX);
+        }
+        self.recovery_point.max(self.cleaner_checkpoint.unwrap_or(Offset(0)))
+    }
+}
+
+/// A log that is being opened.
+struct Opening<'a> {
+    options: &'a OpenOptions,
+    dir: &'a Arc<PartitionDir>,
+    now: Timestamp,
+    log: LoadedLog,
+}
+
+/// What is in memory of a log that is being opened.
+#[derive(Default)]
+struct LoadedLog {
+    stored_head: Option<Head>,
+    start: FoundStart,
+    end: Offset,
+    segments: Vec<Arc<Segment>>,
+    listed_with_aborted: BTreeSet<Offset>,
+    /// What the survey has read of the segments, by base offset.
+    derived: BTreeMap<Offset, derived::Derived>,
+    damaged: BTreeMap<Offset, Box<Damaged>>,
+    damage: Damage,
+    deleted_files: DeletedFiles,
+    epochs: EpochCache,
+    /// True if `leader-epoch-checkpoint` is outdated.
+    epochs_changed: bool,
+    snapshots: Snapshots,
+    savepoints: Savepoints,
+    /// The producer state at the end of the most recently recovered segment.
+    producers: Option<Producers>,
+    /// The producer state at the end of the most recent flushed segment whose `.txnindex` was rebuilt.
+    replayed: Option<Producers>,
+}
+
+impl Opening<'_> {
+    /// Returns the log and its start offset.
+    fn load(mut self, stored_head: Option<Head>) -> Result<(LoadedLog, Offset), OpenError> {
+        self.log.stored_head = stored_head;
+        let entries = temporary::tidy(&self.options.dir)?;
+        let findings = self.survey(&entries)?;
+        let plan = findings.plan();
+        let stored_epochs = self.log.epochs.clone();
+        self.log.damage = Damage::new(plan.gaps, &entries);
+        self.log.end = plan.end;
+        plan.steps.iter().try_for_each(|step| self.apply(step))?;
+
+        self.log.epochs.truncate_from_end(plan.end);
+        let start = self.log.start.settle(self.options, self.log.segments[0].base, &self.log.epochs);
+        self.restore_first_epochs(start)?;
+        self.log.epochs.truncate_from_start(start);
+        self.log.epochs_changed = self.log.epochs != stored_epochs;
+        if findings.lacks_epochs && std::mem::take(&mut self.log.epochs_changed) {
+            files::write_epochs(self.dir, &self.log.epochs.to_checkpoint(), &self.options.config)?;
+        }
+        if plan.steps.iter().any(|step| matches!(step, plan::Step::LowerRecoveryPoint(_))) {
+            self.restore_recovery_point()?;
+        }
+        self.complete_producers()?;
+        Ok((self.log, start))
+    }
+
+    fn index_of(&self, base: Offset) -> usize {
+        self.log.segments.partition_point(|segment| segment.base < base)
+    }
+
+    fn segment(&self, base: Offset) -> Arc<Segment> {
+        self.log.segments[self.index_of(base)].clone()
     }
 }
 
 impl Log {
     /// Opens or creates the log. Runs recovery if the last shutdown was unclean.
-    ///
-    /// Recovery checks every batch from the recovery point on, truncates the log after the last valid one, and rebuilds
-    /// indexes, producer state and leader epochs. All batches before the first invalid or missing one are kept
-    /// (`LogLoader`).
     ///
     /// # Errors
     /// [`OpenError::Metadata`] if the directory belongs to another topic, [`OpenError::Format`] for records of Kafka
@@ -100,9 +175,10 @@ impl Log {
         {
             reset::finish(&mut options, &partition_dir, head, &beginning, now)?;
         }
-        let load = || LogLoader::new(&options, &partition_dir, head.clone(), now).load();
+        let load =
+            || Opening { options: &options, dir: &partition_dir, now, log: LoadedLog::default() }.load(head.clone());
         let loaded = match load() {
-            // The loader looks for bad sectors above the checkpoints only once it has met one.
+            // The survey looks for bad sectors above the checkpoints only once it has met one.
             Err(OpenError::Corrupt(_)) if partition_dir.had_read_error.load(Ordering::SeqCst) => load()?,
             loaded => loaded?,
         };
@@ -114,9 +190,7 @@ impl Log {
             log.follow(checkpointed_start.min(log.high_watermark()), log.high_watermark())?;
         }
         if may_have_gaps {
-            // Compaction may have left offset gaps. Flush now, so that the first checkpointed recovery point lies
-            // beyond the gaps. Otherwise the next recovery would mistake a gap above the recovery point for lost
-            // records.
+            // The first stored recovery point must lie beyond the gaps, or the next start takes them for lost records.
             log.flush_sealed()?;
         }
         // A process that was killed may have left the sync of its last append undone. From here on those records count
@@ -143,7 +217,10 @@ impl Log {
             files::share_topic_id(&options.dir, id, sibling)?;
         }
         let partition_dir = Arc::new(PartitionDir::new(options.dir.clone(), options.disk.clone()));
-        let loaded = LoadedLog::new(&options, &partition_dir, now)?;
+        let start = options.log_start;
+        let preallocate = options.config.preallocate.then_some(options.config.segment_bytes);
+        let segments = vec![Arc::new(Segment::create_first(&partition_dir, start, now, preallocate)?)];
+        let loaded = (LoadedLog { end: start, segments, ..LoadedLog::default() }, start);
         let topic_id = options.topic_id;
         Ok(Self::assemble(options, partition_dir, topic_id, loaded, now)?)
     }
@@ -162,14 +239,17 @@ impl Log {
         options: OpenOptions,
         partition_dir: Arc<PartitionDir>,
         topic_id: Option<TopicId>,
-        loaded: LoadedLog,
+        (loaded, start): (LoadedLog, Offset),
         now: Timestamp,
     ) -> io::Result<Self> {
         let (base, size) = loaded.segments.last().map_or((loaded.end, 0), |active| (active.base, active.size()));
         let end = LogEnd { end: loaded.end, base, size };
-        let (head, durable_head) = head_at_load::heads(&options, loaded.stored_head, loaded.start..loaded.end);
+        let (head, durable_head) = start::heads(&options, loaded.stored_head, start..loaded.end);
         let is_sealed_dirty = loaded.segments.iter().rev().skip(1).any(|segment| segment.is_dirty());
-        let producers = ProducerState::new(loaded.producers, options.disk.producers.clone());
+        loaded.segments.iter().for_each(|segment| segment.close_file());
+        let recovery_point = if options.clean { loaded.end } else { options.recovery_point.min(loaded.end) };
+        let producers = loaded.producers.unwrap_or_else(|| Producers::starting_at(start));
+        let producers = ProducerState::new(producers, options.disk.producers.clone());
         let log = Self {
             partition_dir,
             disk: options.disk,
@@ -182,17 +262,14 @@ impl Log {
                 snapshots: loaded.snapshots,
                 savepoints: loaded.savepoints,
                 listed_with_aborted: loaded.listed_with_aborted,
-                bytes_since_index: 0,
                 roll_jitter_ms: options.config.random_jitter_ms(),
                 deleted_files: loaded.deleted_files,
                 last_flush: now,
-                // Mark the leader epoch file and the partition's directory entry as unsynced, unless a clean shutdown
-                // has already synced them.
+                // A clean shutdown has synced the leader epochs and the name of the directory.
                 unsynced: Unsynced { name: !options.clean, files: true, epochs: !options.clean },
-                has_pending_limit: false,
-                closed: false,
+                ..Writer::default()
             }),
-            durability: Durability::new(loaded.recovery_point, options.checkpoints),
+            durability: Durability::new(recovery_point, options.checkpoints),
             compaction: CompactionState::new(options.cleaner_checkpoint),
             readers: Default::default(),
             highest_remote: Mutex::new(None),
@@ -207,7 +284,7 @@ impl Log {
         if is_sealed_dirty {
             log.durability.note_roll();
         }
-        if let BeforeSegments::Dropped(offsets) = loaded.before_segments
+        if let BeforeSegments::Dropped(offsets) = loaded.start.before_segments
             && log.durability.has_checkpoints()
         {
             tracing::error!(dir = %log.dir().display(), from = %offsets.start, upto = %offsets.end, "the log's first segments are gone");

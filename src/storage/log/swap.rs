@@ -9,13 +9,24 @@ use super::files::SWAP;
 use super::segment::Segment;
 use super::{Log, StorageError};
 
+/// Gives the synced segments `new` their final names. `delete_old` renames those that they replace.
+///
+/// After a crash, the next start either keeps the old segments or completes the swap (`LogLoader`). To guarantee this,
+/// all files of the new segments are renamed to `.swap`, last segment first, before any old segment is deleted.
+pub(super) fn put_in_place<T>(new: &[Arc<Segment>], delete_old: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    for segment in new.iter().rev() {
+        segment.rename(SWAP)?;
+    }
+    let deleted = delete_old()?;
+    for segment in new {
+        segment.rename("")?;
+    }
+    Ok(deleted)
+}
+
 impl Log {
     /// Replaces `old`, a sequence of segments, by `new`, whose files must already be synced and named `*.cleaned`.
     /// Returns false if the compaction was aborted. Reads in progress on the old segments are not interrupted.
-    ///
-    /// After a crash, the next startup either keeps the old segments or completes the swap (`LogLoader`). To guarantee
-    /// this, all files of the new segments are renamed to `.swap`, last segment first, before any old segment is
-    /// deleted.
     pub(super) fn replace_segments(
         &self,
         old: Vec<Arc<Segment>>,
@@ -28,10 +39,7 @@ impl Log {
         let Some(at) = self.index_of(&old).filter(|_| !self.compaction.is_aborted(generation)) else {
             return Ok(false);
         };
-        let swap = || -> io::Result<()> {
-            for segment in new.iter().rev() {
-                segment.rename(SWAP)?;
-            }
+        let swapped = put_in_place(new, || {
             self.view.splice(at..at + old.len(), new);
             for segment in old {
                 let base = segment.base;
@@ -40,12 +48,9 @@ impl Log {
                     self.delete_snapshot(&mut writer, base, now)?;
                 }
             }
-            for segment in new {
-                segment.rename("")?;
-            }
-            self.list_segments(&mut writer)
-        };
-        swap().map_err(|error| self.fail(error))?;
+            Ok(())
+        });
+        swapped.and_then(|()| self.list_segments(&mut writer)).map_err(|error| self.fail(error))?;
         self.assert_invariants(&writer);
         drop(writer);
         // Sync the renames without the writer lock, so that appends continue. A power cut before the sync leaves a

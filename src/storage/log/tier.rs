@@ -118,7 +118,7 @@ impl Log {
             return Ok(Some(host::fs::read(self.partition_dir.file(base, SNAPSHOT))?.into()));
         }
         drop(writer);
-        if let Some(damaged) = super::rebuild::advance(&mut producers, &segments, base, |_| Ok(()))? {
+        if let Some(damaged) = super::producer_replay::advance(&mut producers, &segments, base, |_| Ok(()))? {
             self.announce_damage();
             return Err(StorageError::Corrupt(format!("the segment at offset {damaged} lacks batches")));
         }

@@ -70,7 +70,7 @@ impl Log {
         self.high_watermark = self.high_watermark.min(self.end());
     }
 
-    /// Opens `files` with the checkpoints that a clean stop has written for this log (`storage::log::head_at_load`).
+    /// Opens `files` with the checkpoints that a clean stop has written for this log (`storage::log::open::start`).
     pub(super) fn replace_files(&mut self, mut files: Self) {
         if files.end() < self.end() {
             files.head.had = Some(self.end());

@@ -8,7 +8,7 @@ use replication::head::{Beginning, Origin};
 use replication::producers::Producers;
 
 use super::reset;
-use crate::log::rebuild::advance;
+use crate::log::producer_replay::advance;
 use crate::log::segment::{Segment, Tail};
 use crate::log::view::{self, LogEnd};
 use crate::log::{Log, StorageError, Writer};

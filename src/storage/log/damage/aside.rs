@@ -10,7 +10,7 @@ use host::fs::{DirEntryInfo, File};
 use model::{Offset, Timestamp};
 
 use super::Damage;
-use super::survey::STEP_BYTES;
+use super::survey::{STEP_BYTES, Survey};
 use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::files::{self, LOG, PartitionDir};
 use crate::log::segment::Segment;
@@ -69,8 +69,22 @@ fn as_unreadable(name: &str) -> String {
 }
 
 impl Damage {
+    /// Keeps the `.log` file of a damaged segment that has ended at `end`, and is about to be replaced.
+    pub(in crate::log) fn set_damaged_aside(
+        &self,
+        dir: &PartitionDir,
+        survey: &Survey,
+        end: Option<Offset>,
+        now: Timestamp,
+    ) -> io::Result<()> {
+        if survey.has_unreadable_bytes() {
+            return self.set_unreadable_aside(dir, &survey.segment, end, now);
+        }
+        self.set_aside(dir, &survey.segment, now)
+    }
+
     /// Keeps the `.log` file of a segment with unreadable bytes. No copy would have them, so this needs a hard link.
-    pub(super) fn set_unreadable_aside(
+    fn set_unreadable_aside(
         &self,
         dir: &PartitionDir,
         segment: &Segment,

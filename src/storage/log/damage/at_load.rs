@@ -3,309 +3,167 @@
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::SeqCst;
 
 use host::fs::DirEntryInfo;
 use model::Offset;
-use model::batch::Batch;
+use model::batch::{Batch, LOG_OVERHEAD};
+use replication::epochs::EpochCache;
 
 use super::gap_file::{GAP_FILE, GapFile};
-use super::rewrite::Rewrite;
-use super::survey::{Part, Survey};
+use super::survey::{Part, STEP_BYTES, Survey};
 use super::torn::{Checkpointed, Flaw, is_torn};
 use super::walk::Expected;
 use super::window::Window;
 use super::{Damage, SetAside};
 use crate::log::OpenOptions;
-use crate::log::candidates::{Candidate, Unsound};
-use crate::log::derived::Derived;
 use crate::log::error::{corrupt, unless_corrupt};
-use crate::log::files::{PartitionDir, SWAP};
-use crate::log::head_at_load::BeforeSegments;
-use crate::log::rebuild::{fits, starts_with_old_message};
-use crate::log::recovery::LogLoader;
+use crate::log::files::PartitionDir;
+use crate::log::open::plan::{Content, Found};
 use crate::log::segment::Segment;
-use crate::space::Work;
 
-/// The number of segments whose new indexes may wait in memory. Later ones are read twice.
-const MAX_DERIVED: usize = 16;
-
-impl Damage {
-    pub(in crate::log) fn load(dir: &PartitionDir, found: &[DirEntryInfo]) -> io::Result<Self> {
-        let set_aside = Vec::from_iter(found.iter().filter_map(SetAside::of));
-        let awaits_salvage = set_aside.iter().any(SetAside::was_unreadable);
-        let gaps = match found.iter().any(|it| it.name == GAP_FILE).then(|| GapFile::read(dir)) {
-            None => GapFile::default(),
-            // Without the file, a hole may pass for compaction's work, and nobody would ask for its records.
-            Some(Err(error)) if host::fs::is_unreadable(&error) && !awaits_salvage => {
-                tracing::warn!(%error, "working out the gaps of a log again");
-                GapFile::default()
-            }
-            Some(read) => read?,
-        };
-        let damage = Self { replay_from: gaps.replay_from.map_or(i64::MAX, |from| from.0).into(), ..Self::default() };
-        // The gap file of an earlier repair may have said that the snapshots lack the batches of a hole.
-        let may_have_lost_doubt = !gaps.is_stored && !set_aside.is_empty();
-        *damage.gaps.lock() = gaps;
-        *damage.set_aside.lock() = set_aside;
-        damage.may_have_replayed_holes.store(awaits_salvage || may_have_lost_doubt, SeqCst);
-        Ok(damage)
-    }
-
-    pub(in crate::log) fn has_gap_file(&self) -> bool {
-        self.gaps.lock().is_stored
-    }
-
-    /// Returns true if the cleaner has left `offsets` without records.
-    pub(in crate::log) fn is_compacted_gap(&self, offsets: Range<Offset>) -> bool {
-        let gaps = self.gaps.lock();
-        Some(offsets.end) <= gaps.cleaned_below && gaps.explains(&offsets)
-    }
-
-    pub(in crate::log) fn may_have_hole_before(&self, base: Offset) -> bool {
-        self.gaps.lock().hole_ends.contains(&base)
+pub(in crate::log) fn read_gaps(dir: &PartitionDir, found: &[DirEntryInfo]) -> io::Result<GapFile> {
+    let awaits_salvage = found.iter().filter_map(SetAside::of).any(|file| file.was_unreadable());
+    match found.iter().any(|it| it.name == GAP_FILE).then(|| GapFile::read(dir)) {
+        None => Ok(GapFile::default()),
+        // Without the file, a hole may pass for compaction's work, and nobody would ask for its records.
+        Some(Err(error)) if host::fs::is_unreadable(&error) && !awaits_salvage => {
+            tracing::warn!(%error, "working out the gaps of a log again");
+            Ok(GapFile::default())
+        }
+        Some(read) => read,
     }
 }
 
-impl LogLoader<'_> {
-    /// Turns missing segments into holes, and so also the damage in those that recovery will read.
-    pub(in crate::log) fn isolate_damage(&mut self, candidates: &mut Vec<Candidate>) -> io::Result<()> {
-        let is_repairable = self.options.checkpoints.is_some();
-        self.trusts_gaps = !is_repairable || (!self.damage.gaps.lock().is_stored && self.was_compacted());
-        if self.trusts_gaps && self.was_compacted() {
-            self.damage.gaps.lock().cleaned_below = candidates.last().map(|(active, _)| active.base);
+impl Damage {
+    pub(in crate::log) fn new(gaps: GapFile, found: &[DirEntryInfo]) -> Self {
+        let set_aside = Vec::from_iter(found.iter().filter_map(SetAside::of));
+        // The gap file of an earlier repair may have said that the snapshots lack the batches of a hole.
+        let may_have_lost_doubt = !gaps.is_stored && !set_aside.is_empty();
+        Self {
+            may_have_replayed_holes: (may_have_lost_doubt || set_aside.iter().any(SetAside::was_unreadable)).into(),
+            replay_from: gaps.replay_from.map_or(i64::MAX, |from| from.0).into(),
+            gaps: host::sync::Mutex::new(gaps),
+            set_aside: host::sync::Mutex::new(set_aside),
+            ..Self::default()
         }
-        if is_repairable {
-            self.keep_end(candidates)?;
-            if let BeforeSegments::Lost(lost) = &self.start.before_segments {
-                candidates.insert(0, self.empty_segment(lost.start, lost.end)?);
-            }
-        }
-        // Recovery judges the gaps between the other segments, which a power cut may have left.
-        let mut sealed = Vec::new();
-        for ((segment, _), (next, _)) in candidates.iter().zip(candidates.iter().skip(1)) {
-            let is_flushed = self.options.clean || next.base <= self.options.recovery_point;
-            if is_flushed || self.damage.may_have_hole_before(next.base) {
-                sealed.push((segment.clone(), next.base));
-            }
-        }
-        self.mark_holes(&sealed)?;
-        if !is_repairable {
-            return Ok(());
-        }
-        let first_read = candidates.get(self.first_to_recover(candidates)).map(|(segment, _)| segment.base);
-        let mut at = 0;
-        while let Some((segment, unsound)) = candidates.get(at) {
-            let is_read = *unsound != Unsound::Nothing || first_read.is_some_and(|first| segment.base >= first);
-            // Above the checkpoints, all flaws but unreadable bytes count as torn.
-            let is_checkpointed = segment.base < self.options.recovery_point.max(self.options.high_watermark);
-            let may_have_damage = is_checkpointed || self.partition_dir.had_read_error.load(SeqCst);
-            if is_read && may_have_damage && !self.isolate(candidates, at)? {
-                break;
-            }
-            at += 1;
-        }
-        Ok(())
     }
+}
 
-    fn was_compacted(&self) -> bool {
-        let OpenOptions { config, cleaner_checkpoint, .. } = self.options;
-        config.compact || cleaner_checkpoint.is_some() || self.damage.gaps.lock().shows_removals()
-    }
+/// What the batches of a log are compared with.
+pub(in crate::log) struct Examiner<'a> {
+    pub options: &'a OpenOptions,
+    pub epochs: EpochCache,
+    pub was_compacted: bool,
+}
 
-    fn checkpointed(&self) -> Checkpointed {
-        Checkpointed { recovery_point: self.options.recovery_point, high_watermark: self.options.high_watermark }
-    }
+pub(in crate::log) enum Examined {
+    /// What follows this position is torn, or in an old record format.
+    IntactUpto(u64),
+    Damaged(Box<Damaged>),
+}
 
-    /// After a clean shutdown this replica may be elected, so it must not forget where its log has ended.
-    fn keep_end(&mut self, candidates: &mut Vec<Candidate>) -> io::Result<()> {
-        let end = self.options.recovery_point;
-        if !self.options.clean || self.snapshots.latest() != Some(end) {
-            return Ok(());
-        }
-        if let Some((last, unsound)) = candidates.last_mut() {
-            if unless_corrupt(last.scan_tail())?.is_some_and(|tail| tail.next_offset == end) && has_readable_end(last)?
+/// A segment that has to be rewritten.
+pub(in crate::log) struct Damaged {
+    pub survey: Survey,
+    /// `None` if the log ends in it.
+    pub next_base: Option<Offset>,
+    /// The base offset of the last batch that follows a gap.
+    last_jump: Offset,
+}
+
+impl Damaged {
+    /// Returns the segments that a rewrite makes of `whole`.
+    pub fn good_parts(&self, whole: Found) -> Vec<Found> {
+        let part = |offsets: Range<Offset>, next_base, ends_in_garbage| Found {
+            base: offsets.start,
+            end: Some(offsets.end),
+            next_base,
+            content: Content::GoodPart { of: whole.base, ends_in_garbage },
+            unsound: whole.unsound,
+            has_gaps: self.last_jump > offsets.start,
+        };
+        let mut parts = Vec::new();
+        let mut base = whole.base;
+        for pair in self.survey.parts.windows(2) {
+            if let Part::Garbage(_, missing) = &pair[0]
+                && !missing.is_empty()
             {
-                return Ok(());
-            }
-            *unsound = Unsound::OffsetsAndTimes.max(*unsound);
-            let reaches_end = |survey: Option<Survey>| survey.is_none_or(|survey| survey.walk.next >= end);
-            if reaches_end(self.survey(last, None, |_| {})?) && reaches_end(self.survey(last, Some(end), |_| {})?) {
-                return Ok(());
+                parts.push(part(base..missing.start, Some(missing.end), true));
+                base = missing.end;
             }
         }
-        if candidates.is_empty() {
-            self.find_start(Some(end));
+        let ends_in_garbage = matches!(self.survey.parts.last(), Some(Part::Garbage(..)));
+        parts.push(part(base..self.survey.walk.next, self.next_base, ends_in_garbage));
+        parts
+    }
+}
+
+impl Examiner<'_> {
+    /// Shows the good batches of a segment to `visit`.
+    pub fn examine(
+        &self,
+        segment: &Arc<Segment>,
+        next_base: Option<Offset>,
+        mut visit: impl FnMut(&Batch<'_>),
+    ) -> io::Result<Examined> {
+        let mut survey = self.begin(segment, next_base)?;
+        let mut run = segment.base..segment.base;
+        let mut follow = |batch: &Batch<'_>| {
+            let start = if batch.base_offset() == run.end { run.start } else { batch.base_offset() };
+            run = start..batch.next_offset();
+            visit(batch);
+        };
+        while survey.step(&mut follow)? > 0 {}
+        if is_old_format(&survey)? {
+            return Ok(Examined::IntactUpto(0));
         }
-        candidates.push(self.empty_segment(end, end)?);
-        Ok(())
+        let torn = self.cut_torn_end(&mut survey)?;
+        // Recovery would keep a last batch whose base offset has jumped.
+        let is_last_batch_torn = match &torn {
+            Some(bytes) if next_base.is_none() => survey.walk.window.end_of_batch(bytes.start)? == Some(bytes.end),
+            _ => false,
+        };
+        let next_base = if torn.is_some() { None } else { next_base };
+        if next_base.is_none() {
+            self.cut_unreadable_end(&mut survey)?;
+        }
+        if is_last_batch_torn || survey.has_damaged_bytes() || survey.has_unreadable_bytes() {
+            return Ok(Examined::Damaged(Box::new(Damaged { survey, next_base, last_jump: run.start })));
+        }
+        Ok(Examined::IntactUpto(torn.map_or(segment.size(), |bytes| bytes.start)))
     }
 
-    fn empty_segment(&self, base: Offset, hole_end: Offset) -> io::Result<Candidate> {
-        self.damage.gaps.lock().hole_ends.insert(hole_end);
-        let segment = Segment::create(self.partition_dir, base, self.now, None)?;
-        segment.sync()?;
-        Ok((Arc::new(segment), Unsound::Nothing))
-    }
-
-    /// Compares the end of each segment with the base offset of the next one, which comes with it.
-    pub(in crate::log) fn mark_holes(&mut self, sealed: &[(Arc<Segment>, Offset)]) -> io::Result<()> {
-        let mut gaps = self.damage.gaps.lock().clone();
-        let mut unexplained = Vec::new();
-        for (segment, next) in sealed {
-            if self.unread.contains(&segment.base) {
-                continue;
-            }
-            let tail = unless_corrupt(segment.scan_tail())?.filter(|tail| tail.next_offset <= *next);
-            segment.close_file();
-            segment.set_missing_from(None);
-            match tail.map(|tail| tail.next_offset..*next) {
-                None => segment.condition.lock().is_suspect = true,
-                Some(gap) if !gaps.explains(&gap) => unexplained.push((segment, gap)),
-                Some(_) => {}
+    /// Returns true if the good batches of the last segment reach `end`, whether or not that is expected of them.
+    pub fn reaches(&self, segment: &Arc<Segment>, end: Offset) -> io::Result<bool> {
+        for expected_end in [None, Some(end)] {
+            let mut survey = self.begin(segment, expected_end)?;
+            while survey.step(|_| {})? > 0 {}
+            if survey.walk.next < end && !is_old_format(&survey)? {
+                return Ok(false);
             }
         }
-        // Without the gap file, only the segments around a gap can tell that the log was compacted.
-        if !gaps.is_stored {
-            for (segment, _) in sealed {
-                let is_at_gap = unexplained.iter().any(|(before, gap)| [before.base, gap.end].contains(&segment.base));
-                if is_at_gap && !self.trusts_gaps {
-                    self.trusts_gaps = self.shows_compaction(segment)?;
-                }
-            }
-        }
-        let has_news = !unexplained.is_empty() || (self.trusts_gaps && !sealed.is_empty());
-        for (segment, gap) in unexplained {
-            if self.trusts_gaps && !gaps.hole_ends.contains(&gap.end) {
-                gaps.add_empty(gap);
-            } else {
-                gaps.hole_ends.insert(gap.end);
-                segment.set_missing_from(Some(gap.start));
-                segment.condition.lock().is_suspect = true;
-            }
-        }
-        if has_news && self.options.checkpoints.is_some() {
-            // Memory may be ahead of the file, so make the two copies differ, which forces the write.
-            self.damage.gaps.lock().is_stored = false;
-            gaps.is_stored = true;
-            return self.damage.store_gaps(self.partition_dir, |stored| *stored = gaps);
-        }
-        *self.damage.gaps.lock() = gaps;
-        Ok(())
+        Ok(true)
     }
 
     /// Returns true if an undamaged segment lacks offsets before its end, as in a topic that used to be compacted.
-    fn shows_compaction(&self, segment: &Arc<Segment>) -> io::Result<bool> {
-        let mut survey = self.begin_survey(segment, None)?;
+    pub fn shows_compaction(&self, segment: &Arc<Segment>) -> io::Result<bool> {
+        let mut survey = self.begin(segment, None)?;
         let mut records = 0;
         survey.walk.expected.is_dense = false;
         while survey.step(|batch| records += i64::from(batch.count()))? > 0 {}
         Ok(!survey.has_damaged_bytes() && segment.base.plus(records) < survey.walk.next)
     }
 
-    fn begin_survey(&self, segment: &Arc<Segment>, end: Option<Offset>) -> io::Result<Survey> {
-        // A checkpoint that is torn within its last number still parses, and must not outvote a batch.
-        let epochs = if self.has_stored_epochs { self.epochs.clone() } else { Default::default() };
-        let stale_epochs_from = self.options.recovery_point;
-        let boundary = end.unwrap_or(self.options.high_watermark);
-        let is_dense = !self.was_compacted();
-        let is_replicated = self.options.config.is_replicated;
-        let expected = Expected { end, epochs, stale_epochs_from, boundary, is_dense, is_replicated };
+    fn begin(&self, segment: &Arc<Segment>, end: Option<Offset>) -> io::Result<Survey> {
+        let expected = Expected {
+            end,
+            epochs: self.epochs.clone(),
+            stale_epochs_from: self.options.recovery_point,
+            boundary: end.unwrap_or(self.options.high_watermark),
+            is_dense: !self.was_compacted,
+            is_replicated: self.options.config.is_replicated,
+        };
         Survey::new(segment.clone(), Window::new(Some(segment.file_uncached()?), segment.size()), expected, None)
-    }
-
-    /// Returns `None` for a segment in an old record format.
-    fn survey(
-        &self,
-        segment: &Arc<Segment>,
-        end: Option<Offset>,
-        mut visit: impl FnMut(&Batch<'_>),
-    ) -> io::Result<Option<Survey>> {
-        let mut survey = self.begin_survey(segment, end)?;
-        while survey.step(&mut visit)? > 0 {}
-        let is_old = survey.has_damaged_bytes() && unless_corrupt(starts_with_old_message(segment))? == Some(true);
-        Ok(if is_old { None } else { Some(survey) })
-    }
-
-    /// Examines a segment that recovery will read. An intact one leaves its new indexes in `derived`; a damaged one is
-    /// replaced by its good parts. Returns false if the log ends in it, or if recovery will refuse its record format.
-    fn isolate(&mut self, candidates: &mut Vec<Candidate>, at: usize) -> io::Result<bool> {
-        let (old, unsound) = candidates[at].clone();
-        let end = candidates.get(at + 1).map(|(next, _)| next.base);
-        let mut derived = Derived::new(old.base, self.expected_state(old.base));
-        let mut is_following = true;
-        let derive = |batch: &Batch<'_>| {
-            // Recovery judges a gap by itself.
-            let is_next = is_following && batch.base_offset() == derived.next && fits(&old, batch);
-            is_following = is_next && derived.accept(batch, self.options).is_ok();
-        };
-        let Some(mut survey) = self.survey(&old, end, derive)? else { return Ok(false) };
-        let torn = self.cut_torn_end(&mut survey)?;
-        if end.is_none() || torn.is_some() {
-            self.cut_unreadable_end(&mut survey)?;
-        }
-        let is_damaged = survey.has_damaged_bytes() || survey.has_unreadable_bytes();
-        // Recovery would keep a last batch whose base offset has jumped.
-        let is_last_batch_torn = match &torn {
-            Some(bytes) if end.is_none() => survey.walk.window.end_of_batch(bytes.start)? == Some(bytes.end),
-            _ => false,
-        };
-        if !is_last_batch_torn && !is_damaged {
-            let is_of_intact =
-                matches!(survey.parts.first(), Some(Part::Intact(bytes)) if derived.position <= bytes.end);
-            if is_of_intact && !self.options.clean && self.derived.len() < MAX_DERIVED {
-                self.derived.insert(old.base, derived);
-            }
-            return Ok(torn.is_none());
-        }
-        let end = if torn.is_some() { None } else { end };
-        if end.is_none() {
-            for (later, _) in candidates.drain(at + 1..).rev() {
-                self.drop_segment(&later)?;
-            }
-        }
-        let pieces = self.replace_by_good_parts(survey, end)?;
-        candidates.splice(at..=at, pieces.into_iter().map(|piece| (piece, unsound)));
-        Ok(end.is_some())
-    }
-
-    /// Returns the hole between the last good batch of a segment and the next segment at `end`, if there is one.
-    fn hole_after(&self, survey: &Survey, end: Option<Offset>) -> Option<Range<Offset>> {
-        let gap = survey.walk.next..end?;
-        if self.damage.gaps.lock().explains(&gap) {
-            return None;
-        }
-        // Above the recovery point, an intact end may still lack its last batches after a power cut.
-        let is_synced = gap.start < self.options.recovery_point;
-        let ends_in_garbage = matches!(survey.parts.last(), Some(Part::Garbage(..)));
-        if is_synced || ends_in_garbage || survey.segment.missing_from().is_some() { Some(gap) } else { None }
-    }
-
-    /// Rewrites a segment, sets its file aside, and swaps the new ones in as compaction does.
-    fn replace_by_good_parts(&mut self, mut survey: Survey, end: Option<Offset>) -> io::Result<Vec<Arc<Segment>>> {
-        let old = survey.segment.clone();
-        tracing::error!(dir = %self.options.dir.display(), base = %old.base, "a segment is damaged; keeping its good batches");
-        let mut rewrite = Rewrite::new(&survey, self.partition_dir, Work::Recovery, &self.options.config, self.now)?;
-        while rewrite.step(&mut survey)? > 0 {}
-        let gap = self.hole_after(&survey, end);
-        let pieces = rewrite.finish(&survey, gap.as_ref().map(|gap| gap.start), self.now)?;
-        let ends = pieces.iter().skip(1).map(|piece| piece.base).chain(gap.map(|gap| gap.end));
-        self.damage.store_gaps(self.partition_dir, |gaps| gaps.hole_ends.extend(ends))?;
-        if survey.has_unreadable_bytes() {
-            self.damage.set_unreadable_aside(self.partition_dir, &old, end, self.now)?;
-        } else {
-            self.damage.set_aside(self.partition_dir, &old, self.now)?;
-        }
-        rewrite.output.keep();
-        for piece in pieces.iter().rev() {
-            piece.rename(SWAP)?;
-        }
-        self.deleted_files.renamed(old.mark_deleted()?, self.now);
-        for piece in &pieces {
-            piece.rename("")?;
-        }
-        host::fs::sync_dir(&self.options.dir)?;
-        Ok(pieces)
     }
 
     /// Removes unreadable bytes at the end of the log. They cannot become a hole, because nothing tells their offsets.
@@ -325,6 +183,7 @@ impl LogLoader<'_> {
 
     /// Removes the parts from the first damage on that a crash may have caused. Returns the positions of that damage.
     fn cut_torn_end(&self, survey: &mut Survey) -> io::Result<Option<Range<u64>>> {
+        let OpenOptions { recovery_point, high_watermark, .. } = *self.options;
         for (at, part) in survey.parts.iter().enumerate() {
             let window = &mut survey.walk.window;
             let is_at_end = |bytes: &Range<u64>| bytes.end == window.size && survey.walk.expected.end.is_none();
@@ -336,8 +195,8 @@ impl LogLoader<'_> {
                 }
                 Part::Garbage(bytes, missing) => (bytes, missing.start, Flaw::Garbage),
             };
-            if is_torn(window, bytes.clone(), due, flaw, self.checkpointed())? {
-                survey.parts.truncate(at);
+            if is_torn(window, bytes.clone(), due, flaw, Checkpointed { recovery_point, high_watermark })? {
+                survey.truncate(at);
                 return Ok(Some(bytes));
             }
         }
@@ -345,8 +204,18 @@ impl LogLoader<'_> {
     }
 }
 
-/// An append to a block that the disk cannot read would fail, and the log directory with it.
-fn has_readable_end(segment: &Segment) -> io::Result<bool> {
-    let Some(last) = segment.size().checked_sub(1) else { return Ok(true) };
-    Ok(unless_corrupt(segment.file()?.read_at(&mut [0], last))?.is_some())
+fn is_old_format(survey: &Survey) -> io::Result<bool> {
+    Ok(survey.has_damaged_bytes() && unless_corrupt(starts_with_old_message(&survey.segment))? == Some(true))
+}
+
+/// Returns true if a segment starts with a message of the old formats whose checksum is right.
+pub(in crate::log) fn starts_with_old_message(segment: &Segment) -> io::Result<bool> {
+    let mut window = Window::new(Some(segment.file_uncached()?), segment.size());
+    let Some(&[.., a, b, c, d, crc_a, crc_b, crc_c, crc_d]) = window.bytes(0..16)?.get(..16) else { return Ok(false) };
+    let end = segment.size().min(LOG_OVERHEAD as u64 + u64::from(u32::from_be_bytes([a, b, c, d])));
+    let mut checksum = crc32fast::Hasher::new();
+    for at in (16..end).step_by(STEP_BYTES as usize) {
+        checksum.update(window.bytes(at..end.min(at + STEP_BYTES))?);
+    }
+    Ok(end > 16 && checksum.finalize() == u32::from_be_bytes([crc_a, crc_b, crc_c, crc_d]))
 }

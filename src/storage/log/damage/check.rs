@@ -7,12 +7,13 @@ use std::sync::Arc;
 use model::{LeaderEpoch, Offset, ProducerId, Timestamp};
 use replication::producers::Producers;
 
+use super::at_load::starts_with_old_message;
 use super::survey::Survey;
 use super::walk::Expected;
 use super::window::Window;
 use crate::log::error::unless_corrupt;
 use crate::log::files::{self, LOG, SNAPSHOT};
-use crate::log::rebuild::{advance, starts_with_old_message};
+use crate::log::producer_replay::advance;
 use crate::log::segment::Segment;
 use crate::log::{Log, StorageError};
 

@@ -13,7 +13,7 @@ use replication::validate::BatchInfo;
 use super::aborted::AbortedCheck;
 use super::mending::NoCleaning;
 use crate::log::output::{MAX_POSITION, Output};
-use crate::log::rebuild::advance;
+use crate::log::producer_replay::advance;
 use crate::log::segment::Segment;
 use crate::log::{CleanError, Log};
 use crate::space::Work;

@@ -22,7 +22,7 @@ const OVERFLOW: i64 = 1 << 30;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GapFile {
     /// True if the file exists.
-    pub(super) is_stored: bool,
+    pub(in crate::log) is_stored: bool,
     /// The end and the start of each range that has no records on purpose.
     empty: BTreeSet<(Offset, Offset)>,
     /// The base offsets of the segments that may follow a hole. Recovery must not take those gaps for a torn end.
@@ -92,6 +92,15 @@ impl GapFile {
         }
     }
 
+    /// Notes that the producer state lacks batches of the segment at `base`.
+    pub(in crate::log) fn doubt_producers(&mut self, base: Offset) {
+        self.replay_from = Some(self.replay_from.map_or(base, |from| from.min(base)));
+    }
+
+    fn write(&self, dir: &PartitionDir) -> io::Result<()> {
+        dir.open(GAP_FILE, |path| host::fs::write_atomically(path, self.text().as_bytes()))
+    }
+
     /// Forgets what only concerns segments other than those at `bases`.
     pub(in crate::log) fn keep_only(&mut self, bases: &BTreeSet<Offset>) {
         let is_within = |from: Offset, upto: Offset| bases.range(from.plus(1)..=upto).next().is_some();
@@ -109,12 +118,23 @@ impl GapFile {
             || self.empty.range((offsets.end, Offset::NONE)..).any(|(_, from)| *from <= offsets.start)
     }
 
-    pub(super) fn shows_removals(&self) -> bool {
+    pub(in crate::log) fn shows_removals(&self) -> bool {
         !self.empty.is_empty() || self.cleaned_below.is_some()
     }
 }
 
 impl Damage {
+    pub(in crate::log) fn has_gap_file(&self) -> bool {
+        self.gaps.lock().is_stored
+    }
+
+    /// Writes the gaps of a log that is being opened.
+    pub(in crate::log) fn overwrite_gap_file(&mut self, dir: &PartitionDir) -> io::Result<()> {
+        self.gaps.lock().is_stored = true;
+        let gaps = self.gaps.lock().clone();
+        gaps.write(dir)
+    }
+
     /// Changes the gaps, and syncs their file if that differs or is missing.
     pub(super) fn store_gaps(&self, dir: &PartitionDir, change: impl FnOnce(&mut GapFile)) -> io::Result<()> {
         let _storing = self.storing_gaps.lock();
@@ -122,7 +142,7 @@ impl Damage {
         let mut gaps = GapFile { is_stored: true, ..stored.clone() };
         change(&mut gaps);
         if gaps != stored {
-            dir.open(GAP_FILE, |path| host::fs::write_atomically(path, gaps.text().as_bytes()))?;
+            gaps.write(dir)?;
         }
         self.replay_from.store(gaps.replay_from.map_or(i64::MAX, |from| from.0), SeqCst);
         *self.gaps.lock() = gaps;

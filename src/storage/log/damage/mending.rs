@@ -197,10 +197,8 @@ impl Mending {
         if self.check.lacks_producers && survey.has_wrong_aborted(true) {
             log.doubt_producers(Some(old.base))?;
         }
-        if survey.has_unreadable_bytes() {
-            log.damage.set_unreadable_aside(&log.partition_dir, old, Some(offsets.end), now)?;
-        } else if has_damaged_bytes {
-            log.damage.set_aside(&log.partition_dir, old, now)?;
+        if survey.has_unreadable_bytes() || has_damaged_bytes {
+            log.damage.set_damaged_aside(&log.partition_dir, survey, Some(offsets.end), now)?;
         }
         rewrite.output.swap_in(log, vec![old.clone()], &pieces, no_cleaning.generation)?;
         log.note_repair();

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use host::fs::File;
 use model::Offset;
 
+use super::at_load::starts_with_old_message;
 use super::walk::Walk;
 use super::window::Window;
 use crate::log::error::{corrupt, unless_corrupt};
-use crate::log::rebuild::starts_with_old_message;
 use crate::log::segment::Segment;
 use crate::log::{Log, Slice};
 

@@ -17,14 +17,14 @@ use super::walk::Walk;
 use super::window::Window;
 use crate::log::error::corrupt;
 use crate::log::files::PartitionDir;
-use crate::log::rebuild::advance;
+use crate::log::producer_replay::advance;
 use crate::log::segment::Segment;
 use crate::log::{AbortedTxn, Log, StorageError, Writer};
 
 impl Damage {
     /// Call this before a snapshot is taken of a state that lacks batches of the segment at `base`.
     pub(in crate::log) fn doubt_producers(&self, dir: &PartitionDir, base: Offset) -> io::Result<()> {
-        self.store_gaps(dir, |gaps| gaps.replay_from = Some(gaps.replay_from.map_or(base, |from| from.min(base))))
+        self.store_gaps(dir, |gaps| gaps.doubt_producers(base))
     }
 }
 

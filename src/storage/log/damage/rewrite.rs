@@ -18,15 +18,15 @@ use crate::log::output::{MAX_POSITION, Output};
 use crate::log::segment::Segment;
 use crate::space::Work;
 
-pub(super) struct Rewrite {
-    pub(super) output: Output,
+pub(in crate::log) struct Rewrite {
+    pub(in crate::log) output: Output,
     left: VecDeque<Part>,
     /// The lowest base offset that the next batch may have.
     next: Offset,
 }
 
 impl Rewrite {
-    pub(super) fn new(
+    pub(in crate::log) fn new(
         survey: &Survey,
         dir: &Arc<PartitionDir>,
         work: Work,
@@ -44,7 +44,7 @@ impl Rewrite {
     }
 
     /// Returns the number of bytes that it has copied, which is 0 at the end.
-    pub(super) fn step(&mut self, survey: &mut Survey) -> io::Result<u64> {
+    pub(in crate::log) fn step(&mut self, survey: &mut Survey) -> io::Result<u64> {
         let mut copied = 0;
         while copied < STEP_BYTES
             && let Some(part) = self.left.pop_front()
@@ -85,7 +85,7 @@ impl Rewrite {
     }
 
     /// Syncs the new segments. The last one has a hole from `missing_from` on.
-    pub(super) fn finish(
+    pub(in crate::log) fn finish(
         &mut self,
         survey: &Survey,
         missing_from: Option<Offset>,

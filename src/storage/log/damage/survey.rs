@@ -34,10 +34,12 @@ pub(super) enum Part {
     Garbage(Range<u64>, Range<Offset>),
 }
 
-pub(super) struct Survey {
+pub(in crate::log) struct Survey {
     pub(super) segment: Arc<Segment>,
     pub(super) walk: Walk,
     pub(super) parts: Vec<Part>,
+    /// The offset after the last good batch before each part.
+    ends_before: Vec<Offset>,
     /// What the `.txnindex` should have.
     pub(super) aborted: Vec<AbortedTxn>,
     /// The offsets whose batches have outvoted the leader epoch cache.
@@ -77,6 +79,7 @@ impl Survey {
             walk: Walk::new(window, expected, 0, segment.base),
             segment,
             parts: Vec::new(),
+            ends_before: Vec::new(),
             aborted: Vec::new(),
             other_epochs: Vec::new(),
             aborted_check: AbortedCheck::new(
@@ -107,10 +110,19 @@ impl Survey {
                 | (Some(Part::Garbage(last, _)), Part::Garbage(bytes, _)) => {
                     last.end = bytes.end;
                 }
-                (_, part) => self.parts.push(part),
+                (_, part) => {
+                    self.parts.push(part);
+                    self.ends_before.push(next);
+                }
             }
         }
         Ok(self.walk.position - from)
+    }
+
+    /// Leaves out the parts from the one at `at` on.
+    pub(super) fn truncate(&mut self, at: usize) {
+        self.parts.truncate(at);
+        self.walk.next = self.ends_before[at];
     }
 
     fn inspect(&mut self, part: &Part, visit: &mut impl FnMut(&Batch<'_>)) -> io::Result<()> {

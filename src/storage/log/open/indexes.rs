@@ -1,6 +1,6 @@
 //! Finds the segments in a partition's directory, and which of their indexes must be rebuilt.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -8,21 +8,20 @@ use host::fs::DirEntryInfo;
 use model::{Offset, Timestamp};
 use sorting::Collect as _;
 
-use super::error::{is_corruption, unless_corrupt};
-use super::files::{self, INDEX, LOG, PartitionDir, TIME_INDEX, TXN_INDEX};
-use super::index::{Entry, Index};
-use super::offset_index::OffsetEntry;
-use super::segment::Segment;
-use super::segment_list::SegmentList;
-use super::time_index::TimeEntry;
-use super::txn_index;
-
-/// A segment that was found on the disk.
-pub(super) type Candidate = (Arc<Segment>, Unsound);
+use super::plan::{Findings, Found};
+use crate::log::error::{is_corruption, unless_corrupt};
+use crate::log::files::{self, INDEX, LOG, PartitionDir, TIME_INDEX, TXN_INDEX};
+use crate::log::index::{Entry, Index};
+use crate::log::offset_index::OffsetEntry;
+use crate::log::segment::Segment;
+use crate::log::segment_list::SegmentList;
+use crate::log::time_index::TimeEntry;
+use crate::log::txn_index;
 
 /// The index files of a segment that must be rebuilt.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Unsound {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::log) enum Unsound {
+    #[default]
     Nothing,
     OffsetsAndTimes,
     /// Also the `.txnindex`.
@@ -31,13 +30,14 @@ pub(super) enum Unsound {
 
 type Indexes = (Index<OffsetEntry>, Index<TimeEntry>);
 
-/// Returns the segments in order. Also returns the base offsets of those that are as `list` says, and were not read.
-pub(super) fn find(
+/// Returns the segments in order, and adds them to `findings`. Those that are as `list` says are not read.
+pub(super) fn load(
     dir: &Arc<PartitionDir>,
     found: &[DirEntryInfo],
     list: &SegmentList,
+    findings: &mut Findings,
     now: Timestamp,
-) -> io::Result<(Vec<Candidate>, BTreeSet<Offset>)> {
+) -> io::Result<Vec<Arc<Segment>>> {
     let sizes: BTreeMap<(Offset, &str), u64> =
         found.iter().filter_map(|entry| Some((files::parse(&entry.name)?, entry.len))).collect_map();
     let mut bases = Vec::new();
@@ -45,14 +45,13 @@ pub(super) fn find(
         if suffix == LOG {
             bases.push(base);
         } else if files::OF_SEGMENT.contains(&suffix) && !sizes.contains_key(&(base, LOG)) {
-            let path = dir.file(base, suffix);
-            tracing::warn!(path = %path.display(), "removing an index without a .log file");
-            files::remove_if_there(&path)?;
+            findings.orphans.push(files::name(base, suffix));
         }
     }
-    let mut candidates = Vec::new();
-    let mut unread = BTreeSet::new();
+    let mut segments = Vec::new();
     for (at, &base) in bases.iter().enumerate() {
+        let next_base = bases.get(at + 1).copied();
+        let mut end = None;
         let size = sizes[&(base, LOG)];
         let has_aborted = sizes.contains_key(&(base, TXN_INDEX));
         let is_aborted_sound =
@@ -60,8 +59,8 @@ pub(super) fn find(
         let on_disk = [LOG, INDEX, TIME_INDEX].map(|suffix| sizes.get(&(base, suffix)).copied());
         let indexes = match list.sealed.get(&base) {
             _ if !is_aborted_sound => None,
-            Some(listed) if listed.sizes.map(Some) == on_disk && bases.get(at + 1) == Some(&listed.next_base) => {
-                unread.insert(base);
+            Some(listed) if listed.sizes.map(Some) == on_disk && next_base == Some(listed.next_base) => {
+                end = next_base;
                 let [_, index_bytes, time_index_bytes] = listed.sizes;
                 let offsets = Index::known(base, index_bytes, listed.last_indexed);
                 Some((offsets, Index::known(base, time_index_bytes, listed.last_time)))
@@ -75,9 +74,10 @@ pub(super) fn find(
             None => Unsound::All,
         };
         let indexes = indexes.unwrap_or_else(|| (Index::empty(base), Index::empty(base)));
-        candidates.push((Arc::new(Segment::existing(dir, base, size, indexes, has_aborted, now)), unsound));
+        segments.push(Arc::new(Segment::existing(dir, base, size, indexes, has_aborted, now)));
+        findings.segments.push(Found { base, end, next_base, unsound, ..Found::default() });
     }
-    Ok((candidates, unread))
+    Ok(segments)
 }
 
 fn is_txn_index_sound(dir: &PartitionDir, base: Offset) -> io::Result<bool> {

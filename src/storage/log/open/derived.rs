@@ -1,22 +1,23 @@
 //! Derives the indexes, the leader epochs and the producer state from the batches of a segment, in memory.
 //!
-//! No file changes until [`Derived::write_indexes`]. So the search for damage can feed it, and recovery need not read an
+//! No file changes until [`Derived::write_indexes`]. So the survey can feed it, and recovery need not read an
 //! undamaged segment again.
 
 use std::io;
+use std::ops::ControlFlow;
 
-use model::batch::Batch;
+use model::batch::{Batch, BatchError};
 use model::{LeaderEpoch, Offset, Timestamp};
 use replication::epochs::EpochCache;
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
-use super::error::corrupt;
-use super::offset_index::OffsetEntry;
-use super::savepoints::Savepoints;
-use super::segment::Segment;
-use super::time_index::TimeEntry;
-use super::{AbortedTxn, OpenOptions};
+use crate::log::error::corrupt;
+use crate::log::offset_index::OffsetEntry;
+use crate::log::savepoints::Savepoints;
+use crate::log::segment::Segment;
+use crate::log::time_index::TimeEntry;
+use crate::log::{AbortedTxn, OpenOptions, scan};
 
 /// What the batches before some offset lead to.
 #[derive(Clone, PartialEq)]
@@ -63,11 +64,39 @@ impl Derived {
         }
     }
 
+    /// Takes a batch from the search for damage, if it follows on. [`Derived::read_rest`] judges a gap by itself.
+    pub(super) fn offer(&mut self, segment: &Segment, batch: &Batch<'_>, options: &OpenOptions) {
+        if batch.base_offset() == self.next && fits(segment, batch) {
+            // `read_rest` meets the same error.
+            let _ = self.accept(batch, options);
+        }
+    }
+
+    /// Takes the remaining batches, up to the first invalid one. Returns its parse or checksum error, if it has one.
+    pub(super) fn read_rest(&mut self, segment: &Segment, options: &OpenOptions) -> io::Result<Option<BatchError>> {
+        let mut problem = None;
+        let (_, scan_error) = scan::batches(&*segment.file()?, self.position, segment.size(), |position, batch| {
+            problem = batch.check_crc().err();
+            if problem.is_some() || batch.base_offset() < self.next || !fits(segment, &batch) {
+                return Ok(ControlFlow::Break(()));
+            }
+            // Ask only at the first gap: a compacted segment may have one before each batch.
+            if self.is_dense && segment.is_misplaced(&batch, position, self.next)? {
+                return Ok(ControlFlow::Break(()));
+            }
+            self.accept(&batch, options)?;
+            Ok(ControlFlow::Continue(()))
+        })?;
+        segment.close_file();
+        Ok(problem.or(scan_error))
+    }
+
     /// Takes the next batch, whose checksum is right. An error changes nothing.
-    pub(super) fn accept(&mut self, batch: &Batch<'_>, options: &OpenOptions) -> io::Result<()> {
+    fn accept(&mut self, batch: &Batch<'_>, options: &OpenOptions) -> io::Result<()> {
         let last_offset = batch.last_offset();
         if let Some(producers) = &mut self.state.producers {
-            update_producers(producers, &mut self.aborted, batch)?;
+            let ended = producers.append(&BatchInfo::of(batch, 0).map_err(corrupt)?, batch.base_offset());
+            self.aborted.extend(ended.filter(|ended| ended.aborted).map(AbortedTxn::from));
             options.disk.producers.bound(producers);
             if batch.next_offset() == options.high_watermark && options.config.is_replicated {
                 self.savepoints.take(producers);
@@ -130,7 +159,7 @@ impl Derived {
 /// Adds the leader epoch of a batch to the cache. If the batch contradicts `leader-epoch-checkpoint`, the batch is
 /// trusted. After a power cut, that file can still list epochs that a truncation removed from the log.
 fn note_epoch(epochs: &mut EpochCache, epoch: LeaderEpoch, first: Offset, last: Offset) {
-    if epoch.0 >= 0 && epochs.latest_epoch().is_some_and(|latest| latest > epoch) {
+    if epoch.0 >= 0 && epochs.latest_epoch() > Some(epoch) {
         let stale = epochs.entries().find(|(known, start)| *known > epoch && *start <= last);
         if let Some((_, start)) = stale {
             epochs.truncate_from_end(start);
@@ -141,12 +170,7 @@ fn note_epoch(epochs: &mut EpochCache, epoch: LeaderEpoch, first: Offset, last: 
     }
 }
 
-/// Adds a batch to the producer state. For an abort marker, also adds the transaction to `aborted`.
-fn update_producers(producers: &mut Producers, aborted: &mut Vec<AbortedTxn>, batch: &Batch<'_>) -> io::Result<()> {
-    let info = BatchInfo::of(batch, 0).map_err(corrupt)?;
-    match producers.append(&info, batch.base_offset()) {
-        Some(ended) if ended.aborted => aborted.push(ended.into()),
-        _ => {}
-    }
-    Ok(())
+/// Returns true if the indexes of `segment` can hold the offsets of `batch`.
+fn fits(segment: &Segment, batch: &Batch<'_>) -> bool {
+    batch.last_offset_delta() >= 0 && batch.last_offset().0 - segment.base.0 <= i64::from(i32::MAX)
 }

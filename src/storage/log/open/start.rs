@@ -9,7 +9,7 @@ use model::Offset;
 use replication::epochs::EpochCache;
 use replication::head::Head;
 
-use super::{OpenError, OpenOptions, files};
+use crate::log::{OpenError, OpenOptions, files};
 
 /// What the files say of a log's start, before its segments are recovered.
 #[derive(Default)]
@@ -67,10 +67,7 @@ impl FoundStart {
 
     /// Returns the base offset of the first segment, if the tier has records below it.
     pub(super) fn tier_end(&self) -> Option<Offset> {
-        match self.before_segments {
-            BeforeSegments::Tiered(end) => Some(end),
-            BeforeSegments::Nothing | BeforeSegments::Lost(_) | BeforeSegments::Dropped(_) => None,
-        }
+        if let BeforeSegments::Tiered(end) = self.before_segments { Some(end) } else { None }
     }
 
     /// Returns the log start offset, from the first segment and the leader epochs that recovery has left.
