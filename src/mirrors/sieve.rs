@@ -16,9 +16,9 @@ use host::troubles::Trouble;
 use metadata::Image;
 use mirroring::{Change, Contents, Mark, Notice, State, Tag, is_doubted_at_source};
 use model::batch::BatchError;
-use model::{Offset, PartitionIndex};
+use model::{ErrorCode, Offset, PartitionIndex};
 use sorting::Collect as _;
-use storage::log::{CleanError, CleanStep, Log, ReadError};
+use storage::log::{CleanError, CleanStep, Log, ReadError, Sieve};
 
 use crate::copier::{Led, route};
 use crate::fetcher::Route;
@@ -53,6 +53,10 @@ enum SieveError {
     Busy,
     #[error("that is a copy too, and must be compared with its own source first")]
     SourceInDoubt,
+    #[error(
+        "the source no longer has offset {0}; if a rule protects the copy, it keeps that until its own retention ends"
+    )]
+    Deleted(Offset),
 }
 
 pub async fn run(mirror: Mirror) {
@@ -180,7 +184,7 @@ async fn remove(log: &Arc<Log>, mut stale: Vec<Range<Offset>>, source_end: Offse
         stale.retain(|offsets| offsets.end > done);
         let Some(first) = stale.first_mut() else { return Ok(()) };
         first.start = first.start.max(done);
-        let sieve = if log.high_watermark() < source_end { None } else { log.begin_sieve(&stale, now())? };
+        let sieve = if log.high_watermark() < source_end { None } else { Sieve::begin(log, &stale, now())? };
         let Some(mut sieve) = sieve else {
             if monotonic() >= deadline {
                 return Err(SieveError::Busy);
@@ -238,6 +242,9 @@ impl Original {
         if self.contents.end <= Some(offset) {
             let mut answers = self.topics.read(&mut self.connection, &[(&self.route, offset, READ_BYTES)]).await?;
             let data = answers.remove(&self.route.partition.key()).ok_or_else(crate::calls::unanswered)?;
+            if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+                return Err(SieveError::Deleted(offset));
+            }
             client::error::check(data.error_code, None)?;
             let bytes = data.records.unwrap_or_default();
             self.contents = host::task::may_block(|| Contents::of(&bytes))?;

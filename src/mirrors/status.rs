@@ -133,10 +133,10 @@ impl Mirror {
 
 /// A copy with a hole is not complete, whatever its lag. The source may have the last good records.
 fn with_damage(mut progress: Progress, log: &Log) -> Progress {
-    if progress.has_failed || !log.has_damage() {
+    if progress.has_failed || !log.repair().has_damage() {
         return progress;
     }
-    if let Some(lost) = log.holes().iter().find(|hole| hole.search == Search::Lost) {
+    if let Some(lost) = log.repair().holes().iter().find(|hole| hole.search == Search::Lost) {
         let (first, last) = (lost.offsets.start, lost.offsets.end.plus(-1));
         progress.problem = Some(format!("no replica here has a good copy of the offsets {first} to {last}"));
         progress.has_failed = true;

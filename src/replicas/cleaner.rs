@@ -167,7 +167,7 @@ async fn clean_one(
         })
         .await
         // After a panic, mark the log as uncleanable. Otherwise it would be picked again and starve all other logs.
-        .inspect_err(|panic| log.set_uncleanable(Trouble::Uncleanable.hold(log.dir().display(), panic)))?;
+        .inspect_err(|panic| log.compaction().set_uncleanable(Trouble::Uncleanable.hold(log.dir().display(), panic)))?;
         let Some(bytes) = bytes else { break };
         pace(throttler, bytes, stop).await;
     }

@@ -28,7 +28,7 @@ pub struct Partitions {
     /// The replicas whose partitions had no leader when their roles were last applied.
     pub(crate) leaderless: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     metadata: Arc<MetadataCache>,
-    logs: Arc<LogManager>,
+    pub(crate) logs: Arc<LogManager>,
     /// Each partition of each request is looked up here.
     hosted: Sharded<RwLock<Hosted>>,
     /// Assigned partitions whose logs could not be opened, or that wait for their disks. The metadata publisher retries.

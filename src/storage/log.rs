@@ -71,11 +71,12 @@ use model::{LeaderEpoch, Offset, Timestamp, TopicId};
 use replication::head::Head;
 
 pub use append::LogAppendInfo;
-pub use cleaner::{CleanError, CleanStep, CleanableRange, CleanerConfig, CleanerStats, Cleaning};
+pub use cleaner::{CleanError, CleanStep, CleanableRange, CleanerConfig, CleanerStats, Cleaning, Compaction, Sieve};
 pub use config::{LogConfig, TierConfig};
 pub use copy::{CopyError, CopyStep};
 pub use damage::{
-    Check, CheckStep, CheckedBatch, Filling, Hole, Mended, Mending, MendingStep, Salvaged, Search, SetAside, Source,
+    Check, CheckStep, CheckedBatch, Filling, Hole, Mended, Mending, MendingStep, Repair, Salvaged, Search, SetAside,
+    Source,
 };
 pub use error::{AppendError, OpenError, ReadError, StorageError};
 pub(crate) use files::mend_topic_id;
@@ -169,6 +170,16 @@ impl Log {
         &self.disk
     }
 
+    /// The log's damage, and its repair.
+    pub fn repair(&self) -> Repair<'_> {
+        Repair { log: self }
+    }
+
+    /// The log's compaction.
+    pub fn compaction(&self) -> Compaction<'_> {
+        Compaction { log: self }
+    }
+
     /// The topic id in `partition.metadata`.
     pub fn topic_id(&self) -> Option<TopicId> {
         self.topic_id.get().copied()
@@ -252,7 +263,7 @@ impl Log {
         // Read the high watermark first. A transaction that begins after this read starts at or above that offset, so
         // it cannot lower the result.
         let high_watermark = self.high_watermark().0;
-        let doubted = self.producers_doubted_from().map_or(i64::MAX, |from| from.0);
+        let doubted = self.repair().producers_doubted_from().map_or(i64::MAX, |from| from.0);
         let unstable = self.producers.first_unstable().min(doubted).max(self.start_offset().0);
         Offset(unstable.min(high_watermark))
     }

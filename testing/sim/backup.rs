@@ -69,7 +69,7 @@ impl Backup {
     fn of(node: &Node, id: TopicPartition) -> Option<Self> {
         let partitions = node.probe()?.replicas.upgrade()?.partitions.all();
         let log = partitions.iter().find(|it| it.id == id)?.log();
-        let is_damaged = !node.wounds.is_empty() || log.has_damage() || log.is_offline();
+        let is_damaged = !node.wounds.is_empty() || log.repair().has_damage() || log.is_offline();
         if is_damaged || node.machine.is_in_call() || log.high_watermark() < log.end_offset() {
             return None;
         }

@@ -62,8 +62,10 @@ pub fn node_that_is_down(cluster: &Cluster) -> Option<String> {
 fn damage(cluster: &Cluster) -> Option<String> {
     cluster.nodes.iter().find_map(|node| {
         let partitions = node.probe()?.replicas.upgrade()?.partitions.all();
-        let known =
-            partitions.iter().find(|it| it.log().has_damage()).map(|it| format!("{} {:?}", it.id, it.log().holes()));
+        let known = partitions
+            .iter()
+            .find(|it| it.log().repair().has_damage())
+            .map(|it| format!("{} {:?}", it.id, it.log().repair().holes()));
         // No leader epoch is known below the log start offset, where nobody reads.
         let wound =
             node.wounds.iter().find(|(key, it)| Replicas::state(node, **key).is_none_or(|log| log.start < it.end));

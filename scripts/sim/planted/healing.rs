@@ -27,8 +27,8 @@ pub const BUGS: &[Bug] = &[
     Bug {
         name: "copies-are-not-repaired",
         file: "src/replicas/healing/repairs.rs",
-        sound: "for hole in log.holes() {",
-        broken: "for hole in log.holes() {
+        sound: "for hole in log.repair().holes() {",
+        broken: "for hole in log.repair().holes() {
             if PLANTED && partition.writers() == replication::validate::Writers::Mirror { continue; }",
         finder: Finder::Mirror("damage to a copy does not heal"),
     },

@@ -122,7 +122,7 @@ impl MetadataLog {
 
     /// Begins to check the segment with `offset`, as the disk has it.
     pub(crate) fn begin_check(&self, offset: Offset) -> Result<Check, LogError> {
-        Ok(self.log.begin_check(offset, Source::Disk)?)
+        Ok(Check::begin(&self.log, offset, Source::Disk)?)
     }
 
     /// Reads whole batches, starting with the one that contains `from` and ending at or before `upto`. The result may

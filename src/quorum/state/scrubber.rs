@@ -98,7 +98,7 @@ impl Scrubber {
                 Err(_) => {}
             }
         }
-        match log.reader().first_suspect_path() {
+        match log.reader().repair().first_suspect_path() {
             Some(path) => Err(format!("{} or one of its indexes is damaged or unreadable", path.display())),
             None => Ok(()),
         }

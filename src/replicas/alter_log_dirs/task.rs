@@ -233,7 +233,7 @@ impl AlterLogDirsTask {
     fn failed(&mut self, moves: &AlterLogDirsManager, error: &CopyError) -> NextStep {
         let partition = &self.partition;
         let log = partition.log();
-        let may_heal = log.has_suspects() || (log.has_damage() && partition.expects_repair());
+        let may_heal = log.repair().has_suspects() || (log.repair().has_damage() && partition.expects_repair());
         match error {
             CopyError::Current(storage::log::StorageError::Corrupt(_)) if may_heal && !log.is_offline() => {
                 Trouble::DirectoryMove.recurs(&partition.id, error, self.backoff(moves));

@@ -52,7 +52,7 @@ struct Stretch {
 
 impl Removals {
     pub(super) fn new(log: Arc<Log>, key: TopicIdPartition, brokers: &[NodeId]) -> Self {
-        let unread = log.start_offset()..log.cleaner_checkpoint().unwrap_or(Offset::NONE);
+        let unread = log.start_offset()..log.compaction().checkpoint().unwrap_or(Offset::NONE);
         let replicas = brokers.iter().map(|broker| (*broker, Stretch::default())).collect();
         Self { log, key, unread, replicas, found: Found::default(), vain_reads: 0 }
     }

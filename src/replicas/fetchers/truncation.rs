@@ -41,7 +41,7 @@ fn kind_of(partition: &Partition) -> LogKind {
     let log = partition.log();
     if partition.writers() != Writers::Clients || partition.has_mirrored_tail() {
         LogKind::Mirrored
-    } else if log.config().compact || log.cleaner_checkpoint().is_some() {
+    } else if log.config().compact || log.compaction().checkpoint().is_some() {
         LogKind::Compacted
     } else {
         LogKind::Plain

@@ -42,7 +42,7 @@ impl Healing {
                 is_surplus || is_old || lacking_bytes > 0
             };
             if must_go {
-                log.remove_set_aside(&file)?;
+                log.repair().remove_set_aside(&file)?;
                 info!(path = %log.dir().join(&file.name).display(), "removed a file that was set aside");
                 total_bytes -= file.size;
                 lacking_bytes = lacking_bytes.saturating_sub(file.size);
@@ -56,8 +56,8 @@ impl Healing {
         let mut files = Vec::new();
         for partition in self.replicas_in(dir) {
             let log = partition.log();
-            for file in log.files_set_aside() {
-                files.push(Kept { file, log: log.clone(), is_needed: log.has_damage() });
+            for file in log.repair().files_set_aside() {
+                files.push(Kept { file, log: log.clone(), is_needed: log.repair().has_damage() });
             }
         }
         files.order_by_key(|kept| (kept.is_needed, kept.file.since));

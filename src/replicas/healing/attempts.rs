@@ -80,14 +80,14 @@ impl Healing {
         let mut retries = BTreeMap::new();
         for partition in self.replicas_in(dir) {
             let log = partition.log();
-            if !log.has_damage() {
+            if !log.repair().has_damage() {
                 continue;
             }
             let retry = match earlier.remove(&partition.key()) {
                 Some(retry) if !self.is_due(&retry, &partition) => retry,
                 retry => self.attempt(&partition, &log, retry).await,
             };
-            if log.has_damage() {
+            if log.repair().has_damage() {
                 retries.insert(partition.key(), retry);
             }
         }
@@ -101,7 +101,7 @@ impl Healing {
         }
         let log = partition.log();
         match &retry.outcome {
-            Outcome::Done => log.has_suspects() || restorable_from(&log).is_some(),
+            Outcome::Done => log.repair().has_suspects() || restorable_from(&log).is_some(),
             Outcome::NoRoom(refused, _) => log.disk().volume.has_room_for(refused),
             Outcome::Failed(_) => false,
             Outcome::GivenUp(Recurring(place)) => self.check_recurrence(partition, *place).is_ok(),
@@ -115,7 +115,7 @@ impl Healing {
         let stays_unfit = match outcome {
             Outcome::Done => false,
             // A leader takes no idempotent write while its producer state is in doubt.
-            Outcome::Failed(_) => earlier.is_some() && log.producers_doubted_from().is_some(),
+            Outcome::Failed(_) => earlier.is_some() && log.repair().producers_doubted_from().is_some(),
             Outcome::NoRoom(..) | Outcome::GivenUp(_) => true,
         };
         if (stays_unfit || partition.is_blocked_by_damage()) && partition.is_leader() {
@@ -153,7 +153,7 @@ impl Healing {
 impl Outcome {
     fn max_pause_ms(&self, log: &Log) -> u64 {
         match self {
-            Self::Done if log.holes().iter().any(|hole| hole.search != Search::Lost) => MAX_PAUSE_MS,
+            Self::Done if log.repair().holes().iter().any(|hole| hole.search != Search::Lost) => MAX_PAUSE_MS,
             Self::Done | Self::Failed(_) | Self::GivenUp(_) => MAX_HOPELESS_PAUSE_MS,
             Self::NoRoom(..) => MAX_ROOMLESS_PAUSE_MS,
         }

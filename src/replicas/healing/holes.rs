@@ -8,7 +8,7 @@ use std::sync::Arc;
 use host::clock::now;
 use model::{ErrorCode, Offset};
 use replication::repair::Wanted;
-use storage::log::{CleanError, Hole, Log, ReadError, Search};
+use storage::log::{CleanError, Filling, Hole, Log, ReadError, Search};
 use storage::space::Work;
 use tracing::{error, info, warn};
 
@@ -79,7 +79,7 @@ impl Healing {
         partition.wake();
         // It is a success too if the hole was filled, perhaps from a replica that has skipped it.
         let overlaps = |hole: &Hole| offsets.start < hole.offsets.end && hole.offsets.start < offsets.end;
-        if log.holes().iter().any(overlaps) {
+        if log.repair().holes().iter().any(overlaps) {
             return Err(ErrorCode::OffsetNotAvailable);
         }
         Ok(())
@@ -92,18 +92,18 @@ impl Healing {
         offsets: Range<Offset>,
     ) -> Result<(), CleanError> {
         let lost = Hole { offsets: offsets.clone(), search: Search::Lost };
-        if !log.holes().contains(&lost) {
+        if !log.repair().holes().contains(&lost) {
             return Ok(());
         }
         // A replica may have returned since the last search.
         self.close_hole(partition, log, lost.clone()).await?;
-        if !log.holes().contains(&lost) {
+        if !log.repair().holes().contains(&lost) {
             return Ok(());
         }
         let first = offsets.start;
         let last = offsets.end.plus(-1);
         let log = log.clone();
-        on_disk(move || log.skip_hole(offsets, now())).await?;
+        on_disk(move || Filling::skip_hole(&log, offsets, now())).await?;
         warn!(partition = %partition.id, %first, %last, "skipped lost offsets, as an operator has ordered");
         Ok(())
     }
@@ -116,7 +116,7 @@ impl<'a> HoleRepair<'a> {
         if log.is_tiered() {
             sources.push(Source::Tier);
         }
-        if !log.unreadable_files().is_empty() {
+        if !log.repair().unreadable_files().is_empty() {
             sources.push(Source::SetAside);
         }
         let truncations = log.truncations();
@@ -164,7 +164,7 @@ impl<'a> HoleRepair<'a> {
         let end = self.wanted.offsets.end;
         let log = self.log.clone();
         let truncations = self.truncations;
-        let mut filling = on_disk(move || log.begin_filling(first..end, truncations, now())).await?;
+        let mut filling = on_disk(move || Filling::begin(&log, first..end, truncations, now())).await?;
         let mut size = 0;
         loop {
             let Found { batches, offsets } = found;
@@ -182,7 +182,7 @@ impl<'a> HoleRepair<'a> {
         }
         let source = self.sources[0];
         // The file of a compacted segment has no later batch that would account for its last offsets.
-        if source == Source::SetAside && self.log.may_lack(self.wanted.offsets.clone()) {
+        if source == Source::SetAside && self.log.repair().may_lack(self.wanted.offsets.clone()) {
             self.wanted.offsets.start = end;
         }
         let is_complete = self.wanted.offsets.is_empty();
@@ -206,7 +206,7 @@ impl<'a> HoleRepair<'a> {
             return found_bytes;
         }
         let mut bytes_per_offset = found_bytes as f64 / count(&found.offsets);
-        let missing: f64 = self.log.holes().iter().map(|hole| count(&hole.offsets)).sum();
+        let missing: f64 = self.log.repair().holes().iter().map(|hole| count(&hole.offsets)).sum();
         let present = count(&(self.log.local_start_offset()..self.log.end_offset())) - missing;
         if present > 0.0 {
             bytes_per_offset = bytes_per_offset.min(self.log.size() as f64 / present);
@@ -241,7 +241,7 @@ impl<'a> HoleRepair<'a> {
         let first = miss.offsets.start;
         let last = miss.offsets.end.plus(-1);
         let search = self.search_after(miss);
-        self.log.set_search(first, search);
+        self.log.repair().set_search(first, search);
         if before.offsets == miss.offsets && before.search == search {
             return;
         }

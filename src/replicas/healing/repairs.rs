@@ -17,7 +17,7 @@ impl Healing {
     /// Repairs what can be repaired now. Returns a place that it has left alone because its damage recurs.
     pub(super) async fn repair(&self, partition: &Partition, log: &Arc<Log>) -> Result<Option<Recurring>, CleanError> {
         let mut given_up = self.mend_suspects(partition, log).await?;
-        for hole in log.holes() {
+        for hole in log.repair().holes() {
             if let Err(recurring) = self.check_recurrence(partition, Place::Hole(hole.offsets.start)) {
                 given_up = Some(recurring);
                 continue;
@@ -38,13 +38,13 @@ impl Healing {
     /// whose damage recurs, and returns it.
     async fn mend_suspects(&self, partition: &Partition, log: &Arc<Log>) -> Result<Option<Recurring>, CleanError> {
         // The loop is bounded, because readers may keep suspecting a segment in which nothing is found.
-        for _ in 0..log.suspect_count() {
-            let Some(base) = log.first_suspect_base() else { break };
+        for _ in 0..log.repair().suspect_count() {
+            let Some(base) = log.repair().first_suspect_base() else { break };
             if let Err(recurring) = self.check_recurrence(partition, Place::Segment(base)) {
                 return Ok(Some(recurring));
             }
             let log = log.clone();
-            let Some(mending) = on_disk(move || log.begin_mending(now())).await? else { break };
+            let Some(mending) = on_disk(move || Mending::begin(&log, now())).await? else { break };
             let Some(Mended { segment, part, has_holes }) = self.mend(mending).await? else { continue };
             self.count_recurrence(partition, Place::Segment(segment));
             if has_holes {
@@ -73,7 +73,7 @@ impl Healing {
     async fn restore_producers(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {
         let Some(from) = restorable_from(log) else { return Ok(()) };
         let own = log.clone();
-        let tier_end = on_disk(move || Ok(own.producers_needed_from_tier(now())?)).await?;
+        let tier_end = on_disk(move || Ok(own.repair().producers_needed_from_tier(now())?)).await?;
         if tier_end.is_some() {
             // Batches that only another replica's disk has would count as empty, and their transactions as unknown.
             if self.check_tiered_head(partition).await.is_none() {
@@ -101,8 +101,8 @@ impl Healing {
             }
         }
         let own = log.clone();
-        on_disk(move || Ok(own.restore_producers(&below_start, in_tier, now())?)).await?;
-        if log.producers_doubted_from().is_none() {
+        on_disk(move || Ok(own.repair().restore_producers(&below_start, in_tier, now())?)).await?;
+        if log.repair().producers_doubted_from().is_none() {
             info!(partition = %partition.id, %from, "restored the producer state after a repair");
         }
         Ok(())
@@ -144,7 +144,7 @@ impl Healing {
 
 /// Returns the offset from which the producer state is in doubt, unless records above it are still awaited.
 pub(super) fn restorable_from(log: &Log) -> Option<Offset> {
-    let from = log.producers_doubted_from()?;
-    let awaits_records = log.holes().iter().any(|hole| hole.offsets.end > from && hole.search != Search::Lost);
+    let from = log.repair().producers_doubted_from()?;
+    let awaits_records = log.repair().holes().iter().any(|hole| hole.offsets.end > from && hole.search != Search::Lost);
     if awaits_records { None } else { Some(from) }
 }

@@ -21,7 +21,7 @@ impl Healing {
             Vec::from_iter(asked.iter().filter_map(|(topic, index)| self.partitions.get(*topic, *index)));
         if asked.is_empty() {
             partitions = self.partitions.all();
-            partitions.retain(|partition| partition.log().has_damage() || partition.health.lock().repairs > 0);
+            partitions.retain(|partition| partition.log().repair().has_damage() || partition.health.lock().repairs > 0);
         }
         partitions.retain(|partition| !partition.log().is_offline());
         let (first, below) = (partitions.first().map(|partition| partition.log()), query.producers_below);
@@ -32,8 +32,9 @@ impl Healing {
 
     /// Counts the replicas with damage, and the offsets of which no good copy is left.
     pub fn damaged_replicas_and_lost_offsets(&self) -> (usize, i64) {
-        let damaged = Vec::from_iter(self.partitions.all().iter().map(|it| it.log()).filter(|log| log.has_damage()));
-        let lost = damaged.iter().flat_map(|log| log.holes()).filter(|hole| hole.search == Search::Lost);
+        let damaged =
+            Vec::from_iter(self.partitions.all().iter().map(|it| it.log()).filter(|log| log.repair().has_damage()));
+        let lost = damaged.iter().flat_map(|log| log.repair().holes()).filter(|hole| hole.search == Search::Lost);
         (damaged.len(), lost.map(|hole| hole.offsets.end.0 - hole.offsets.start.0).sum())
     }
 
@@ -62,11 +63,11 @@ impl Healing {
 fn report(partition: &Partition) -> ReplicaReport {
     // In the order in which damage moves on, so that none slips through between them.
     let (log, verification) = (partition.log(), partition.health.lock().verification.clone());
-    let is_suspect = log.has_suspects();
-    let holes = log.holes().into_iter().take(MAX_HOLES).map(|hole| {
+    let is_suspect = log.repair().has_suspects();
+    let holes = log.repair().holes().into_iter().take(MAX_HOLES).map(|hole| {
         let (from, upto) = (hole.offsets.start, hole.offsets.end);
         let is_lost = hole.search == Search::Lost;
-        let expects_salvage = !is_lost && log.expects_salvage(hole.offsets);
+        let expects_salvage = !is_lost && log.repair().expects_salvage(hole.offsets);
         MissingOffsets { from, upto, is_lost, expects_salvage, ..Default::default() }
     });
     let health = partition.health.lock();
@@ -74,7 +75,7 @@ fn report(partition: &Partition) -> ReplicaReport {
         name: partition.id.topic.to_string(),
         log: partition.extent(),
         local_start: log.local_start_offset(),
-        compacted_upto: log.cleaner_checkpoint().unwrap_or(Offset::NONE),
+        compacted_upto: log.compaction().checkpoint().unwrap_or(Offset::NONE),
         is_compacted: log.config().compact,
         is_suspect,
         was_last_leader: partition.was_last_leader.load(Relaxed),

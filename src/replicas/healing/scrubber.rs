@@ -8,7 +8,7 @@ use host::clock::now;
 use host::troubles::Trouble;
 use model::{Offset, Timestamp, TopicPartition};
 use storage::dirs::LogDir;
-use storage::log::{CheckStep, CheckedBatch, CleanError, Log, Source, StorageError};
+use storage::log::{Check, CheckStep, CheckedBatch, CleanError, Log, Source, StorageError};
 use tracing::{debug, error, info};
 
 use super::{Healing, Pace, on_disk};
@@ -152,7 +152,7 @@ impl Healing {
         pace: &Pace,
         mut on_step: impl FnMut(u64, Vec<CheckedBatch>),
     ) -> Result<Checked, CleanError> {
-        let mut check = on_disk(move || Ok(log.begin_check(offset, Source::Disk)?)).await?;
+        let mut check = on_disk(move || Ok(Check::begin(&log, offset, Source::Disk)?)).await?;
         loop {
             let (step, batches);
             (step, batches, check) = on_disk(move || {

@@ -109,7 +109,7 @@ impl Healing {
 
 async fn ask_files_set_aside(partition: &Partition, offsets: Range<Offset>) -> io::Result<Answer> {
     let log = partition.log();
-    match host::task::blocking(move || log.salvage(offsets)).await.map_err(io::Error::other)? {
+    match host::task::blocking(move || log.repair().salvage(offsets)).await.map_err(io::Error::other)? {
         // Nothing in the file counts as committed, so only batches with the log's own epochs are taken.
         Salvaged::Batches(batches) => Ok(Answer::Batches(batches, Offset::NONE)),
         Salvaged::Compacted => Ok(Answer::Compacted),

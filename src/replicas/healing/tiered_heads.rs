@@ -57,7 +57,7 @@ impl Healing {
             }
         }
         if missing_from < local_start {
-            on_disk(move || Ok(log.report_missing_head(missing_from, now())?)).await.ok()?;
+            on_disk(move || Ok(log.repair().report_missing_head(missing_from, now())?)).await.ok()?;
         }
         Some(())
     }

@@ -32,7 +32,8 @@ impl Partition {
             end,
             epochs: epochs.split_off(epochs.len().saturating_sub(MAX_EPOCHS)),
             was_cut: lost_end.is_some(),
-            was_emptied: end == Offset(0) && log.files_set_aside().iter().any(|it| it.name.starts_with(FIRST_SEGMENT)),
+            was_emptied: end == Offset(0)
+                && log.repair().files_set_aside().iter().any(|it| it.name.starts_with(FIRST_SEGMENT)),
             origin: LogExtent::origin_code(head.origin),
             lost_end: lost_end.map_or(0, |offset| offset.0),
             ..Default::default()

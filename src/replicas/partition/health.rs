@@ -21,21 +21,23 @@ impl Partition {
     /// Returns true if the replica may lack records that its leader has, and so must not join the ISR.
     pub(crate) fn awaits_repair(&self) -> bool {
         let log = self.log();
-        log.has_suspects() || log.holes().iter().any(|hole| hole.search == Search::New)
+        log.repair().has_suspects() || log.repair().holes().iter().any(|hole| hole.search == Search::New)
     }
 
     /// Returns true if another copy may have what a read has found damaged.
     pub(crate) fn expects_repair(&self) -> bool {
         let log = self.log();
-        let holes = log.holes();
-        let is_hopeless = !log.has_suspects() && !holes.is_empty() && holes.iter().all(|it| it.search == Search::Lost);
+        let holes = log.repair().holes();
+        let is_hopeless =
+            !log.repair().has_suspects() && !holes.is_empty() && holes.iter().all(|it| it.search == Search::Lost);
         (log.config().is_replicated || log.is_tiered()) && !is_hopeless
     }
 
     /// Returns true if, as the leader, the replica could commit nothing more or take no idempotent write.
     pub(crate) fn is_blocked_by_damage(&self) -> bool {
         let log = self.log();
-        let needed_from = log.producers_doubted_from().map_or(log.high_watermark(), |it| it.min(log.high_watermark()));
-        log.holes().iter().any(|hole| hole.search != Search::New && hole.offsets.end > needed_from)
+        let needed_from =
+            log.repair().producers_doubted_from().map_or(log.high_watermark(), |it| it.min(log.high_watermark()));
+        log.repair().holes().iter().any(|hole| hole.search != Search::New && hole.offsets.end > needed_from)
     }
 }

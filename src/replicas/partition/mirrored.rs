@@ -61,7 +61,7 @@ impl Partition {
         skipped_to: Offset,
         now: Timestamp,
     ) -> Result<(LeaderAppend, usize), LeaderAppendError> {
-        if self.log().producers_doubted_from().is_some() {
+        if self.log().repair().producers_doubted_from().is_some() {
             return Err(LeaderAppendError::Rejected(ErrorCode::KafkaStorageError));
         }
         let (end, mut aborted) = (self.log().end_offset(), 0);
@@ -85,12 +85,12 @@ impl Partition {
     /// Returns true if leader epochs may not show where replicas differ above their high watermarks.
     pub(crate) fn has_mirrored_tail(&self) -> bool {
         let log = self.log();
-        log.has_mirrored_tail() || self.is_compacted_copy(&log)
+        log.repair().has_mirrored_tail() || self.is_compacted_copy(&log)
     }
 
     /// Returns false from the stop on: all that was copied is committed then.
     pub(super) fn is_compacted_copy(&self, log: &Log) -> bool {
-        self.writers() != Writers::Clients && (log.has_mirrored_tail() || log.config().compact)
+        self.writers() != Writers::Clients && (log.repair().has_mirrored_tail() || log.config().compact)
     }
 
     /// Returns the offset that all in-sync replicas have reached, if this broker leads. The log's high watermark is

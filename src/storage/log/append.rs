@@ -71,7 +71,7 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         for info in &validated.batches {
-            if info.has_producer() && self.producers_doubted_from().is_some() {
+            if info.has_producer() && self.repair().producers_doubted_from().is_some() {
                 return Err(ProducerError::NotYet { id: info.producer_id }.into());
             }
             let mut producers = self.producers.lock();
@@ -148,8 +148,8 @@ impl Log {
         let placed = place_all_replicated(bytes, end, last_epoch.unwrap_or(LeaderEpoch::NONE)..=epoch)?;
         let ends = std::iter::once(end).chain(placed.iter().map(|batch| batch.last().plus(1)));
         let gap = ends.zip(&placed).map(|(end, next)| end..next.base).find(|gap| !gap.is_empty());
-        if let Some(gap) = gap.filter(|_| self.is_dense()) {
-            self.change_gaps(|gaps| gaps.add_empty(gap)).map_err(|error| self.fail(error))?;
+        if let Some(gap) = gap.filter(|_| self.repair().is_dense()) {
+            self.repair().change_gaps(|gaps| gaps.add_empty(gap)).map_err(|error| self.fail(error))?;
         }
         // A mirror's batches have the lower epochs of their source. They replace an epoch that has no record.
         if placed.first().is_some_and(|first| Some(first.info.leader_epoch) < self.latest_epoch()) {
@@ -235,7 +235,7 @@ impl Log {
         }
         let active = self.view.active();
         let position = active.size();
-        let file = active.file().map_err(|error| StorageError::from(self.blame(&active, error)))?;
+        let file = active.file().map_err(|error| StorageError::from(self.repair().blame(&active, error)))?;
         if let Err(error) = file.write_vectored_at(slices, position) {
             // Remove any partly written bytes, so that later batches do not follow a torn batch.
             if file.set_len(position).is_err() {

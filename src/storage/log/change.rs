@@ -155,7 +155,7 @@ impl Log {
         }
         let dropped = self.view.splice(0..count, &[]);
         if !dropped.iter().all(|segment| segment.is_sound()) {
-            self.note_repair();
+            self.repair().note_repair();
         }
         for segment in dropped {
             self.delete_segment(writer, segment, now)?;

@@ -1,6 +1,6 @@
 //! Compaction of one log: only the last record of each key remains (`LogCleaner`, `Cleaner`).
 //!
-//! [`Log::cleanable`] returns the dirty range and whether a compaction is due. [`Log::begin_cleaning`] starts a
+//! [`Compaction::cleanable`] returns the dirty range and whether a compaction is due. [`Cleaning::begin`] starts a
 //! [`Cleaning`], which works in small steps, so that the caller can throttle it. [`Cleaning::step`] is called until it
 //! returns [`CleanStep::Done`] or an error. A compaction has three stages:
 //!
@@ -13,6 +13,7 @@
 
 mod checks;
 mod group;
+mod handle;
 mod offset_map;
 mod range;
 mod record_filter;
@@ -29,7 +30,6 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use host::troubles::Held;
 use model::batch::{Batch, BatchError, Batches, for_each_record};
 use model::{Offset, ProducerId, Timestamp};
 
@@ -39,12 +39,13 @@ use super::{Log, StorageError};
 use crate::space::Work;
 use checks::{Checks, Purpose};
 use group::{SegmentSize, groups};
+pub use handle::Compaction;
 use offset_map::OffsetMap;
 pub use range::CleanableRange;
-use range::LogState;
 use record_filter::{LastRecord, RecordFilter};
 use rewrite::{Kept, filter_batch};
 use segment_reader::SegmentReader;
+pub use sieve::Sieve;
 pub(super) use state::CompactionState;
 use transactions::Transactions;
 
@@ -171,109 +172,35 @@ struct SegmentGroup {
     retried: BTreeSet<Offset>,
 }
 
-impl Log {
-    /// Returns the range that can be compacted.
-    ///
-    /// # Errors
-    /// The disk failed, or a segment was deleted meanwhile.
-    pub fn cleanable(&self, now: Timestamp) -> io::Result<CleanableRange> {
-        // The generation is a counter that is bumped to abort compactions, for example on truncation. Read it before
-        // the segments, so that any later truncation invalidates the range.
-        let generation = self.compaction.generation();
-        let segments = self.view.segments();
-        let config = self.config();
-        let state = LogState {
-            segments: segments.iter().map(|segment| (segment.base, segment.size())).collect(),
-            checkpoint: self.cleaner_checkpoint(),
-            start: self.start_offset(),
-            end: self.end_offset(),
-            last_stable: self.last_stable_offset(),
-            min_lag_ms: config.min_compaction_lag_ms,
-            max_lag_ms: config.max_compaction_lag_ms,
-            now,
-        };
-        let gone = || io::Error::from(io::ErrorKind::NotFound);
-        let range = state.cleanable_range(
-            |at| segments.get(at).ok_or_else(gone)?.retention_timestamp(),
-            |at| segments.get(at).ok_or_else(gone)?.first_timestamp(),
-        )?;
-        if let Some(checkpoint) = state.checkpoint
-            && checkpoint != range.first_dirty
-        {
-            let (dir, start) = (self.dir(), range.first_dirty);
-            // Do not warn if `cleanup.policy` includes `delete`: retention routinely deletes past the checkpoint.
-            if !config.delete {
-                tracing::warn!(
-                    dir = %dir.display(), %checkpoint, %start,
-                    "invalid cleaner checkpoint: compacting from the start"
-                );
-            }
-            self.set_cleaner_checkpoint(start, generation);
-        }
-        Ok(CleanableRange { generation, ..range })
-    }
-
-    /// Returns whether the log must not be compacted now: a compaction is running, compaction is paused, or the log is
-    /// uncleanable or damaged.
-    pub fn is_cleaning_blocked(&self) -> bool {
-        self.is_being_copied() || self.compaction.is_uncleanable() || self.has_damage()
-    }
-
-    /// Returns true if the last stable offset keeps a sealed segment from being compacted.
-    pub(crate) fn has_unstable_sealed_records(&self) -> bool {
-        self.last_stable_offset() < self.view.end().base
-    }
-
-    /// Returns true during a compaction, a repair, or a move to another log directory.
-    pub fn is_being_copied(&self) -> bool {
-        self.compaction.is_claimed() || self.compaction.is_paused()
-    }
-
-    /// Aborts a running compaction and prevents new ones until [`Log::resume_cleaning`]
-    /// (`LogCleaner.abortAndPauseCleaning`).
-    pub fn pause_cleaning(&self) {
-        self.compaction.set_paused(true);
-        self.compaction.abort();
-    }
-
-    /// Allows compactions again.
-    pub fn resume_cleaning(&self) {
-        self.compaction.set_paused(false);
-    }
-
-    /// Marks the log as uncleanable: it is not compacted until it is repaired, or the broker restarts.
-    pub fn set_uncleanable(&self, reason: Held) {
-        self.compaction.set_uncleanable(Some(reason));
-    }
-
-    /// Starts compacting `range`, the result of [`Log::cleanable`]; `None` if another compaction is running,
+impl Cleaning {
+    /// Starts compacting `range`, the result of [`Compaction::cleanable`]; `None` if another compaction is running,
     /// compaction is paused or switched off, or the log was truncated meanwhile.
-    pub fn begin_cleaning(
-        self: &Arc<Self>,
+    pub fn begin(
+        log: &Arc<Log>,
         range: CleanableRange,
         cleaner_config: CleanerConfig,
         now: Timestamp,
     ) -> Option<Cleaning> {
-        if !self.compaction.claim() {
+        if !log.compaction.claim() {
             return None;
         }
         let generation = range.generation;
         // Give up if compaction was switched off, paused or aborted. If that happens later, `step` detects it.
-        if !self.config().compact
-            || self.compaction.is_paused()
-            || self.compaction.is_aborted(generation)
-            || self.has_damage()
+        if !log.config().compact
+            || log.compaction.is_paused()
+            || log.compaction.is_aborted(generation)
+            || log.repair().has_damage()
         {
-            self.compaction.release();
+            log.compaction.release();
             return None;
         }
         let max_keys = u64::try_from(range.first_uncleanable.0 - range.first_dirty.0).unwrap_or(0);
         let secret = host::random::bytes();
-        let dirty = self.segments_within(range.first_dirty, range.first_uncleanable);
+        let dirty = log.compaction().segments_within(range.first_dirty, range.first_uncleanable);
         let ends = dirty.iter().skip(1).map(|next| next.base).chain([range.first_uncleanable]);
         let left = dirty.iter().cloned().zip(ends).collect();
         Some(Cleaning {
-            log: self.clone(),
+            log: log.clone(),
             generation,
             cleaner_config,
             range,
@@ -290,13 +217,6 @@ impl Log {
         })
     }
 
-    /// Returns the segments from the one that contains `from` up to the last one with a base offset below `to`.
-    fn segments_within(&self, from: Offset, to: Offset) -> Vec<Arc<Segment>> {
-        self.view.segments_from(from).into_iter().take_while(|segment| segment.base < to).collect()
-    }
-}
-
-impl Cleaning {
     /// Does the next step. The compaction is over after [`CleanStep::Done`] or an error.
     pub fn step(&mut self) -> Result<CleanStep, CleanError> {
         let step = match self.is_aborted() {
@@ -305,8 +225,8 @@ impl Cleaning {
         };
         // After an abort, files may vanish mid-step: report an interruption, not a disk failure.
         step.map_err(|error| match error {
-            CleanError::Uncleanable(_) if self.log.has_read_errors() => CleanError::Interrupted,
-            CleanError::Uncleanable(_) if self.log.has_damage() => error,
+            CleanError::Uncleanable(_) if self.log.repair().has_read_errors() => CleanError::Interrupted,
+            CleanError::Uncleanable(_) if self.log.repair().has_damage() => error,
             _ if self.log.compaction.is_aborted(self.generation) => CleanError::Interrupted,
             error => error,
         })
@@ -454,13 +374,13 @@ impl Cleaning {
             return Ok(CleanStep::More(0));
         };
         if current.at == current.segments.len() {
-            self.log.retire_unreadable_files()?;
+            self.log.repair().retire_unreadable_files()?;
             current.swap(&self.log, self.generation, self.now)?;
             return Ok(CleanStep::More(0));
         }
         let bytes = self.clean_batches(&mut current).inspect_err(|error| {
             if matches!(error, CleanError::Uncleanable(_)) && !self.is_aborted() {
-                self.log.suspect(&current.segments[current.at]);
+                self.log.repair().suspect(&current.segments[current.at]);
             }
         })?;
         if let Stage::Copy { group, .. } = &mut self.stage {
@@ -537,7 +457,7 @@ impl Cleaning {
 
     fn finish(&mut self) -> Result<CleanStep, CleanError> {
         let end = self.map.latest().plus(1).max(self.range.first_dirty);
-        if self.log.set_cleaner_checkpoint(end, self.generation) {
+        if self.log.compaction().set_checkpoint(end, self.generation) {
             Ok(CleanStep::Done(end))
         } else {
             Err(CleanError::Interrupted)
@@ -575,7 +495,7 @@ impl SegmentGroup {
             segment.close_file();
         }
         let bases = log.view.segments().iter().chain(&new).map(|segment| segment.base).collect();
-        log.change_gaps(|gaps| {
+        log.repair().change_gaps(|gaps| {
             empty.into_iter().for_each(|offsets| gaps.add_empty(offsets));
             gaps.keep_only(&bases);
             gaps.cleaned_below = gaps.cleaned_below.max(Some(self.bounds.end));

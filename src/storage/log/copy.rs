@@ -67,7 +67,7 @@ impl Log {
     /// `max_bytes`, or one batch if that is larger. Also copies the high watermark and the log start offset.
     pub fn copy_from(&self, current: &Self, max_bytes: usize, now: Timestamp) -> Result<CopyStep, CopyError> {
         // Before the comparison, which does not vouch for what is replaced and committed after it.
-        let (committed, has_mirrored_tail) = (Log::high_watermark(current), current.has_mirrored_tail());
+        let (committed, has_mirrored_tail) = (Log::high_watermark(current), current.repair().has_mirrored_tail());
         let copied = self.size();
         let room = self.disk.volume.claim_room(self.dir(), copied, current.size().saturating_sub(copied));
         let step = match self.next_copy_step(current)? {
@@ -99,7 +99,7 @@ impl Log {
                 }
             }
         };
-        self.set_mirrored_tail(has_mirrored_tail || current.has_mirrored_tail()).map_err(CopyError::Future)?;
+        self.set_mirrored_tail(has_mirrored_tail || current.repair().has_mirrored_tail()).map_err(CopyError::Future)?;
         self.follow(current.start_offset(), committed.min(Log::high_watermark(current))).map_err(CopyError::Future)?;
         match (step, room) {
             (CopyStep::NotReady, Err(refused)) => Err(CopyError::Future(StorageError::Full(refused.into()))),
@@ -108,12 +108,12 @@ impl Log {
     }
 
     fn next_copy_step(&self, current: &Self) -> Result<FutureLogStep, CopyError> {
-        if self.has_suspects() || !self.holes().is_empty() {
+        if self.repair().has_suspects() || !self.repair().holes().is_empty() {
             return Ok(FutureLogStep::StartAt(current.start_offset()));
         }
         let step = alter_log_dirs::next_step(current, self);
         if matches!(step, FutureLogStep::Copy(_) | FutureLogStep::UpToDate)
-            && (self.has_mirrored_tail() || current.has_mirrored_tail())
+            && (self.repair().has_mirrored_tail() || current.repair().has_mirrored_tail())
             && let Some(from) = self.first_difference(current)?
         {
             return Ok(FutureLogStep::Truncate(from));
@@ -152,7 +152,7 @@ impl Log {
         // Flush the whole future log before the current log is deleted. The current log may already have flushed all
         // its records, and the copy must be just as durable.
         self.flush(self.end_offset())?;
-        self.copy_cleaner_checkpoint(current);
+        self.compaction().copy_checkpoint(current);
         self.inherit_head(current.head())?;
         self.is_leading.store(current.is_leading.load(Ordering::Acquire), Ordering::Release);
         let highest_remote = *current.highest_remote.lock();

@@ -148,13 +148,19 @@ impl Segment {
     }
 }
 
-impl Log {
+/// The damage of a log, and what its repair needs.
+#[derive(Clone, Copy)]
+pub struct Repair<'a> {
+    pub(super) log: &'a Log,
+}
+
+impl Repair<'_> {
     /// Returns true if a segment is suspect, the log has a hole, or its producer state must be restored.
     pub fn has_damage(&self) -> bool {
         self.has_suspects() || !self.holes().is_empty() || self.producers_doubted_from().is_some()
     }
 
-    /// Returns true if a segment waits for [`Log::begin_mending`].
+    /// Returns true if a segment waits for [`Mending::begin`].
     pub fn has_suspects(&self) -> bool {
         self.first_suspect().is_some()
     }
@@ -171,28 +177,28 @@ impl Log {
 
     /// Returns the number of such segments.
     pub fn suspect_count(&self) -> usize {
-        self.view.segments().iter().filter(|segment| segment.condition.lock().is_suspect).count()
+        self.log.view.segments().iter().filter(|segment| segment.condition.lock().is_suspect).count()
     }
 
     /// Returns true if a segment is suspect because the disk has refused a read, which may work the next time.
     pub(super) fn has_read_errors(&self) -> bool {
-        self.view.segments().iter().any(|segment| segment.condition.lock().had_read_error)
+        self.log.view.segments().iter().any(|segment| segment.condition.lock().had_read_error)
     }
 
     fn first_suspect(&self) -> Option<Arc<Segment>> {
-        if !self.damage.may_exist.load(SeqCst) && !self.partition_dir.had_read_error.load(SeqCst) {
+        if !self.log.damage.may_exist.load(SeqCst) && !self.log.partition_dir.had_read_error.load(SeqCst) {
             return None;
         }
-        self.view.segments().iter().find(|segment| segment.condition.lock().is_suspect).cloned()
+        self.log.view.segments().iter().find(|segment| segment.condition.lock().is_suspect).cloned()
     }
 
     /// Returns the holes above the log start offset, in order.
     pub fn holes(&self) -> Vec<Hole> {
-        if !self.damage.may_exist.load(SeqCst) {
+        if !self.log.damage.may_exist.load(SeqCst) {
             return Vec::new();
         }
-        let segments = self.view.segments();
-        let start = self.start_offset();
+        let segments = self.log.view.segments();
+        let start = self.log.start_offset();
         let mut holes = Vec::new();
         for (segment, next) in segments.iter().zip(&segments[1..]) {
             let condition = *segment.condition.lock();
@@ -207,7 +213,7 @@ impl Log {
 
     /// Records the state of the search for the hole that includes `offset`.
     pub fn set_search(&self, offset: Offset, search: Search) {
-        let (segment, _) = self.view.segment_with(offset);
+        let (segment, _) = self.log.view.segment_with(offset);
         let mut condition = segment.condition.lock();
         condition.search = if condition.missing_from.is_some() { search } else { Search::New };
     }
@@ -215,9 +221,9 @@ impl Log {
     /// Takes the offsets from `from` to the first segment for a hole. A tiered log cannot tell by itself that they are
     /// not in remote storage.
     pub fn report_missing_head(&self, from: Offset, now: Timestamp) -> Result<(), StorageError> {
-        let mut writer = self.writer.lock();
-        self.check(&writer)?;
-        if (self.start_offset()..self.first_segment_base()).contains(&from) {
+        let mut writer = self.log.writer.lock();
+        self.log.check(&writer)?;
+        if (self.log.start_offset()..self.log.first_segment_base()).contains(&from) {
             self.split_hole(&mut writer, from, now)?;
         }
         Ok(())
@@ -226,7 +232,7 @@ impl Log {
     /// Has a segment examined, and stops the cleaner meanwhile.
     pub(super) fn suspect(&self, segment: &Segment) {
         if !std::mem::replace(&mut segment.condition.lock().is_suspect, true) {
-            self.compaction.abort();
+            self.log.compaction.abort();
         }
         self.announce_damage();
     }
@@ -241,33 +247,33 @@ impl Log {
 
     /// Makes the conditions of the segments count, after a change of one.
     pub(super) fn announce_damage(&self) {
-        self.damage.may_exist.store(true, SeqCst);
-        self.disk.has_damage.set();
+        self.log.damage.may_exist.store(true, SeqCst);
+        self.log.disk.has_damage.set();
     }
 
     /// Lets the cleaner and the error log start afresh, after damage was repaired or deleted.
     pub(super) fn note_repair(&self) {
-        self.compaction.set_uncleanable(None);
-        self.damage.is_reported.store(false, SeqCst);
+        self.log.compaction.set_uncleanable(None);
+        self.log.damage.is_reported.store(false, SeqCst);
     }
 
     /// Returns the empty segment at `offset`, which lies in a hole or below the first segment, and creates it if needed.
     pub(super) fn split_hole(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<Arc<Segment>> {
-        let (neighbour, _) = self.view.segment_with(offset);
+        let (neighbour, _) = self.log.view.segment_with(offset);
         if neighbour.base == offset {
             return Ok(neighbour);
         }
         self.change_gaps(|gaps| gaps.hole_ends.extend([offset]))?;
-        let empty = Arc::new(Segment::create(&self.partition_dir, offset, now, None)?);
+        let empty = Arc::new(Segment::create(&self.log.partition_dir, offset, now, None)?);
         empty.sync()?;
         empty.close_file();
         empty.set_missing_from(Some(offset));
         writer.unsynced.files = true;
-        let at = self.view.segments().partition_point(|segment| segment.base < offset);
-        self.view.splice(at..at, std::slice::from_ref(&empty));
+        let at = self.log.view.segments().partition_point(|segment| segment.base < offset);
+        self.log.view.splice(at..at, std::slice::from_ref(&empty));
         if at == 0 {
             // It was counted from the old local start. The store lacks what a repair puts below that.
-            *self.highest_remote.lock() = None;
+            *self.log.highest_remote.lock() = None;
         }
         if neighbour.missing_from() == Some(offset) {
             neighbour.set_missing_from(None);

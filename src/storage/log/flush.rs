@@ -165,7 +165,7 @@ impl Log {
                 let is_known = !self.config().is_replicated || self.damage.has_been_in_sync.load(Ordering::Acquire);
                 Some(self.high_watermark_checkpoint()).filter(|offset| offset.0 > 0 || is_known)
             }
-            checkpoints::CLEANED => self.cleaner_checkpoint(),
+            checkpoints::CLEANED => self.compaction().checkpoint(),
             _ => Some(self.start_offset()).filter(|start| self.is_tiered() || start.0 > 0),
         }
     }

@@ -10,17 +10,17 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use super::{AppendError, Log, ReadError, StorageError};
 
 impl Log {
-    /// Stores [`Log::has_mirrored_tail`], because a replica that is down may outlive its mirror.
+    /// Stores [`Repair::has_mirrored_tail`], because a replica that is down may outlive its mirror.
     ///
     /// # Errors
     /// The disk failed.
     pub fn set_mirrored_tail(&self, is_mirrored: bool) -> Result<(), StorageError> {
-        if self.has_mirrored_tail() == is_mirrored {
+        if self.repair().has_mirrored_tail() == is_mirrored {
             return Ok(());
         }
         let writer = self.writer.lock();
         self.check(&writer)?;
-        self.change_gaps(|gaps| gaps.has_mirrored_tail = is_mirrored).map_err(|error| self.fail(error))
+        self.repair().change_gaps(|gaps| gaps.has_mirrored_tail = is_mirrored).map_err(|error| self.fail(error))
     }
 
     /// Takes the batches of another log from the offset `from` on. Returns the offset up to which this log has exactly

@@ -301,8 +301,10 @@ impl Log {
                 .limit_checkpoints(Limit { recovery_point: log.recovery_checkpoint(), end: Offset(i64::MAX) });
             writer.has_pending_limit = true;
         }
-        if log.producers_doubted_from().is_some() || !log.view.segments().iter().all(|segment| segment.is_sound()) {
-            log.announce_damage();
+        if log.repair().producers_doubted_from().is_some()
+            || !log.view.segments().iter().all(|segment| segment.is_sound())
+        {
+            log.repair().announce_damage();
         }
         log.disk.has_new_starts.set();
         log.assert_invariants(&writer);

@@ -136,7 +136,7 @@ impl Log {
             self.retry_if_corrupt(|| self.plan(offsets.clone(), max_bytes, min_one_batch, &should_check, &culprit));
         self.check_retained(offsets.start)?;
         if let (Err(ReadError::Storage(StorageError::Corrupt(_))), Some(base)) = (&slice, culprit.get()) {
-            self.suspect(&self.view.segment_with(base).0);
+            self.repair().suspect(&self.view.segment_with(base).0);
         }
         slice
     }
@@ -212,7 +212,7 @@ impl Log {
             }
             let Some(first) = first else {
                 if condition != Condition::default()
-                    || !self.may_lack(from.max(segment.base)..next_base.unwrap_or(from))
+                    || !self.repair().may_lack(from.max(segment.base)..next_base.unwrap_or(from))
                 {
                     return Err(StorageError::Corrupt(format!("no batch has offset {from}")).into());
                 }
@@ -297,7 +297,7 @@ impl Log {
         let culprit = Cell::new(None);
         self.retry_if_corrupt(|| read(&culprit)).inspect_err(|error| {
             let culprit = culprit.take().filter(|_| matches!(error, ReadError::Storage(StorageError::Corrupt(_))));
-            culprit.inspect(|segment| self.suspect(segment));
+            culprit.inspect(|segment| self.repair().suspect(segment));
         })
     }
 
@@ -305,7 +305,7 @@ impl Log {
         let segments = self.view.segments_from(from);
         let mut found = Vec::new();
         for segment in segments {
-            if !segment.is_sound() || self.producers_doubted_from().is_some() {
+            if !segment.is_sound() || self.repair().producers_doubted_from().is_some() {
                 let message = format!("an abort marker may be missing after offset {}", segment.base);
                 return Err(StorageError::Corrupt(message).into());
             }

@@ -117,7 +117,7 @@ impl Log {
     /// Returns by how much the log exceeds a limit. A negative limit is none.
     fn bytes_above(&self, retention_bytes: i64) -> u64 {
         // The other replicas may be below the limit, and would follow this one's start offset.
-        let is_bloated = self.config.load().compact && self.is_cleaning_blocked();
+        let is_bloated = self.config.load().compact && self.compaction().is_blocked();
         match u64::try_from(retention_bytes) {
             Ok(max_bytes) if !is_bloated => self.size().saturating_sub(max_bytes),
             _ => 0,
@@ -196,7 +196,7 @@ impl Log {
         let written = later.iter().take(AGE_WITNESSES).filter_map(|it| it.modified().ok()).min()?;
         let next = match later.iter().find(|it| it.size() > 0) {
             Some(next) => next.max_timestamp_so_far().timestamp,
-            None if self.holes().iter().all(|hole| hole.search == Search::Lost) => Timestamp::NONE,
+            None if self.repair().holes().iter().all(|hole| hole.search == Search::Lost) => Timestamp::NONE,
             None => return None,
         };
         Some(written.max(next).max(segment.max_timestamp_so_far().timestamp))

@@ -98,7 +98,7 @@ impl Log {
             if self.durability.lacks_stored_recovery_point() {
                 self.durability.store_recovery_point(|| self.recovery_checkpoint())?;
             }
-            self.change_gaps(|_| {})?;
+            self.repair().change_gaps(|_| {})?;
         }
         old.complete_indexes()?;
         old.trim()?;

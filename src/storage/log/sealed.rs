@@ -10,6 +10,7 @@ use replication::epochs::EpochCache;
 use super::files::{INDEX, TIME_INDEX, TXN_INDEX};
 use super::segment::Segment;
 use super::{CheckStep, Log, Source, StorageError};
+use crate::log::Check;
 
 /// A segment that gets no more appends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +64,7 @@ impl Log {
     /// # Errors
     /// [`StorageError::Corrupt`] if it is damaged; [`StorageError::Closed`] if the log no longer has it.
     pub fn verify_copied(self: &Arc<Self>, data: &SegmentData) -> Result<(), StorageError> {
-        let mut check = self.begin_check(data.segment.base, Source::PageCache)?;
+        let mut check = Check::begin(self, data.segment.base, Source::PageCache)?;
         while Arc::as_ptr(&self.view.segment_with(data.segment.base).0) == data.source.as_ptr() {
             match check.step(|_| {})? {
                 CheckStep::More(_) => {}
@@ -114,7 +115,7 @@ impl Log {
         }
         data.inspect_err(|error| {
             if matches!(error, StorageError::Corrupt(_)) {
-                self.suspect(&segment);
+                self.repair().suspect(&segment);
             }
         })
     }

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use model::{Offset, Timestamp};
+use model::Timestamp;
 
 use super::files::SWAP;
 use super::segment::Segment;
@@ -72,39 +72,5 @@ impl Log {
         let at = segments.iter().position(|segment| Arc::ptr_eq(segment, first))?;
         let current = segments.get(at..at + old.len()).filter(|_| at + old.len() < segments.len())?;
         current.iter().zip(old).all(|(a, b)| Arc::ptr_eq(a, b)).then_some(at)
-    }
-
-    /// The offset up to which the log is compacted, for `cleaner-offset-checkpoint`.
-    pub fn cleaner_checkpoint(&self) -> Option<Offset> {
-        self.compaction.checkpoint()
-    }
-
-    /// Takes over the cleaner checkpoint of `other`, the log from which this one was copied.
-    pub fn copy_cleaner_checkpoint(&self, other: &Self) {
-        let _writer = self.writer.lock();
-        self.compaction.set_checkpoint(other.cleaner_checkpoint());
-    }
-
-    /// Returns whether the cleaner checkpoint was lowered since the last call. If so, `cleaner-offset-checkpoint` must
-    /// be rewritten.
-    pub fn take_cleaner_checkpoint_lowered(&self) -> bool {
-        self.compaction.take_lowered()
-    }
-
-    /// Lowers the cleaner checkpoint to at most `offset`, so that the records from `offset` onward count as dirty.
-    pub(super) fn lower_cleaner_checkpoint(&self, offset: Offset) {
-        if self.compaction.lower_checkpoint(offset) {
-            self.disk.note_change();
-        }
-    }
-
-    /// Sets the cleaner checkpoint after a compaction; returns false if the compaction was aborted.
-    pub(super) fn set_cleaner_checkpoint(&self, offset: Offset, generation: u64) -> bool {
-        let _writer = self.writer.lock();
-        let is_current = !self.compaction.is_aborted(generation);
-        if is_current {
-            self.compaction.set_checkpoint(Some(offset));
-        }
-        is_current
     }
 }

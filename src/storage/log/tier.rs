@@ -108,10 +108,10 @@ impl Log {
         if !segments.iter().any(|segment| segment.base == base) {
             return Ok(None);
         }
-        let mut producers = self.stored_producers(&mut writer, base, now, i64::MAX)?;
-        let lacking = self.first_base_if_lacks_tier(&producers);
-        self.doubt_producers(lacking)?;
-        if lacking.is_some() || self.producers_doubted_from().is_some_and(|from| from < base) {
+        let mut producers = self.repair().stored_producers(&mut writer, base, now, i64::MAX)?;
+        let lacking = self.repair().first_base_if_lacks_tier(&producers);
+        self.repair().doubt_producers(lacking)?;
+        if lacking.is_some() || self.repair().producers_doubted_from().is_some_and(|from| from < base) {
             return Err(StorageError::Corrupt(format!("the producer state at offset {base} waits for its repair")));
         }
         if writer.snapshots.has_any(base, base) {
@@ -119,7 +119,7 @@ impl Log {
         }
         drop(writer);
         if let Some(damaged) = super::producer_replay::advance(&mut producers, &segments, base, |_| Ok(()))? {
-            self.announce_damage();
+            self.repair().announce_damage();
             return Err(StorageError::Corrupt(format!("the segment at offset {damaged} lacks batches")));
         }
         let snapshot = producers.to_snapshot();

@@ -24,7 +24,7 @@ impl Log {
         let found = self.retry_or_suspect(|culprit| self.find_timestamp(timestamp, culprit))?;
         // The record before this one is missing, and may have been the answer.
         let offset = found.map_or(self.end_offset(), |(_, offset, _)| offset);
-        match self.holes().iter().find(|hole| hole.offsets.end == offset) {
+        match self.repair().holes().iter().find(|hole| hole.offsets.end == offset) {
             Some(hole) => Err(corrupt(format!("the offsets from {} on are missing", hole.offsets.start)).into()),
             None => Ok(found),
         }

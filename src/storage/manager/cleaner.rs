@@ -86,7 +86,7 @@ impl LogManager {
     /// A new coordinator replays its whole log, and the active segment is never compacted. This keeps the log within a
     /// small multiple of the live state. While a log cannot be compacted, each roll waits for twice as much as the last.
     pub fn roll_coordinator_logs(&self, now: Timestamp) {
-        for (at, hosted) in self.compacted_unless(Log::is_cleaning_blocked) {
+        for (at, hosted) in self.compacted_unless(|log| log.compaction().is_blocked()) {
             if !at.topic.is_internal() {
                 continue;
             }
@@ -107,7 +107,7 @@ impl LogManager {
         loop {
             let (at, Hosted { log, dir }, range) = self.filthiest(now)?;
             // If another thread has just started to compact this log, choose again.
-            let Some(cleaning) = log.begin_cleaning(range, cleaner_config, now) else { continue };
+            let Some(cleaning) = Cleaning::begin(&log, range, cleaner_config, now) else { continue };
             tracing::debug!(partition = %at, from = %range.first_dirty, upto = %range.first_uncleanable, "compacting");
             return Some(CleaningJob { at, dir, cleaning, started: host::clock::monotonic(), has_failed: false });
         }
@@ -115,11 +115,11 @@ impl LogManager {
 
     fn filthiest(&self, now: Timestamp) -> Option<(TopicPartition, Hosted, CleanableRange)> {
         let mut filthiest: Option<(TopicPartition, Hosted, CleanableRange)> = None;
-        for (at, hosted) in self.compacted_unless(Log::is_cleaning_blocked) {
+        for (at, hosted) in self.compacted_unless(|log| log.compaction().is_blocked()) {
             if self.waiting_compactions.lock().contains_key(&at) {
                 continue;
             }
-            let range = match hosted.log.cleanable(now) {
+            let range = match hosted.log.compaction().cleanable(now) {
                 Ok(range) => range,
                 Err(error) => {
                     tracing::warn!(partition = %at, %error, "cannot determine whether the log needs compaction");
@@ -138,10 +138,10 @@ impl LogManager {
     /// Returns the logs whose compaction waits, except those that report a trouble of their own. Blocks on the disk.
     pub fn delayed_compactions(&self, now: Timestamp) -> Vec<(TopicPartition, CompactionDelay)> {
         let mut delayed = Vec::new();
-        for (at, Hosted { log, .. }) in self.compacted_unless(Log::is_cleaning_blocked) {
-            if log.has_unstable_sealed_records() {
+        for (at, Hosted { log, .. }) in self.compacted_unless(|log| log.compaction().is_blocked()) {
+            if log.compaction().has_unstable_sealed_records() {
                 delayed.push((at, CompactionDelay::Unstable(log.last_stable_offset())));
-            } else if let Ok(range) = log.cleanable(now)
+            } else if let Ok(range) = log.compaction().cleanable(now)
                 && range.is_due(log.config().min_cleanable_ratio)
                 && !self.waiting_compactions.lock().contains_key(&at)
             {
@@ -193,7 +193,7 @@ impl LogManager {
             }
             CleanError::Uncleanable(_) => {
                 tracing::error!(partition = %at, %error, "log marked as uncleanable until it is repaired or the broker restarts");
-                job.cleaning.log().set_uncleanable(Trouble::Uncleanable.hold(at, &error));
+                job.cleaning.log().compaction().set_uncleanable(Trouble::Uncleanable.hold(at, &error));
             }
             CleanError::Storage(error) => {
                 self.handle_error(at, &Hosted { log: job.cleaning.log().clone(), dir: dir.clone() }, &error);
@@ -205,7 +205,7 @@ impl LogManager {
     /// Deletes the segments below the log start offset from each compacted log. Also applies the retention limits to
     /// logs with `cleanup.policy=compact,delete`. Only `retention.bytes` waits for a log that cannot be compacted.
     pub fn delete_from_compacted(&self, now: Timestamp) {
-        for (at, hosted) in self.compacted_unless(Log::is_being_copied) {
+        for (at, hosted) in self.compacted_unless(|log| log.compaction().is_being_copied()) {
             if let Err(error) = hosted.log.enforce_retention(now) {
                 self.handle_error(&at, &hosted, &error);
             }

@@ -87,7 +87,7 @@ impl LogManager {
             OpenOptions { topic_id: Some(id), ..OpenOptions::new(path, config.clone()) },
             None,
         )?;
-        current.pause_cleaning();
+        current.compaction().pause();
         self.future_logs.write().insert(at.clone(), Hosted { log: log.clone(), dir: dir.clone() });
         Ok(log)
     }
@@ -111,7 +111,7 @@ impl LogManager {
             }
         }
         if let Some(current) = self.get(at) {
-            current.resume_cleaning();
+            current.compaction().resume();
         }
     }
 

@@ -76,7 +76,7 @@ impl LogManager {
         if directory.changed.swap(false, Ordering::AcqRel) && dir.watch(host::fs::sync_dir(dir.path())).is_err() {
             return self.take_logs_offline(dir);
         }
-        if has_chores && !self.logs_in(dir, Log::take_cleaner_checkpoint_lowered).is_empty() {
+        if has_chores && !self.logs_in(dir, |log| log.compaction().take_checkpoint_lowered()).is_empty() {
             let _ = self.write_checkpoint(dir, checkpoints::CLEANED);
         }
         self.write_checkpoints_if_stale(directory);

@@ -70,7 +70,7 @@ impl LogManager {
     /// See [`model::LogSummary::intact_min_isr`]. Does not block.
     pub fn intact_min_isr(&self, at: &TopicPartition) -> Option<usize> {
         let log = self.get(at)?;
-        if log.lost_end().is_some() || log.has_damage() {
+        if log.lost_end().is_some() || log.repair().has_damage() {
             return None;
         }
         let intact = self.intact.lock();
@@ -106,7 +106,8 @@ impl LogManager {
     pub(super) fn adopt_intact(&self, listed: &Listed, has_high_watermark: &dyn Fn(&TopicPartition) -> bool) {
         for (at, log) in self.all() {
             // Above the stored high watermark, recovery cannot tell a torn write from damage to committed records.
-            if log.was_cut_at_load() || log.lost_end().is_some() || !log.files_set_aside().is_empty() {
+            if log.repair().was_cut_at_load() || log.lost_end().is_some() || !log.repair().files_set_aside().is_empty()
+            {
                 continue;
             }
             if log.end_offset().0 == 0 && has_high_watermark(&at) {

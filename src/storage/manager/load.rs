@@ -214,7 +214,7 @@ impl LogManager {
                     self.schedule_deletion(path, hosted);
                 }
             } else if let Some(current) = current {
-                current.log.pause_cleaning();
+                current.log.compaction().pause();
                 future_logs.insert(at, hosted);
             } else if self.has_offline() || self.unopened.lock().contains_key(&at) {
                 tracing::warn!(partition = %at, "found only a future log; the current log may be corrupt or offline");

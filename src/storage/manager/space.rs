@@ -64,7 +64,7 @@ impl LogManager {
             Ok(log) => {
                 tracing::info!(partition = %at, "recovered a log that had waited for disk space");
                 if self.future_log(at).is_some() {
-                    log.pause_cleaning();
+                    log.compaction().pause();
                 }
                 self.logs.write().insert(at.clone(), Hosted { log: log.into(), dir: dir.clone() });
                 self.unopened.lock().remove(at);

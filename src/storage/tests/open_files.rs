@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{LeaderEpoch, Offset, Timestamp};
-use storage::log::{Beginning, CleanStep, CleanerConfig, Log, LogConfig, OpenOptions};
+use storage::log::{Beginning, CleanStep, CleanerConfig, Cleaning, Log, LogConfig, OpenOptions};
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 /// The number of sealed segments, and also the limit on open files.
@@ -64,7 +64,7 @@ fn a_full_truncation_needs_few_open_files() {
 fn a_compaction_needs_few_open_files() {
     with_few_open_files(|log| {
         let config = CleanerConfig { map_bytes: 1 << 20, load_factor: 0.9, buffer_bytes: 700 };
-        let mut cleaning = log.begin_cleaning(log.cleanable(NOW).unwrap(), config, NOW).unwrap();
+        let mut cleaning = Cleaning::begin(&log, log.compaction().cleanable(NOW).unwrap(), config, NOW).unwrap();
         while matches!(cleaning.step().unwrap(), CleanStep::More(_)) {}
         assert_eq!(log.segment_count(), 2);
     });

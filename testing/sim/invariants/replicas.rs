@@ -101,11 +101,15 @@ impl Replicas {
             return !node.machine.inspect(|| wound.path.parent().is_some_and(host::fs::exists));
         };
         let (log, state) = (partition.log(), State::of(&partition));
-        if log.has_damage() || log.is_offline() || state.high_watermark < wound.offsets.end || wound.is_open(node) {
+        if log.repair().has_damage()
+            || log.is_offline()
+            || state.high_watermark < wound.offsets.end
+            || wound.is_open(node)
+        {
             return false;
         }
         // A repair shows its records before it has synced their names, so a power cut can still bring the hole back.
-        if log.is_being_copied() {
+        if log.compaction().is_being_copied() {
             return false;
         }
         // Damage that the start has passed is gone only when no crash can take the start back.
@@ -191,7 +195,7 @@ impl Replicas {
                     journal.count(Rare::ShorterAfterCrash);
                 }
                 (seen.start, seen.compared) = (node.starts, 0);
-                let holes = partition.log().holes().into_iter().map(|it| it.offsets.start.0..it.offsets.end.0);
+                let holes = partition.log().repair().holes().into_iter().map(|it| it.offsets.start.0..it.offsets.end.0);
                 let synced = partition.log().recovery_point().0;
                 seen.torn.extend(holes.filter(|hole| hole.start >= synced && !node.wounds.contains_key(&key)));
             }
@@ -254,17 +258,20 @@ impl Seen {
         let mut from = self.compared;
         if let Some(wound) = node.wounds.get(&self.key) {
             // Its hole may include a doubtful neighbour.
-            let hole_ends = partition.log().holes().into_iter().map(|hole| hole.offsets.end.0);
+            let hole_ends = partition.log().repair().holes().into_iter().map(|hole| hole.offsets.end.0);
             from = hole_ends.fold(from.max(wound.offsets.end), i64::max);
         }
         // The read errors of a failing disk leave holes without a wound. They too are compared once they are filled.
-        if !node.wounds.contains_key(&self.key) && !partition.log().unreadable_files().is_empty() {
-            let holes = partition.log().holes().into_iter().map(|hole| hole.offsets.start.0..hole.offsets.end.0);
+        if !node.wounds.contains_key(&self.key) && !partition.log().repair().unreadable_files().is_empty() {
+            let holes =
+                partition.log().repair().holes().into_iter().map(|hole| hole.offsets.start.0..hole.offsets.end.0);
             let new = Vec::from_iter(holes.filter(|hole| !self.torn.contains(hole)));
             self.torn.extend(new);
         }
         if !self.torn.is_empty() {
-            self.torn.retain(|torn| partition.log().holes().iter().any(|hole| torn.contains(&hole.offsets.start.0)));
+            self.torn.retain(|torn| {
+                partition.log().repair().holes().iter().any(|hole| torn.contains(&hole.offsets.start.0))
+            });
             self.cursor = None;
         }
         let upto = self.torn.iter().map(|torn| torn.start).fold(state.high_watermark, i64::min);

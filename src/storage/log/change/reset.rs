@@ -49,7 +49,7 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, beginning: &Beginning, now: 
     });
 
     let replace_files = || -> io::Result<()> {
-        log.lower_cleaner_checkpoint(base);
+        log.compaction().lower_checkpoint(base);
         log.durability.lower_checkpoints(old_end, old_last.base)?;
         for old in removed.into_iter().rev() {
             log.delete_segment(writer, old, now)?;

@@ -34,7 +34,7 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, offset: Offset, now: Timesta
     let last = view::index_of(&kept, offset);
     let removed = kept.split_off(last + 1);
     let active = kept[last].clone();
-    let tail = active.end_below(offset).map_err(|error| log.blame(&active, error))?;
+    let tail = active.end_below(offset).map_err(|error| log.repair().blame(&active, error))?;
     let end = tail.next_offset;
     let producers = producers_at(log, writer, &kept, end, now)?;
     if end < log.start_offset() {
@@ -74,7 +74,7 @@ fn prepare(log: &Log, writer: &mut Writer, offset: Offset, now: Timestamp) -> io
     }
     let (segment, next_base) = log.view.segment_with(offset);
     let segment_end = next_base.unwrap_or(log.end_offset());
-    log.check_cut(&segment, segment_end, offset).map_err(|error| log.blame(&segment, error))?;
+    log.check_cut(&segment, segment_end, offset).map_err(|error| log.repair().blame(&segment, error))?;
     if offset.max(log.start_offset()) < log.high_watermark() {
         if let Some(first) = segment.find(&*segment.file()?, offset, segment.size())? {
             log.damage.copy_aside(&log.partition_dir, &segment, first.position..segment.size(), now)?;
@@ -85,7 +85,7 @@ fn prepare(log: &Log, writer: &mut Writer, offset: Offset, now: Timestamp) -> io
     }
     // The log must not end before its hole: it may be elected, and the others would then drop what it lacks.
     if segment.missing_from().is_some_and(|from| from < offset) {
-        log.split_hole(writer, offset, now)?;
+        log.repair().split_hole(writer, offset, now)?;
     }
     Ok(())
 }
@@ -103,15 +103,15 @@ fn producers_at(
     let start = log.first_segment_base().min(log.start_offset());
     let expiration_ms = log.config.load().producer_expiration_ms;
     writer.snapshots.remove(&log.partition_dir, |offset| offset < start)?;
-    let mut producers = log.stored_producers(writer, end, now, expiration_ms)?;
+    let mut producers = log.repair().stored_producers(writer, end, now, expiration_ms)?;
     // A later savepoint would not tell which markers are committed.
     let usable = producers.end_offset().max(log.first_segment_base())..=end.min(log.high_watermark());
     if let Some(saved) = writer.savepoints.newest_in(usable, now, expiration_ms) {
         producers = saved;
     }
     // From below the first segment, at whose base offset the truncation may take a snapshot.
-    log.doubt_producers(log.first_base_if_lacks_tier(&producers).map(|base| base.plus(-1)))?;
-    log.doubt_producers(advance(&mut producers, segments, end, |_| Ok(()))?)?;
+    log.repair().doubt_producers(log.repair().first_base_if_lacks_tier(&producers).map(|base| base.plus(-1)))?;
+    log.repair().doubt_producers(advance(&mut producers, segments, end, |_| Ok(()))?)?;
     Ok(producers)
 }
 
@@ -125,9 +125,9 @@ fn cut_files(
 ) -> io::Result<()> {
     let end = tail.next_offset;
     let active = log.view.active();
-    let was_compacted = log.cleaner_checkpoint().is_some_and(|checkpoint| checkpoint > active.base);
+    let was_compacted = log.compaction().checkpoint().is_some_and(|checkpoint| checkpoint > active.base);
     // Records that are appended to the new active segment must get compacted (`maybeTruncateCheckpoint`).
-    log.lower_cleaner_checkpoint(active.base);
+    log.compaction().lower_checkpoint(active.base);
     log.write_head_if_changed()?;
     log.durability.lower_checkpoints(end, active.base)?;
     // Newest first: a crash in between must not leave a gap in the log.
@@ -135,7 +135,7 @@ fn cut_files(
         log.delete_segment(writer, segment, now)?;
     }
     if !active.truncate(tail)? {
-        log.suspect(&active);
+        log.repair().suspect(&active);
     }
     // Again, for the reads that have seen the old log end.
     active.positions.lock().clear();

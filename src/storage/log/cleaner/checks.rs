@@ -40,7 +40,7 @@ impl Checks {
         let Self { upto, running, open } = self;
         let check = match running {
             Some(check) => check,
-            None => running.insert(Box::new(log.begin_check(*upto, Source::PageCache)?)),
+            None => running.insert(Box::new(Check::begin(log, *upto, Source::PageCache)?)),
         };
         let follow_transactions = |batch: CheckedBatch| {
             let Some(producer) = batch.transaction_of else { return };

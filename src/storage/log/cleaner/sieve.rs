@@ -31,28 +31,24 @@ pub struct Sieve {
     now: Timestamp,
 }
 
-impl Log {
+impl Sieve {
     /// Starts to remove the records at the ascending offsets `removed` from the segment that has the first of them.
     /// Returns `None` if that must wait: for a compaction, a repair, a move, or the high watermark.
     ///
     /// # Errors
     /// The active segment cannot be rolled.
-    pub fn begin_sieve(
-        self: &Arc<Self>,
-        removed: &[Range<Offset>],
-        now: Timestamp,
-    ) -> Result<Option<Sieve>, CleanError> {
+    pub fn begin(log: &Arc<Log>, removed: &[Range<Offset>], now: Timestamp) -> Result<Option<Sieve>, CleanError> {
         let Some(first) = removed.first() else { return Ok(None) };
-        let generation = self.compaction.generation();
-        if self.view.segments_from(first.start).len() == 1 {
-            self.roll(now)?;
+        let generation = log.compaction.generation();
+        if log.view.segments_from(first.start).len() == 1 {
+            log.roll(now)?;
         }
-        let Some(end) = self.view.segments_from(first.start).get(1).map(|next| next.base) else { return Ok(None) };
-        if end > self.high_watermark() || self.is_cleaning_blocked() || !self.compaction.claim() {
+        let Some(end) = log.view.segments_from(first.start).get(1).map(|next| next.base) else { return Ok(None) };
+        if end > log.high_watermark() || log.compaction().is_blocked() || !log.compaction.claim() {
             return Ok(None);
         }
         Ok(Some(Sieve {
-            log: self.clone(),
+            log: log.clone(),
             generation,
             group: None,
             removed: removed[..removed.partition_point(|offsets| offsets.start < end).max(1)].to_vec(),
@@ -61,9 +57,7 @@ impl Log {
             now,
         }))
     }
-}
 
-impl Sieve {
     /// Does the next step. [`CleanStep::Done`] has the end of the segment. It is over after that, or after an error.
     pub fn step(&mut self) -> Result<CleanStep, CleanError> {
         if self.log.compaction.is_aborted(self.generation) || self.log.is_offline() {
@@ -75,7 +69,7 @@ impl Sieve {
         };
         let Some(mut reader) = group.reader.take() else {
             let end = group.bounds.end;
-            self.log.retire_unreadable_files()?;
+            self.log.repair().retire_unreadable_files()?;
             group.swap(&self.log, self.generation, self.now)?;
             return Ok(CleanStep::Done(end));
         };

@@ -10,6 +10,7 @@ use host::fs::{DirEntryInfo, File};
 use model::{Offset, Timestamp};
 
 use super::Damage;
+use super::Repair;
 use super::survey::{STEP_BYTES, Survey};
 use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::files::{self, LOG, PartitionDir};
@@ -158,20 +159,20 @@ impl Damage {
     }
 }
 
-impl Log {
+impl Repair<'_> {
     /// Returns true if recovery has removed bytes from the end of the log when it was opened.
     pub(crate) fn was_cut_at_load(&self) -> bool {
-        self.damage.was_cut_at_load.load(std::sync::atomic::Ordering::SeqCst)
+        self.log.damage.was_cut_at_load.load(std::sync::atomic::Ordering::SeqCst)
     }
 
     /// Returns the files that were set aside.
     pub fn files_set_aside(&self) -> Vec<SetAside> {
-        self.damage.set_aside.lock().clone()
+        self.log.damage.set_aside.lock().clone()
     }
 
     /// Returns the files that [were unreadable](SetAside::was_unreadable). Does not block.
     pub fn unreadable_files(&self) -> Vec<SetAside> {
-        self.damage.set_aside.lock().iter().filter(|file| file.was_unreadable()).cloned().collect()
+        self.log.damage.set_aside.lock().iter().filter(|file| file.was_unreadable()).cloned().collect()
     }
 
     /// Makes ordinary files of those that were unreadable, unless the log has a hole. After a compaction, they would
@@ -182,23 +183,23 @@ impl Log {
         }
         for file in self.unreadable_files() {
             let name = file.name.replace(UNREADABLE, "");
-            match self.partition_dir.open(&file.name, |path| host::fs::rename(&path, path.with_file_name(&name))) {
+            match self.log.partition_dir.open(&file.name, |path| host::fs::rename(&path, path.with_file_name(&name))) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 renamed => renamed?,
             }
-            self.partition_dir.open("", host::fs::sync_dir)?;
-            if let Some(listed) = self.damage.set_aside.lock().iter_mut().find(|listed| **listed == file) {
+            self.log.partition_dir.open("", host::fs::sync_dir)?;
+            if let Some(listed) = self.log.damage.set_aside.lock().iter_mut().find(|listed| **listed == file) {
                 listed.name = name;
             }
         }
-        *self.damage.salvage.lock() = Default::default();
+        *self.log.damage.salvage.lock() = Default::default();
         Ok(())
     }
 
-    /// Removes one of [`Log::files_set_aside`]. Blocks on the disk.
+    /// Removes one of [`Repair::files_set_aside`]. Blocks on the disk.
     pub fn remove_set_aside(&self, file: &SetAside) -> Result<(), StorageError> {
-        self.partition_dir.open(&file.name, |path| files::remove_if_there(&path))?;
-        self.damage.set_aside.lock().retain(|kept| kept != file);
+        self.log.partition_dir.open(&file.name, |path| files::remove_if_there(&path))?;
+        self.log.damage.set_aside.lock().retain(|kept| kept != file);
         Ok(())
     }
 }

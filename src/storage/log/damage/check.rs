@@ -7,6 +7,7 @@ use std::sync::Arc;
 use model::{LeaderEpoch, Offset, ProducerId, Timestamp};
 use replication::producers::Producers;
 
+use super::Repair;
 use super::at_load::starts_with_old_message;
 use super::survey::Survey;
 use super::walk::Expected;
@@ -71,54 +72,12 @@ pub struct Check {
     truncations: u64,
 }
 
-impl Log {
-    /// Begins to check the segment that may contain `offset`, or else the first one. Blocks on the disk.
-    pub fn begin_check(self: &Arc<Self>, offset: Offset, source: Source) -> Result<Check, StorageError> {
-        let writer = self.writer.lock();
-        self.check(&writer)?;
-        let (segment, next_base) = self.view.segment_with(offset);
-        let offsets = segment.base..next_base.unwrap_or(self.end_offset());
-        let size = segment.size();
-        let snapshot = writer.snapshots.between(Offset::NONE, segment.base).last();
-        let truncations = self.truncations();
-        let expected = self.expected_upto(offsets.end);
-        drop(writer);
-        let begin = || -> io::Result<Check> {
-            let own = unless_corrupt(segment.open(LOG))?;
-            if source == Source::Disk
-                && let Some(file) = &own
-            {
-                Segment::bypass_cache(file);
-            }
-            let is_unlinked = own.is_none();
-            let file = if is_unlinked { unless_corrupt(segment.file_uncached())? } else { own };
-            let mut window = Window::new(file, size);
-            let is_foreign = matches!(window.bytes_or_nothing(16..17)?, [0 | 1])
-                && unless_corrupt(starts_with_old_message(&segment))? == Some(true);
-            let producers = self.producers_before(segment.base, snapshot)?;
-            let is_compacted =
-                Some(segment.base) < self.cleaner_checkpoint().max(self.damage.gaps.lock().cleaned_below);
-            Ok(Check {
-                log: self.clone(),
-                has_wrong_snapshot: snapshot == Some(segment.base) && self.read_snapshot(segment.base)?.is_none(),
-                lacks_producers: producers.is_none() && !is_compacted,
-                // The index of a compacted segment knows of batches that a replay cannot see.
-                survey: Survey::new(segment, window, expected, if is_compacted { None } else { producers })?,
-                offsets,
-                is_sealed: next_base.is_some(),
-                is_unlinked,
-                is_foreign,
-                source,
-                truncations,
-            })
-        };
-        // The files of a deleted log may be gone.
-        begin().map_err(|error| self.check(&self.writer.lock()).err().unwrap_or(error.into()))
-    }
-
+impl Repair<'_> {
     /// Returns true while there is no sign that offsets may have no record.
     pub(in crate::log) fn is_dense(&self) -> bool {
-        !self.config.load().compact && self.cleaner_checkpoint().is_none() && !self.damage.gaps.lock().shows_removals()
+        !self.log.config.load().compact
+            && self.log.compaction().checkpoint().is_none()
+            && !self.log.damage.gaps.lock().shows_removals()
     }
 
     /// Returns true if both the cache and a batch from `offset` on have a leader epoch below `epoch`.
@@ -126,32 +85,32 @@ impl Log {
     /// The epochs of a log fall where its files were restored into a new topic. The cache rightly lacks the old ones:
     /// they would displace those by which the replicas compare their logs.
     fn has_lower_epoch_after(&self, epoch: LeaderEpoch, offset: Offset) -> bool {
-        let not_lower = self.epochs.read().entries().find(|(cached, _)| *cached >= epoch);
-        let last = not_lower.map_or(self.end_offset(), |(_, start)| start).plus(-1);
+        let not_lower = self.log.epochs.read().entries().find(|(cached, _)| *cached >= epoch);
+        let last = not_lower.map_or(self.log.end_offset(), |(_, start)| start).plus(-1);
         if last < offset {
             return false;
         }
-        let (segment, _) = self.view.segment_with(last);
+        let (segment, _) = self.log.view.segment_with(last);
         let found = segment.file_uncached().and_then(|file| segment.find(&file, last, segment.size()));
-        matches!(found, Ok(Some(batch)) if Some(batch.leader_epoch) == self.epoch_at(last))
+        matches!(found, Ok(Some(batch)) if Some(batch.leader_epoch) == self.log.epoch_at(last))
     }
 
     pub(super) fn expected_upto(&self, end: Offset) -> Expected {
         Expected {
             end: Some(end),
-            epochs: self.leader_epochs(),
+            epochs: self.log.leader_epochs(),
             stale_epochs_from: Offset(i64::MAX),
             boundary: end,
             is_dense: self.is_dense(),
-            is_replicated: self.config.load().is_replicated,
+            is_replicated: self.log.config.load().is_replicated,
         }
     }
 
     pub(super) fn read_snapshot(&self, offset: Offset) -> io::Result<Option<Producers>> {
-        match self.partition_dir.open(&files::name(offset, SNAPSHOT), host::fs::read) {
+        match self.log.partition_dir.open(&files::name(offset, SNAPSHOT), host::fs::read) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) if host::fs::is_unreadable(&error) => {
-                self.view.segment_with(offset).0.note_unreadable(&error);
+                self.log.view.segment_with(offset).0.note_unreadable(&error);
                 Ok(None)
             }
             bytes => Ok(Producers::from_snapshot(&bytes?, offset, Timestamp(0), i64::MAX).ok()),
@@ -162,9 +121,9 @@ impl Log {
     fn producers_before(&self, base: Offset, snapshot: Option<Offset>) -> io::Result<Option<Producers>> {
         let from = snapshot.unwrap_or(Offset(0));
         let between =
-            Vec::from_iter(self.view.segments_from(from).into_iter().take_while(|segment| segment.base < base));
-        let is_far = between.iter().map(|segment| segment.size()).sum::<u64>() > self.config.load().segment_bytes;
-        if is_far || from < self.first_segment_base() || self.producers_doubted_from().is_some_and(|it| it < base) {
+            Vec::from_iter(self.log.view.segments_from(from).into_iter().take_while(|segment| segment.base < base));
+        let is_far = between.iter().map(|segment| segment.size()).sum::<u64>() > self.log.config.load().segment_bytes;
+        if is_far || from < self.log.first_segment_base() || self.producers_doubted_from().is_some_and(|it| it < base) {
             return Ok(None);
         }
         let stored = snapshot.map_or(Ok(Some(Producers::default())), |offset| self.read_snapshot(offset))?;
@@ -179,6 +138,51 @@ impl Log {
 }
 
 impl Check {
+    /// Begins to check the segment that may contain `offset`, or else the first one. Blocks on the disk.
+    pub fn begin(log: &Arc<Log>, offset: Offset, source: Source) -> Result<Check, StorageError> {
+        let writer = log.writer.lock();
+        log.check(&writer)?;
+        let (segment, next_base) = log.view.segment_with(offset);
+        let offsets = segment.base..next_base.unwrap_or(log.end_offset());
+        let size = segment.size();
+        let snapshot = writer.snapshots.between(Offset::NONE, segment.base).last();
+        let truncations = log.truncations();
+        let expected = log.repair().expected_upto(offsets.end);
+        drop(writer);
+        let begin = || -> io::Result<Check> {
+            let own = unless_corrupt(segment.open(LOG))?;
+            if source == Source::Disk
+                && let Some(file) = &own
+            {
+                Segment::bypass_cache(file);
+            }
+            let is_unlinked = own.is_none();
+            let file = if is_unlinked { unless_corrupt(segment.file_uncached())? } else { own };
+            let mut window = Window::new(file, size);
+            let is_foreign = matches!(window.bytes_or_nothing(16..17)?, [0 | 1])
+                && unless_corrupt(starts_with_old_message(&segment))? == Some(true);
+            let producers = log.repair().producers_before(segment.base, snapshot)?;
+            let is_compacted =
+                Some(segment.base) < log.compaction().checkpoint().max(log.damage.gaps.lock().cleaned_below);
+            Ok(Check {
+                log: log.clone(),
+                has_wrong_snapshot: snapshot == Some(segment.base)
+                    && log.repair().read_snapshot(segment.base)?.is_none(),
+                lacks_producers: producers.is_none() && !is_compacted,
+                // The index of a compacted segment knows of batches that a replay cannot see.
+                survey: Survey::new(segment, window, expected, if is_compacted { None } else { producers })?,
+                offsets,
+                is_sealed: next_base.is_some(),
+                is_unlinked,
+                is_foreign,
+                source,
+                truncations,
+            })
+        };
+        // The files of a deleted log may be gone.
+        begin().map_err(|error| log.check(&log.writer.lock()).err().unwrap_or(error.into()))
+    }
+
     /// The offsets from the segment's base offset to the next segment, or to the log end offset.
     pub fn offsets(&self) -> Range<Offset> {
         self.offsets.clone()
@@ -204,7 +208,7 @@ impl Check {
             if self.source == Source::Disk && self.survey.has_damaged_bytes() {
                 segment.condition.lock().must_be_rewritten = true;
             }
-            self.log.suspect(segment);
+            self.log.repair().suspect(segment);
         }
         Ok(if segment.is_sound() { CheckStep::Sound } else { CheckStep::Damaged })
     }
@@ -223,7 +227,7 @@ impl Check {
             0 => {
                 self.survey
                     .other_epochs
-                    .retain(|(epoch, offsets)| !self.log.has_lower_epoch_after(*epoch, offsets.end));
+                    .retain(|(epoch, offsets)| !self.log.repair().has_lower_epoch_after(*epoch, offsets.end));
                 Ok(None)
             }
             bytes => Ok(Some(CheckStep::More(bytes))),
@@ -250,7 +254,7 @@ impl Check {
     /// Returns the start of the hole after the last good batch, if there is one.
     pub(super) fn missing_from(&self) -> Option<Offset> {
         let gap = self.survey.walk.next..self.offsets.end;
-        if self.is_foreign || !self.is_sealed || self.log.may_lack(gap.clone()) {
+        if self.is_foreign || !self.is_sealed || self.log.repair().may_lack(gap.clone()) {
             return None;
         }
         Some(gap.start)

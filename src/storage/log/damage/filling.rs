@@ -10,6 +10,7 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
+use super::Repair;
 use super::aborted::AbortedCheck;
 use super::mending::NoCleaning;
 use crate::log::output::{MAX_POSITION, Output};
@@ -34,36 +35,48 @@ pub struct Filling {
     now: Timestamp,
 }
 
-impl Log {
+impl Repair<'_> {
+    /// Returns the producer state at `base` at any cost, and without the batches of earlier holes.
+    fn transactions_before(&self, base: Offset, snapshot: Option<Offset>) -> Result<Producers, CleanError> {
+        let stored = snapshot.map(|offset| self.read_snapshot(offset)).transpose()?.flatten();
+        let mut producers = stored.unwrap_or_default();
+        let segments = self.log.view.segments();
+        self.doubt_producers(self.first_base_if_lacks_tier(&producers))?;
+        advance(&mut producers, &segments, base, |_| Ok(()))?;
+        Ok(producers)
+    }
+}
+
+impl Filling {
     /// Begins to fill the hole that ends at `offsets.end`. Only the first batch of the log may begin below its hole.
     ///
     /// # Errors
     /// [`CleanError::Interrupted`] if there is no such hole, or the log has had more than `truncations`.
-    pub fn begin_filling(
-        self: &Arc<Self>,
+    pub fn begin(
+        log: &Arc<Log>,
         offsets: Range<Offset>,
         truncations: u64,
         now: Timestamp,
     ) -> Result<Filling, CleanError> {
-        let no_cleaning = NoCleaning::take(self)?;
-        let mut writer = self.writer.lock();
-        self.check(&writer)?;
-        let from = offsets.start.max(self.first_segment_base());
-        let (segment, next_base) = self.view.segment_with(from);
+        let no_cleaning = NoCleaning::take(log)?;
+        let mut writer = log.writer.lock();
+        log.check(&writer)?;
+        let from = offsets.start.max(log.first_segment_base());
+        let (segment, next_base) = log.view.segment_with(from);
         let is_suspect = segment.condition.lock().is_suspect;
         let is_hole =
             !is_suspect && next_base == Some(offsets.end) && segment.missing_from().is_some_and(|it| it <= from);
-        if !is_hole || self.truncations() != truncations {
+        if !is_hole || log.truncations() != truncations {
             return Err(CleanError::Interrupted);
         }
-        let empty = self.split_hole(&mut writer, from, now)?;
+        let empty = log.repair().split_hole(&mut writer, from, now)?;
         let snapshot = writer.snapshots.between(Offset::NONE, from).last();
-        let interval = self.config().index_interval_bytes;
-        let output = Output::begin(&self.partition_dir, Work::Copy, offsets.start, interval, MAX_POSITION, now)?;
+        let interval = log.config().index_interval_bytes;
+        let output = Output::begin(&log.partition_dir, Work::Copy, offsets.start, interval, MAX_POSITION, now)?;
         drop(writer);
-        let aborted = AbortedCheck::new(self.transactions_before(from, snapshot)?, true, &[]);
+        let aborted = AbortedCheck::new(log.repair().transactions_before(from, snapshot)?, true, &[]);
         Ok(Filling {
-            log: self.clone(),
+            log: log.clone(),
             empty,
             missing: offsets,
             aborted,
@@ -75,33 +88,21 @@ impl Log {
         })
     }
 
-    /// Returns the producer state at `base` at any cost, and without the batches of earlier holes.
-    fn transactions_before(&self, base: Offset, snapshot: Option<Offset>) -> Result<Producers, CleanError> {
-        let stored = snapshot.map(|offset| self.read_snapshot(offset)).transpose()?.flatten();
-        let mut producers = stored.unwrap_or_default();
-        let segments = self.view.segments();
-        self.doubt_producers(self.first_base_if_lacks_tier(&producers))?;
-        advance(&mut producers, &segments, base, |_| Ok(()))?;
-        Ok(producers)
-    }
-
     /// Gives up the records of a hole, so that readers pass over it. An empty batch takes them to its end.
-    pub fn skip_hole(self: &Arc<Self>, offsets: Range<Offset>, now: Timestamp) -> Result<(), CleanError> {
+    pub fn skip_hole(log: &Arc<Log>, offsets: Range<Offset>, now: Timestamp) -> Result<(), CleanError> {
         let base_offset = offsets.end.plus(-1);
-        let mut filling = self.begin_filling(offsets.clone(), self.truncations(), now)?;
-        let leader_epoch = self.epoch_at(base_offset).unwrap_or(LeaderEpoch::NONE);
+        let mut filling = Filling::begin(log, offsets.clone(), log.truncations(), now)?;
+        let leader_epoch = log.epoch_at(base_offset).unwrap_or(LeaderEpoch::NONE);
         let mut batch = BatchBuilder::new(BatchSettings { base_offset, leader_epoch, ..BatchSettings::default() });
         // An old timestamp, so that the batch holds up no retention.
         batch.append(None, None, &[], Timestamp(0));
         filling.append(&empty_batch_header(&Batch::first(&batch.build()?)?))?;
         // This comes first, so that no crash hides the loss.
-        self.note_dropped(offsets, now);
-        self.store_head()?;
+        log.note_dropped(offsets, now);
+        log.store_head()?;
         filling.finish(true)
     }
-}
 
-impl Filling {
     /// Adds batches that `replication::repair` has accepted. Blocks on the disk.
     pub fn append(&mut self, batches: &[u8]) -> Result<(), CleanError> {
         let appended = self.write_batches(batches);
@@ -152,7 +153,7 @@ impl Filling {
         let new = self.output.finish(self.now)?;
         if !rest.is_empty() {
             if is_complete {
-                log.change_gaps(|gaps| gaps.add_empty(rest.clone()))?;
+                log.repair().change_gaps(|gaps| gaps.add_empty(rest.clone()))?;
             } else if let Some(last) = new.last() {
                 last.set_missing_from(Some(rest.start));
             }
@@ -160,11 +161,11 @@ impl Filling {
         log.secure_sealed()?;
         self.correct_epochs()?;
         // The other replica may have compacted less.
-        log.lower_cleaner_checkpoint(self.empty.base);
+        log.compaction().lower_checkpoint(self.empty.base);
         self.doubt_later_state()?;
         self.output.swap_in(&log, vec![self.empty.clone()], &new, self.no_cleaning.generation)?;
-        log.note_repair();
-        Ok(log.retire_unreadable_files()?)
+        log.repair().note_repair();
+        Ok(log.repair().retire_unreadable_files()?)
     }
 
     fn correct_epochs(&self) -> io::Result<()> {
@@ -190,7 +191,7 @@ impl Filling {
             next.condition.lock().is_suspect = true;
         }
         // The cleaner may have removed these transactions from the indexes, together with their records.
-        let may_lack_aborted = has_open_transactions && !log.is_dense();
+        let may_lack_aborted = has_open_transactions && !log.repair().is_dense();
         let was_given_up = self.has_producers && log.damage.may_have_replayed_holes.load(SeqCst);
         if may_lack_aborted || was_given_up {
             log.damage.doubt_producers(&log.partition_dir, self.empty.base)?;

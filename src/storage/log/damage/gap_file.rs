@@ -12,7 +12,7 @@ use model::Offset;
 use model::batch::crc32c;
 
 use super::Damage;
-use crate::log::Log;
+use super::Repair;
 use crate::log::files::PartitionDir;
 
 pub(crate) const GAP_FILE: &str = "ottla-gaps.deleted";
@@ -31,7 +31,7 @@ pub(crate) struct GapFile {
     pub(super) replay_from: Option<Offset>,
     /// The offset up to which the cleaner may have rewritten segments. Its checkpoint follows only after a whole run.
     pub(in crate::log) cleaned_below: Option<Offset>,
-    /// See [`Log::has_mirrored_tail`].
+    /// See [`Repair::has_mirrored_tail`].
     pub(in crate::log) has_mirrored_tail: bool,
 }
 
@@ -150,23 +150,23 @@ impl Damage {
     }
 }
 
-impl Log {
+impl Repair<'_> {
     /// Returns true if the batches above the high watermark may be a mirror's, with the gaps that its source had then.
     pub fn has_mirrored_tail(&self) -> bool {
-        self.damage.gaps.lock().has_mirrored_tail
+        self.log.damage.gaps.lock().has_mirrored_tail
     }
 
     /// Returns true if a segment may end before `offsets` without having lost records. Does not wait for the disk.
     pub fn may_lack(&self, offsets: Range<Offset>) -> bool {
-        self.damage.gaps.lock().explains(&offsets)
+        self.log.damage.gaps.lock().explains(&offsets)
     }
 
     /// Records gaps before the segments get them. A log without checkpoints trusts all gaps when it is opened.
     pub(in crate::log) fn change_gaps(&self, change: impl FnOnce(&mut GapFile)) -> io::Result<()> {
-        if !self.durability.has_checkpoints() {
-            change(&mut self.damage.gaps.lock());
+        if !self.log.durability.has_checkpoints() {
+            change(&mut self.log.damage.gaps.lock());
             return Ok(());
         }
-        self.damage.store_gaps(&self.partition_dir, change)
+        self.log.damage.store_gaps(&self.log.partition_dir, change)
     }
 }

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use model::{Offset, Timestamp};
 
+use super::Repair;
 use super::check::{Check, CheckStep, Source};
 use super::rewrite::Rewrite;
 use crate::log::segment::Segment;
@@ -66,17 +67,15 @@ impl Drop for NoCleaning {
     }
 }
 
-impl Log {
-    /// Begins with the first suspect segment, if there is one. Blocks on the disk.
-    pub fn begin_mending(self: &Arc<Self>, now: Timestamp) -> Result<Option<Mending>, CleanError> {
-        let Some(segment) = self.first_suspect() else { return Ok(None) };
-        // The segment's watcher cannot do this, and the holes that are to come must count.
-        self.damage.may_exist.store(true, SeqCst);
-        Ok(Some(Mending { check: self.begin_check(segment.base, Source::PageCache)?, rewrite: None, part: None, now }))
-    }
-}
-
 impl Mending {
+    /// Begins with the first suspect segment, if there is one. Blocks on the disk.
+    pub fn begin(log: &Arc<Log>, now: Timestamp) -> Result<Option<Mending>, CleanError> {
+        let Some(segment) = log.repair().first_suspect() else { return Ok(None) };
+        // The segment's watcher cannot do this, and the holes that are to come must count.
+        log.damage.may_exist.store(true, SeqCst);
+        Ok(Some(Mending { check: Check::begin(log, segment.base, Source::PageCache)?, rewrite: None, part: None, now }))
+    }
+
     /// Does the next step. Blocks on the disk.
     ///
     /// # Errors
@@ -119,7 +118,7 @@ impl Mending {
                 Err(error) => return Err(error.into()),
             }
             // The aborted transactions were judged without it.
-            self.check = log.begin_check(segment.base, Source::PageCache)?;
+            self.check = Check::begin(&log, segment.base, Source::PageCache)?;
             self.part = Some(SNAPSHOT);
         } else if !needs_rewrite {
             return Ok(MendingStep::Done(self.end_suspicion()));
@@ -129,8 +128,8 @@ impl Mending {
             self.rewrite = Some((rewrite, no_cleaning));
         } else {
             // Only a sealed segment can be replaced.
-            log.seal_damaged(&segment, self.now)?;
-            self.check = log.begin_check(segment.base, Source::PageCache)?;
+            log.repair().seal_damaged(&segment, self.now)?;
+            self.check = Check::begin(&log, segment.base, Source::PageCache)?;
         }
         Ok(MendingStep::More(0))
     }
@@ -167,7 +166,7 @@ impl Mending {
         let had_read_error = std::mem::take(&mut condition.had_read_error);
         drop(condition);
         if had_read_error || self.part.is_some() {
-            self.check.log.note_repair();
+            self.check.log.repair().note_repair();
         }
         self.part.map(|part| Mended { segment: segment.base, part, has_holes: false })
     }
@@ -188,40 +187,41 @@ impl Mending {
         let has_holes = pieces.iter().any(|piece| !piece.is_sound());
         if has_holes {
             let ends = pieces.iter().skip(1).map(|piece| piece.base).chain([offsets.end]);
-            log.change_gaps(|gaps| gaps.hole_ends.extend(ends))?;
+            log.repair().change_gaps(|gaps| gaps.hole_ends.extend(ends))?;
         }
         if self.check.has_changed() {
             return Err(CleanError::Interrupted);
         }
         // The new `.txnindex` may lack the beginning of a transaction.
         if self.check.lacks_producers && survey.has_wrong_aborted(true) {
-            log.doubt_producers(Some(old.base))?;
+            log.repair().doubt_producers(Some(old.base))?;
         }
         if survey.has_unreadable_bytes() || has_damaged_bytes {
             log.damage.set_damaged_aside(&log.partition_dir, survey, Some(offsets.end), now)?;
         }
         rewrite.output.swap_in(log, vec![old.clone()], &pieces, no_cleaning.generation)?;
-        log.note_repair();
+        log.repair().note_repair();
         let part = if has_damaged_bytes { "batches" } else { "indexes" };
         Ok(MendingStep::Done(Some(Mended { segment: old.base, part, has_holes })))
     }
 }
 
-impl Log {
+impl Repair<'_> {
     /// Rolls, if `segment` is still the active one. An empty one is created anew instead.
     fn seal_damaged(&self, segment: &Arc<Segment>, now: Timestamp) -> Result<(), StorageError> {
-        let mut writer = self.writer.lock();
-        self.check(&writer)?;
-        if !Arc::ptr_eq(&self.view.active(), segment) {
+        let mut writer = self.log.writer.lock();
+        self.log.check(&writer)?;
+        if !Arc::ptr_eq(&self.log.view.active(), segment) {
             return Ok(());
         }
         if segment.size() > 0 {
-            return self.roll_at(&mut writer, self.end_offset(), now);
+            return self.log.roll_at(&mut writer, self.log.end_offset(), now);
         }
-        let new = Segment::create(&self.partition_dir, segment.base, now, None).map_err(|error| self.fail(error))?;
+        let new =
+            Segment::create(&self.log.partition_dir, segment.base, now, None).map_err(|error| self.log.fail(error))?;
         writer.unsynced.files = true;
-        let count = self.segment_count();
-        self.view.splice(count - 1..count, &[Arc::new(new)]);
+        let count = self.log.segment_count();
+        self.log.view.splice(count - 1..count, &[Arc::new(new)]);
         Ok(())
     }
 }

@@ -46,8 +46,12 @@ impl Log {
         (size, end): (u64, Offset),
         bytes: Range<u64>,
     ) -> io::Result<(u64, Offset)> {
-        let mut walk =
-            Walk::new(Window::new(Some(file.clone()), size), self.expected_upto(end), bytes.start, segment.base);
+        let mut walk = Walk::new(
+            Window::new(Some(file.clone()), size),
+            self.repair().expected_upto(end),
+            bytes.start,
+            segment.base,
+        );
         walk.window.wanted_end = bytes.end;
         // The first batch is judged by those before it, so pass over their headers from the last index entry on.
         let first = segment.boundary_before(bytes.start.saturating_sub(1))?;
@@ -96,7 +100,7 @@ impl Log {
         if is_confirmed || unless_corrupt(starts_with_old_message(segment))? == Some(true) {
             return Ok(true);
         }
-        self.suspect(segment);
+        self.repair().suspect(segment);
         Ok(false)
     }
 }

@@ -13,13 +13,14 @@ use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
 use super::Damage;
+use super::Repair;
 use super::walk::Walk;
 use super::window::Window;
 use crate::log::error::corrupt;
 use crate::log::files::PartitionDir;
 use crate::log::producer_replay::advance;
 use crate::log::segment::Segment;
-use crate::log::{AbortedTxn, Log, StorageError, Writer};
+use crate::log::{AbortedTxn, StorageError, Writer};
 
 impl Damage {
     /// Call this before a snapshot is taken of a state that lacks batches of the segment at `base`.
@@ -28,18 +29,18 @@ impl Damage {
     }
 }
 
-impl Log {
-    /// The offset from which the producer state may be wrong, until [`Log::restore_producers`].
+impl Repair<'_> {
+    /// The offset from which the producer state may be wrong, until [`Repair::restore_producers`].
     pub fn producers_doubted_from(&self) -> Option<Offset> {
-        Some(Offset(self.damage.replay_from.load(SeqCst))).filter(|from| from.0 != i64::MAX)
+        Some(Offset(self.log.damage.replay_from.load(SeqCst))).filter(|from| from.0 != i64::MAX)
     }
 
     /// Notes that the producer state or the aborted transactions may be wrong from the segment at `base` on.
     pub(in crate::log) fn doubt_producers(&self, base: Option<Offset>) -> io::Result<()> {
         if let Some(base) = base
-            && self.durability.has_checkpoints()
+            && self.log.durability.has_checkpoints()
         {
-            self.damage.doubt_producers(&self.partition_dir, base)?;
+            self.log.damage.doubt_producers(&self.log.partition_dir, base)?;
             self.announce_damage();
         }
         Ok(())
@@ -47,8 +48,8 @@ impl Log {
 
     /// Returns the base offset of the first segment, if `producers` lacks batches that only the tier has.
     pub(in crate::log) fn first_base_if_lacks_tier(&self, producers: &Producers) -> Option<Offset> {
-        let first_base = self.first_segment_base();
-        let known_below = self.start_offset().max(producers.end_offset());
+        let first_base = self.log.first_segment_base();
+        let known_below = self.log.start_offset().max(producers.end_offset());
         if known_below < first_base { Some(first_base) } else { None }
     }
 
@@ -61,65 +62,65 @@ impl Log {
         now: Timestamp,
         expiration_ms: i64,
     ) -> io::Result<Producers> {
-        let start = self.first_segment_base().min(self.start_offset());
-        let stored = writer.snapshots.load(&self.partition_dir, start, upto, now, expiration_ms)?;
-        Ok(if writer.snapshots.has_any(Offset(0), upto) { stored } else { self.producers_below(start) })
+        let start = self.log.first_segment_base().min(self.log.start_offset());
+        let stored = writer.snapshots.load(&self.log.partition_dir, start, upto, now, expiration_ms)?;
+        Ok(if writer.snapshots.has_any(Offset(0), upto) { stored } else { self.log.producers_below(start) })
     }
 
-    /// Returns the offset at which [`Log::restore_producers`] needs the tier's producer state. Blocks on the disk.
+    /// Returns the offset at which [`Repair::restore_producers`] needs the tier's producer state. Blocks on the disk.
     pub fn producers_needed_from_tier(&self, now: Timestamp) -> Result<Option<Offset>, StorageError> {
-        let mut writer = self.writer.lock();
-        self.check(&writer)?;
+        let mut writer = self.log.writer.lock();
+        self.log.check(&writer)?;
         Ok(self.needed_from_tier(&mut writer, now)?)
     }
 
     fn needed_from_tier(&self, writer: &mut Writer, now: Timestamp) -> io::Result<Option<Offset>> {
         let Some(from) = self.producers_doubted_from() else { return Ok(None) };
-        let base = self.view.segment_with(from).0.base.min(from);
-        let stored = writer.snapshots.load(&self.partition_dir, Offset(0), base, now, i64::MAX)?;
+        let base = self.log.view.segment_with(from).0.base.min(from);
+        let stored = writer.snapshots.load(&self.log.partition_dir, Offset(0), base, now, i64::MAX)?;
         Ok(self.first_base_if_lacks_tier(&stored))
     }
 
     /// Works out the producer state, its snapshots and the aborted transactions again, while appends wait. Holes that
     /// are left count as empty. `elsewhere` is another replica's state, for batches below the log start offset.
     ///
-    /// Does nothing if `in_tier` is not what [`Log::producers_needed_from_tier`] would ask for now.
+    /// Does nothing if `in_tier` is not what [`Repair::producers_needed_from_tier`] would ask for now.
     pub fn restore_producers(
         &self,
         elsewhere: &Producers,
         in_tier: Option<Producers>,
         now: Timestamp,
     ) -> Result<(), StorageError> {
-        let mut writer = self.writer.lock();
-        self.check(&writer)?;
+        let mut writer = self.log.writer.lock();
+        self.log.check(&writer)?;
         let Some(mut from) = self.producers_doubted_from() else { return Ok(()) };
-        let dir = &self.partition_dir;
-        let start = self.start_offset();
-        let end = self.end_offset();
+        let dir = &self.log.partition_dir;
+        let start = self.log.start_offset();
+        let end = self.log.end_offset();
         if let Some(first) = self.needed_from_tier(&mut writer, now)? {
             let Some(in_tier) = in_tier.filter(|state| state.end_offset() == first) else { return Ok(()) };
             writer.snapshots.restore(dir, first, &in_tier.to_snapshot())?;
             from = from.max(first);
         }
-        let all = self.view.segments();
-        let segments = self.view.segments_from(from);
+        let all = self.log.view.segments();
+        let segments = self.log.view.segments_from(from);
         let base = segments.first().map_or(end, |first| first.base);
         // Every later state was derived from the doubted one.
         writer.savepoints = Default::default();
         writer.snapshots.remove(dir, |offset| offset > from.min(base))?;
-        let expiration_ms = self.config.load().producer_expiration_ms;
+        let expiration_ms = self.log.config.load().producer_expiration_ms;
         let mut producers = self.stored_producers(&mut writer, base, now, expiration_ms)?;
         if let Some(earlier) = advance(&mut producers, &all, base, |_| Ok(()))? {
             // That segment is damaged too. The next attempt begins there.
             return Ok(self.doubt_producers(Some(earlier))?);
         }
-        self.damage.may_have_replayed_holes.fetch_or(!self.holes().is_empty(), SeqCst);
+        self.log.damage.may_have_replayed_holes.fetch_or(!self.holes().is_empty(), SeqCst);
         // True while batches before the next segment are deleted, so that no replay can see them.
         let mut lacks_deleted = from < base;
         for (at, segment) in segments.iter().enumerate() {
             if lacks_deleted {
                 // The other replica may lag, or have answered before more segments were deleted here.
-                producers = self.producers_below(segment.base);
+                producers = self.log.producers_below(segment.base);
                 producers.unite(elsewhere.below(segment.base));
             }
             if segment.base > from {
@@ -132,13 +133,13 @@ impl Log {
             lacks_deleted = segment.missing_from().is_some() && segment_end <= start;
         }
         producers.set_end_offset(end);
-        self.producers.change(|state| {
+        self.log.producers.change(|state| {
             state.replace(producers);
-            state.on_high_watermark(self.high_watermark());
+            state.on_high_watermark(self.log.high_watermark());
         });
-        self.list_segments(&mut writer)?;
+        self.log.list_segments(&mut writer)?;
         dir.open("", host::fs::sync_dir)?;
-        Ok(self.damage.store_gaps(dir, |gaps| gaps.replay_from = None)?)
+        Ok(self.log.damage.store_gaps(dir, |gaps| gaps.replay_from = None)?)
     }
 
     fn replay(&self, segment: &Segment, end: Offset, producers: &mut Producers) -> io::Result<Vec<AbortedTxn>> {

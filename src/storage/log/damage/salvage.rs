@@ -14,12 +14,13 @@ use model::Offset;
 use model::batch::Batch;
 use sorting::Order as _;
 
+use super::Repair;
 use super::aside::SetAside;
 use super::survey::STEP_BYTES;
 use super::walk::{Expected, Found, Walk};
 use super::window::Window;
 use crate::log::error::corrupt;
-use crate::log::{Log, files};
+use crate::log::files;
 
 /// For this long, the error is expected to pass, and the records do not count as lost.
 const GRACE_MS: u64 = 20_000;
@@ -69,10 +70,10 @@ impl Miss {
     }
 }
 
-impl Log {
-    /// Looks for the first of `offsets` in [`Log::unreadable_files`]. Blocks on the disk.
+impl Repair<'_> {
+    /// Looks for the first of `offsets` in [`Repair::unreadable_files`]. Blocks on the disk.
     pub fn salvage(&self, offsets: Range<Offset>) -> Salvaged {
-        let earlier = self.damage.salvage.lock().misses.get(&offsets.start).cloned();
+        let earlier = self.log.damage.salvage.lock().misses.get(&offsets.start).cloned();
         if let Some(miss) = &earlier
             && !miss.is_due()
         {
@@ -86,13 +87,13 @@ impl Log {
             match self.read_aside(file, &offsets, &mut miss) {
                 Ok(None) => {}
                 Ok(Some(salvaged)) => {
-                    tracing::info!(dir = %self.dir().display(), file = file.name, "a file that was unreadable has missing records");
+                    tracing::info!(dir = %self.log.dir().display(), file = file.name, "a file that was unreadable has missing records");
                     return salvaged;
                 }
                 Err(error) => miss.error = Some(error.to_string()),
             }
         }
-        self.damage.salvage.lock().misses.insert(offsets.start, miss.clone());
+        self.log.damage.salvage.lock().misses.insert(offsets.start, miss.clone());
         miss.answer()
     }
 
@@ -102,7 +103,7 @@ impl Log {
         if self.unreadable_files().is_empty() {
             return false;
         }
-        let progress = self.damage.salvage.lock();
+        let progress = self.log.damage.salvage.lock();
         if !progress.misses.contains_key(&hole.start) {
             return true;
         }
@@ -118,8 +119,8 @@ impl Log {
             return Ok(None);
         }
         let key = (name.to_owned(), offsets.start);
-        let mut bookmark = self.damage.salvage.lock().bookmarks.get(&key).copied().unwrap_or((0, base));
-        let file = self.partition_dir.open(name, File::open_read)?;
+        let mut bookmark = self.log.damage.salvage.lock().bookmarks.get(&key).copied().unwrap_or((0, base));
+        let file = self.log.partition_dir.open(name, File::open_read)?;
         let size = file.len()?;
         let end = aside.end();
         // The caller compares the leader epochs, so the walk must not correct them.
@@ -145,7 +146,7 @@ impl Log {
             }
         }
         let next_wanted = offsets.start.max(bookmark.1);
-        self.damage.salvage.lock().bookmarks.insert((key.0, next_wanted), bookmark);
+        self.log.damage.salvage.lock().bookmarks.insert((key.0, next_wanted), bookmark);
         miss.error = walk.window.read_error.or(miss.error.take());
         if !batches.is_empty() {
             return Ok(Some(Salvaged::Batches(batches.into())));

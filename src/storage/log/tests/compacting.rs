@@ -5,7 +5,7 @@ use model::{Offset, ProducerId, Timestamp};
 
 use super::keyed::*;
 use super::kit::*;
-use crate::log::{Beginning, CleanError, CleanStep, CleanerConfig, Log, LogConfig};
+use crate::log::{Beginning, CleanError, CleanStep, CleanerConfig, Cleaning, Log, LogConfig, Sieve};
 
 /// Appends `count` batches of two records each, cycling through ten keys. Then rolls a new segment.
 fn fill(log: &Log, count: usize) {
@@ -27,7 +27,7 @@ fn compaction_retains_the_last_record_of_each_key() {
     put(&log, &[("a", "3")]);
     assert!(compact(&log, NOW));
     assert_eq!(one_line(&log), "1:b=1 2:a=2 3:c=1 4:a=3", "the active segment should not be compacted");
-    assert_eq!((log.cleaner_checkpoint(), log.end_offset()), (Some(Offset(4)), Offset(5)));
+    assert_eq!((log.compaction().checkpoint(), log.end_offset()), (Some(Offset(4)), Offset(5)));
     assert!(!compact(&log, NOW), "no second compaction should be due");
     log.roll(NOW).unwrap();
     assert!(compact(&log, NOW));
@@ -42,7 +42,10 @@ fn small_segments_are_merged_and_offsets_are_kept() {
     let (before, segments, all) = (table(&log), log.segment_count(), read_contents(&log, Offset(0), 1 << 20));
     assert!(segments > 8, "{segments}");
     let cleaning = begin(&log, SETTINGS, NOW).unwrap();
-    assert!(log.begin_cleaning(cleaning.range(), SETTINGS, NOW).is_none(), "only one compaction should run at a time");
+    assert!(
+        Cleaning::begin(&log, cleaning.range(), SETTINGS, NOW).is_none(),
+        "only one compaction should run at a time"
+    );
     assert!(finish(cleaning).unwrap() > 20, "the compaction should take many small steps");
     assert_eq!(table(&log), before);
     let after = read_contents(&log, Offset(0), 1 << 20);
@@ -81,7 +84,7 @@ fn a_compacted_log_survives_any_shutdown() {
         }
         let log = reopen(dir.path(), clean_shutdown, &log);
         assert_eq!((one_line(&log), log.offset_for_timestamp(NOW).unwrap()), (shown_before, by_timestamp));
-        assert!(log.cleaner_checkpoint().is_some());
+        assert!(log.compaction().checkpoint().is_some());
     }
 }
 
@@ -96,8 +99,8 @@ fn several_compactions_are_needed_if_the_offset_map_is_small() {
     let mut upto = Offset(0);
     while let Some(cleaning) = begin(&log, tiny, NOW) {
         assert!(finish(cleaning).unwrap() > 1);
-        assert!(log.cleaner_checkpoint().unwrap() > upto, "every compaction should make progress");
-        upto = log.cleaner_checkpoint().unwrap();
+        assert!(log.compaction().checkpoint().unwrap() > upto, "every compaction should make progress");
+        upto = log.compaction().checkpoint().unwrap();
         assert_eq!(table(&log), expected);
         rounds += 1;
     }
@@ -109,10 +112,10 @@ fn a_truncation_invalidates_an_earlier_cleanable_range() {
     let dir = tempfile::tempdir().unwrap();
     let log = fresh(&dir);
     fill(&log, 60);
-    let range = log.cleanable(NOW).unwrap();
+    let range = log.compaction().cleanable(NOW).unwrap();
     assert!(range.first_uncleanable > Offset(70));
     log.truncate_to(Offset(70), NOW).unwrap();
-    assert!(log.begin_cleaning(range, SETTINGS, NOW).is_none());
+    assert!(Cleaning::begin(&log, range, SETTINGS, NOW).is_none());
     assert!(compact(&log, NOW), "a range computed after the truncation should be compacted");
 }
 
@@ -260,13 +263,13 @@ fn truncating_closing_deleting_or_moving_the_log_aborts_a_compaction() {
             assert!(matches!(cleaning.step(), Err(CleanError::Interrupted)), "{name} after {steps} steps");
             drop(cleaning);
             assert!(log.failure().is_none(), "{name} after {steps} steps");
-            assert!(!log.is_cleaning_blocked());
+            assert!(!log.compaction().is_blocked());
             if name != "deleted" {
                 assert!(left_over(&log.dir()).is_empty(), "{name} after {steps} steps: {:?}", left_over(&log.dir()));
             }
             if name == "truncated" {
                 // The log ends at the base offset of its segment once the cleaner has emptied that one.
-                assert!(matches!(log.end_offset().0, 54 | 70) && log.cleaner_checkpoint().is_none());
+                assert!(matches!(log.end_offset().0, 54 | 70) && log.compaction().checkpoint().is_none());
                 fill(&log, 5);
                 let expected = table(&log);
                 assert!(compact(&log, NOW));
@@ -304,12 +307,12 @@ fn a_truncation_lowers_the_cleaner_checkpoint() {
     let log = fresh(&dir);
     fill(&log, 60);
     compact(&log, NOW);
-    assert_eq!(log.cleaner_checkpoint(), Some(Offset(120)));
+    assert_eq!(log.compaction().checkpoint(), Some(Offset(120)));
     log.truncate_to(Offset(115), NOW).unwrap();
-    let checkpoint = log.cleaner_checkpoint().unwrap();
+    let checkpoint = log.compaction().checkpoint().unwrap();
     assert!(checkpoint < Offset(115), "the whole active segment should be dirty: {checkpoint}");
     log.reset(Beginning::at(Offset(7)), NOW).unwrap();
-    assert_eq!(log.cleaner_checkpoint(), Some(Offset(7)));
+    assert_eq!(log.compaction().checkpoint(), Some(Offset(7)));
 }
 
 #[test]
@@ -324,7 +327,7 @@ fn a_corrupt_log_is_not_compacted() {
         let result = finish(begin(&log, SETTINGS, NOW).unwrap());
         assert!(matches!(result, Err(CleanError::Uncleanable(_))), "{at}: {result:?}");
         assert!(log.failure().is_none() && left_over(dir.path()).is_empty());
-        assert_eq!(log.cleaner_checkpoint(), None);
+        assert_eq!(log.compaction().checkpoint(), None);
     }
 }
 
@@ -373,7 +376,7 @@ fn switching_compaction_off_aborts_a_compaction() {
     log.set_config(small());
     assert!(matches!(finish(cleaning), Err(CleanError::Interrupted)));
     assert_eq!(one_line(&log), before);
-    assert!(log.begin_cleaning(log.cleanable(NOW).unwrap(), SETTINGS, NOW).is_none());
+    assert!(Cleaning::begin(&log, log.compaction().cleanable(NOW).unwrap(), SETTINGS, NOW).is_none());
 }
 
 #[test]
@@ -383,7 +386,7 @@ fn a_hole_below_the_log_start_offset_does_not_stop_compaction() {
     fill(&log, 40);
     let (first, next) = log.view.segment_with(Offset(0));
     first.set_missing_from(Some(Offset(2)));
-    log.announce_damage();
+    log.repair().announce_damage();
     log.increment_log_start_offset(next.unwrap()).unwrap();
     let before = table(&log);
     assert!(compact(&log, NOW));
@@ -400,8 +403,8 @@ fn a_sieve_removes_only_the_given_records_and_keeps_transactions_as_they_are() {
     end(&log, 1, false);
     let aborted = log.aborted_txns(Offset(0), Offset(5)).unwrap();
     let removed = [Offset(0)..Offset(1), Offset(2)..Offset(3)];
-    let mut sieve = log.begin_sieve(&removed, NOW).unwrap().unwrap();
-    assert!(log.begin_sieve(&removed, NOW).unwrap().is_none(), "only one rewrite should run at a time");
+    let mut sieve = Sieve::begin(&log, &removed, NOW).unwrap().unwrap();
+    assert!(Sieve::begin(&log, &removed, NOW).unwrap().is_none(), "only one rewrite should run at a time");
     while sieve.step().unwrap() != CleanStep::Done(Offset(5)) {}
     drop(sieve);
     let log = reopen(dir.path(), false, &log);

@@ -186,7 +186,7 @@ impl World {
         for _ in 0..steps {
             match cleaning.step() {
                 Ok(CleanStep::More(_)) => {}
-                Ok(CleanStep::Done(upto)) => return assert_eq!(self.log.cleaner_checkpoint(), Some(upto)),
+                Ok(CleanStep::Done(upto)) => return assert_eq!(self.log.compaction().checkpoint(), Some(upto)),
                 Err(CleanError::Interrupted) => return,
                 Err(error) => panic!("{error:?}"),
             }

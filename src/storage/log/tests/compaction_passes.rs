@@ -51,6 +51,6 @@ fn a_pass_finds_a_wrong_index_of_aborts_far_behind_its_map() {
         std::fs::write(&index, bytes).unwrap();
         let outcome = finish(begin(&log, SMALL_MAP, NOW).unwrap());
         assert!(matches!(outcome, Err(CleanError::Uncleanable(_))), "{commits}: {outcome:?}");
-        assert_eq!(log.cleaner_checkpoint(), None);
+        assert_eq!(log.compaction().checkpoint(), None);
     }
 }

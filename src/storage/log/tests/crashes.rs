@@ -203,7 +203,7 @@ fn restart(machine: &Machine, kind: Kind, image: &Image) -> Result<Restarted, St
     let open = || {
         let replica = Replica::try_open(kind).map_err(|error| format!("the log does not open: {error}"))?;
         let opened = View::of(&replica.log);
-        if !replica.log.has_damage() {
+        if !replica.log.repair().has_damage() {
             return Ok(Restarted { opened, healed: None });
         }
         replica.heal();

@@ -86,7 +86,7 @@ fn a_future_log_follows_the_replacement_of_a_mirrored_tail() {
     current.set_mirrored_tail(false).unwrap();
     catch_up(&future, &current);
     assert_eq!([one_line(&current), one_line(&future)], ["0:a=1 2:b=1 4:c=1"; 2]);
-    assert!(!future.has_mirrored_tail());
+    assert!(!future.repair().has_mirrored_tail());
 }
 
 #[test]

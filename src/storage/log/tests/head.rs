@@ -9,7 +9,7 @@ use replication::head::{Dropped, Origin};
 
 use super::kit::*;
 use crate::checkpoints::DirCheckpoints;
-use crate::log::{Beginning, CheckStep, Log, LogConfig, MendingStep, OpenOptions, Source};
+use crate::log::{Beginning, Check, CheckStep, Log, LogConfig, Mending, MendingStep, OpenOptions, Source};
 
 /// The options of a replica that was killed with this high watermark in its checkpoint.
 pub(super) fn killed_at(root: &Path, high_watermark: i64) -> OpenOptions {
@@ -49,10 +49,10 @@ fn edit(root: &Path, base: i64, change: impl FnOnce(&mut Vec<u8>)) {
 
 fn scrub(log: &Arc<Log>) {
     for base in [0, 3, 6] {
-        let mut check = log.begin_check(Offset(base), Source::PageCache).unwrap();
+        let mut check = Check::begin(log, Offset(base), Source::PageCache).unwrap();
         while let CheckStep::More(_) = check.step(|_| {}).unwrap() {}
     }
-    while let Some(mut mending) = log.begin_mending(NOW).unwrap() {
+    while let Some(mut mending) = Mending::begin(log, NOW).unwrap() {
         while let MendingStep::More(_) = mending.step().unwrap() {}
     }
 }
@@ -128,7 +128,10 @@ fn the_only_copy_keeps_the_committed_records_behind_damage() {
     drop(nine_records(root.path()));
     edit(root.path(), 0, |bytes| bytes[66] ^= 1);
     let log = open(OpenOptions { config: LogConfig::default(), ..killed_at(root.path(), 9) });
-    assert_eq!(Vec::from_iter(log.holes().iter().map(|hole| (hole.offsets.start.0, hole.offsets.end.0))), [(0, 1)]);
+    assert_eq!(
+        Vec::from_iter(log.repair().holes().iter().map(|hole| (hole.offsets.start.0, hole.offsets.end.0))),
+        [(0, 1)]
+    );
     assert_eq!(records(&log, Offset(1), 1).len(), 8);
 }
 
@@ -157,7 +160,7 @@ fn a_segment_in_an_old_format_expires() {
     let log = open(closed_at(root.path(), 9));
     log.set_leading(true, NOW);
     scrub(&log);
-    assert!(log.begin_check(Offset(0), Source::PageCache).unwrap().is_old_format());
+    assert!(Check::begin(&log, Offset(0), Source::PageCache).unwrap().is_old_format());
     assert_eq!(log.enforce_retention(NOW).unwrap(), 0);
     assert_eq!(log.enforce_retention(NOW.plus_ms(1 << 40)).unwrap(), 3);
 }
@@ -169,7 +172,7 @@ fn a_replica_does_not_take_a_zeroed_last_segment_for_an_old_format() {
     edit(root.path(), 6, |bytes| bytes[12..].fill(0));
     let log = open(OpenOptions { recovery_point: Offset(9), ..killed_at(root.path(), 9) });
     assert_eq!((log.end_offset(), log.lost_end()), (Offset(6), Some(Offset(9))));
-    assert_eq!(log.files_set_aside().len(), 1);
+    assert_eq!(log.repair().files_set_aside().len(), 1);
 }
 
 #[test]

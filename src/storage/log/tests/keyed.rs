@@ -29,7 +29,7 @@ pub(super) fn reopen(dir: &std::path::Path, clean: bool, before: &Log) -> Arc<Lo
         recovery_point: before.recovery_point(),
         log_start: before.start_offset(),
         high_watermark: before.high_watermark(),
-        cleaner_checkpoint: before.cleaner_checkpoint(),
+        cleaner_checkpoint: before.compaction().checkpoint(),
         ..OpenOptions::new(dir, LogConfig::clone(&before.config()))
     };
     Arc::new(Log::open(options, NOW).unwrap())
@@ -124,9 +124,9 @@ pub(super) fn table(log: &Log) -> BTreeMap<String, String> {
 
 /// Starts a compaction, if one is due.
 pub(super) fn begin(log: &Arc<Log>, settings: CleanerConfig, now: Timestamp) -> Option<Cleaning> {
-    let range = log.cleanable(now).unwrap();
+    let range = log.compaction().cleanable(now).unwrap();
     let is_due = range.is_due(log.config().min_cleanable_ratio);
-    if is_due { Some(log.begin_cleaning(range, settings, now).unwrap()) } else { None }
+    if is_due { Some(Cleaning::begin(log, range, settings, now).unwrap()) } else { None }
 }
 
 /// Completes a compaction; returns the number of steps.

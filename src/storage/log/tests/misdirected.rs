@@ -10,7 +10,7 @@ use model::batch::{BatchSettings, Batches, patch_base_offset_and_epoch};
 use model::{LeaderEpoch, Offset};
 
 use super::kit::*;
-use crate::log::{CheckStep, Log, LogConfig, MendingStep, OpenOptions, Source};
+use crate::log::{Check, CheckStep, Log, LogConfig, Mending, MendingStep, OpenOptions, Source};
 
 const FILE: &str = "/log/00000000000000000000.log";
 /// The values of each batch. Some batches have the same size, with or without the same number of offsets.
@@ -54,12 +54,12 @@ fn reads_are_right(log: &Log, stored: &[Stored]) -> bool {
 
 /// Returns the indexes of the batches that lie in holes after a check and a mending.
 fn mend(log: &Arc<Log>, stored: &[Stored]) -> Vec<usize> {
-    let mut check = log.begin_check(Offset(0), Source::Disk).unwrap();
+    let mut check = Check::begin(log, Offset(0), Source::Disk).unwrap();
     while let CheckStep::More(_) = check.step(|_| {}).unwrap() {}
-    while let Some(mut mending) = log.begin_mending(NOW).unwrap() {
+    while let Some(mut mending) = Mending::begin(log, NOW).unwrap() {
         while let MendingStep::More(_) = mending.step().unwrap() {}
     }
-    let holes = log.holes();
+    let holes = log.repair().holes();
     (0..stored.len()).filter(|at| holes.iter().any(|hole| hole.offsets.contains(&stored[*at].offsets.start))).collect()
 }
 

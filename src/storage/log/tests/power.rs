@@ -291,7 +291,7 @@ impl World {
                 .get_or_create(partition, *id, None, &config_of(partition.topic.as_str(), self.is_replicated))
                 .unwrap();
             // No other replica knows more.
-            log.restore_producers(&Default::default(), None, self.now).unwrap();
+            log.repair().restore_producers(&Default::default(), None, self.now).unwrap();
             expected.found(&log);
         }
     }
@@ -300,7 +300,7 @@ impl World {
 /// Without a journal, a first segment can be lost while later ones stay. A replica keeps a hole there for its repair.
 /// Here it starts behind the hole as the only copy does, which the check allows only if nothing was synced.
 fn pass_over_lost_first_segments(log: &Log) {
-    if let Some(hole) = log.holes().first().filter(|hole| hole.offsets.start == log.start_offset()) {
+    if let Some(hole) = log.repair().holes().first().filter(|hole| hole.offsets.start == log.start_offset()) {
         log.follow(hole.offsets.end, hole.offsets.end).unwrap();
         log.store_head().unwrap();
     }

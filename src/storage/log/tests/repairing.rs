@@ -14,7 +14,9 @@ use replication::repair::Wanted;
 
 use super::kit::*;
 use crate::checkpoints::DirCheckpoints;
-use crate::log::{Beginning, CheckStep, CleanError, Log, LogConfig, MendingStep, OpenOptions, Source};
+use crate::log::{
+    Beginning, Check, CheckStep, CleanError, Filling, Log, LogConfig, Mending, MendingStep, OpenOptions, Source,
+};
 
 /// Three segments of four batches. In each, a transaction is aborted that has begun in the segment before.
 const END: Offset = Offset(21);
@@ -94,22 +96,22 @@ fn flip(path: &PathBuf, bit: u64) {
 fn heal(log: &Arc<Log>, good: &Log) -> Result<(), CleanError> {
     let read = |from| good.read(from, 1 << 20, END, true).unwrap().read_all().unwrap();
     for offset in 0..END.0 {
-        let mut check = log.begin_check(Offset(offset), Source::Disk)?;
+        let mut check = Check::begin(log, Offset(offset), Source::Disk)?;
         while check.offsets().start.0 == offset && matches!(check.step(|_| {})?, CheckStep::More(_)) {}
     }
     loop {
-        while let Some(mut mending) = log.begin_mending(NOW)? {
+        while let Some(mut mending) = Mending::begin(log, NOW)? {
             while let MendingStep::More(_) = mending.step()? {}
         }
-        let Some(offsets) = log.holes().first().map(|hole| hole.offsets.clone()) else { break };
+        let Some(offsets) = log.repair().holes().first().map(|hole| hole.offsets.clone()) else { break };
         let (bytes, epochs) = (read(offsets.start), log.leader_epochs());
-        let mut filling = log.begin_filling(offsets.clone(), log.truncations(), NOW)?;
+        let mut filling = Filling::begin(log, offsets.clone(), log.truncations(), NOW)?;
         let trusted_below = epochs.earliest().map_or(Offset(0), |(_, from)| from);
         let wanted = Wanted { offsets, may_begin_earlier: false, allows_gaps: false, trusted_below, epochs };
         filling.append(&bytes[..wanted.usable(&bytes).unwrap().bytes])?;
         filling.finish(false)?;
     }
-    log.restore_producers(&Producers::default(), None, NOW)?;
+    log.repair().restore_producers(&Producers::default(), None, NOW)?;
     if log.end_offset() < END {
         log.append_as_follower(&read(log.end_offset()), LeaderEpoch(9), NOW).unwrap();
     }
@@ -231,7 +233,7 @@ fn a_repair_survives_a_power_cut_at_each_of_its_writes() {
             let (log, good) = (open("/bad", Restart::Killed), open("/good", Restart::Killed));
             heal(&log, &good).unwrap();
             assert_eq!(content(&log), content(&good), "after {changes} changes");
-            assert!(!log.files_set_aside().is_empty());
+            assert!(!log.repair().files_set_aside().is_empty());
         });
     }
     panic!("the repair should come to an end");
@@ -297,7 +299,7 @@ fn a_late_event_does_not_expire_a_damaged_segment_before_it() {
         }
         log.set_high_watermark(Offset(2));
         log.set_leading(true, NOW);
-        log.suspect(&log.view.segment_with(Offset(0)).0);
+        log.repair().suspect(&log.view.segment_with(Offset(0)).0);
         assert_eq!(log.enforce_retention(now).unwrap(), 0);
         assert_eq!(log.enforce_retention(now.plus_ms(2 * log.config().retention_ms)).unwrap(), 2);
     });
@@ -325,8 +327,8 @@ fn a_transaction_whose_commit_marker_is_damaged_does_not_join_the_next_abort() {
             log.append_as_follower(&bytes, LeaderEpoch(4), NOW).unwrap();
         }
         flip(&file(14, "log"), (position + 65) * 8);
-        log.suspect(&log.view.segment_with(END).0);
-        let mut mending = log.begin_mending(NOW).unwrap().unwrap();
+        log.repair().suspect(&log.view.segment_with(END).0);
+        let mut mending = Mending::begin(&log, NOW).unwrap().unwrap();
         while let MendingStep::More(_) = mending.step().unwrap() {}
         let (after, _) = log.view.segment_with(END.plus(1));
         assert_eq!(after.base, END.plus(1));
@@ -356,12 +358,12 @@ fn the_producer_state_of_a_lost_first_snapshot_comes_from_the_tier() {
             }
             heal(&log, &good).unwrap();
             assert!(log.aborted_txns(Offset(10), END).is_err(), "{restart:?}, {also:?}");
-            assert_eq!(log.producers_needed_from_tier(NOW).unwrap(), Some(Offset(14)));
+            assert_eq!(log.repair().producers_needed_from_tier(NOW).unwrap(), Some(Offset(14)));
             let snapshot = good.producer_snapshot_at(Offset(14), NOW).unwrap().unwrap();
             let in_tier = Producers::from_snapshot(&snapshot, Offset(14), NOW, i64::MAX).ok();
-            log.restore_producers(&Producers::default(), in_tier, NOW).unwrap();
+            log.repair().restore_producers(&Producers::default(), in_tier, NOW).unwrap();
             assert_eq!(log.aborted_txns(Offset(10), END).unwrap(), good.aborted_txns(Offset(10), END).unwrap());
-            assert!(!log.has_damage());
+            assert!(!log.repair().has_damage());
         });
     }
 }
@@ -385,7 +387,7 @@ fn a_search_by_time_has_the_damage_that_it_meets_examined() {
         let log = filled("/bad");
         fs::remove_file(file(7, "timeindex")).unwrap();
         assert!(log.offset_for_timestamp(NOW.plus_ms(110)).is_err());
-        assert!(log.has_suspects());
+        assert!(log.repair().has_suspects());
     });
 }
 
@@ -412,7 +414,7 @@ fn the_producers_of_deleted_batches_survive_a_damaged_first_snapshot() {
             flip(&file(14, "snapshot"), 0);
             if restart == Restart::Killed {
                 log = open("/bad", restart);
-                log.restore_producers(&good.producers_below(Offset(14)), None, NOW).unwrap();
+                log.repair().restore_producers(&good.producers_below(Offset(14)), None, NOW).unwrap();
             }
             heal(&log, &good).unwrap();
             let retried = open("/bad", Restart::Killed).producers_below(Offset(14));
@@ -428,7 +430,7 @@ fn the_mark_of_a_mirrored_tail_outlasts_a_crash() {
         for is_mirrored in [true, false] {
             log.set_mirrored_tail(is_mirrored).unwrap();
             log = open("/copy", Restart::Killed);
-            assert_eq!(log.has_mirrored_tail(), is_mirrored);
+            assert_eq!(log.repair().has_mirrored_tail(), is_mirrored);
         }
     });
 }
@@ -447,14 +449,14 @@ fn a_hole_does_not_expire_by_files_that_were_written_while_the_clock_was_behind(
             log.roll(NOW).unwrap();
             flip(&file(0, "log"), 65 * 8);
             log.set_leading(true, NOW);
-            log.suspect(&log.view.segment_with(Offset(0)).0);
-            while let Some(mut mending) = log.begin_mending(NOW).unwrap() {
+            log.repair().suspect(&log.view.segment_with(Offset(0)).0);
+            while let Some(mut mending) = Mending::begin(&log, NOW).unwrap() {
                 while let MendingStep::More(_) = mending.step().unwrap() {}
             }
             log.enforce_retention(real).unwrap();
-            assert_eq!((log.start_offset(), log.holes().len()), (Offset(0), 1), "{has_later_records}");
+            assert_eq!((log.start_offset(), log.repair().holes().len()), (Offset(0), 1), "{has_later_records}");
             log.enforce_retention(real.plus_ms(2 * retention_ms)).unwrap();
-            assert_eq!(log.holes().is_empty(), has_later_records);
+            assert_eq!(log.repair().holes().is_empty(), has_later_records);
         });
     }
 }

@@ -67,7 +67,7 @@ fn the_log_with_the_highest_dirty_ratio_is_compacted_first() {
         drop(logs.dirs[0].lock.lock().take());
         let again = LogManager::open(config(root.path(), 1), now()).unwrap();
         again.load(|topic| compacted(topic.as_str() == "all"), |_, _| false, |_| None, now()).unwrap();
-        assert_eq!(again.get(&at("half", 0)).unwrap().cleaner_checkpoint(), Some(Offset(17)));
+        assert_eq!(again.get(&at("half", 0)).unwrap().compaction().checkpoint(), Some(Offset(17)));
         again.dirs[0].lock.lock().take();
     }
 }
@@ -126,7 +126,7 @@ fn an_uncleanable_log_does_not_block_the_others() {
     host::fs::File::open_rw(path).unwrap().write_all_at(&[0xff], 65).unwrap();
     let chosen: Vec<_> = std::iter::from_fn(|| compact(&logs)).collect();
     assert_eq!(chosen, ["bad-0", "good-0"], "each log should be chosen once");
-    assert!(logs.get(&at("bad", 0)).unwrap().is_cleaning_blocked());
+    assert!(logs.get(&at("bad", 0)).unwrap().compaction().is_blocked());
     assert!(!logs.has_offline());
     assert_eq!(written(root.path()), [("good-0".to_owned(), 3)]);
 }
@@ -139,9 +139,9 @@ fn only_retention_by_time_goes_on_in_an_uncleanable_log_and_makes_it_cleanable()
     host::fs::File::open_rw(log.dir().join("00000000000000000000.log")).unwrap().write_all_at(&[0xff], 65).unwrap();
     compact(&logs).unwrap();
     logs.delete_from_compacted(now());
-    assert_eq!((log.start_offset(), log.is_cleaning_blocked()), (Offset(0), true));
+    assert_eq!((log.start_offset(), log.compaction().is_blocked()), (Offset(0), true));
     logs.delete_from_compacted(now().max(host::clock::now()).plus_ms(400_000));
-    assert_eq!((log.start_offset(), log.is_cleaning_blocked()), (Offset(9), false));
+    assert_eq!((log.start_offset(), log.compaction().is_blocked()), (Offset(9), false));
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn a_deleted_topic_is_removed_from_the_cleaner_checkpoint() {
     logs.tick(now());
     assert_eq!(written(root.path()), []);
     let another = filled(&logs, "t", 5, compacted(false));
-    assert_eq!(another.cleaner_checkpoint(), None);
+    assert_eq!(another.compaction().checkpoint(), None);
     assert!(compact(&logs).is_some());
 }
 

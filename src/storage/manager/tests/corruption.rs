@@ -94,7 +94,7 @@ impl Node {
         for partition in 1..3 {
             let log = node.logs.get(&at("t", partition)).unwrap();
             // Do not compact the other two partitions: their content is compared byte for byte later.
-            log.pause_cleaning();
+            log.compaction().pause();
             node.neighbours.insert(at("t", partition), read_all(&log, 700).unwrap());
         }
         node
@@ -114,7 +114,7 @@ impl Node {
         // Advance each high watermark to the log end offset, as a leader without followers would.
         self.logs.all().iter().for_each(|(_, log)| log.set_high_watermark(log.end_offset()));
         for at in self.neighbours.keys() {
-            self.logs.get(at).expect("an undamaged partition should load").pause_cleaning();
+            self.logs.get(at).expect("an undamaged partition should load").compaction().pause();
         }
     }
 
@@ -370,7 +370,7 @@ fn a_large_batch_is_read_into_memory_only_if_its_checksum_is_valid() {
         while logs.clean_step(&mut job).is_some() {}
     };
     compact();
-    assert_eq!((log.cleaner_checkpoint(), log.is_cleaning_blocked()), (Some(Offset(1)), false));
+    assert_eq!((log.compaction().checkpoint(), log.compaction().is_blocked()), (Some(Offset(1)), false));
     assert_eq!(log.max_timestamp_offset().unwrap().map(|found| found.1), Some(Offset(0)));
     let dir = log.dir();
     let opened = || Log::open(crate::log::OpenOptions::new(&dir, config.clone()), now()).unwrap();
@@ -387,7 +387,7 @@ fn a_corrupt_log_that_cannot_be_flushed_makes_the_shutdown_unclean() {
     let logs = open(root.path(), 1);
     let (log, file, starts) = ten(&logs);
     file.write_all_at(&[0xff], starts[5] + 16).unwrap();
-    assert!(log.truncate_to(Offset(7), now()).is_err() && log.has_suspects() && !log.is_corrupt());
+    assert!(log.truncate_to(Offset(7), now()).is_err() && log.repair().has_suspects() && !log.is_corrupt());
     log.fail(std::io::ErrorKind::InvalidData.into());
     logs.shutdown(BrokerEpoch(1));
     assert!(!host::fs::exists(root.path().join("0").join(CLEAN_SHUTDOWN_FILE)));

@@ -130,7 +130,7 @@ fn copying_to_a_future_log_resumes_after_a_crash() {
     assert_eq!((loaded.logs, loaded.future_logs), (1, 1));
     let ((future, _), current) = (logs.future_log(&partition).unwrap(), logs.get(&partition).unwrap());
     assert_eq!((future.end_offset(), current.end_offset()), (copied, Offset(10)));
-    assert!(current.is_cleaning_blocked());
+    assert!(current.compaction().is_blocked());
     catch_up(&future, &current);
     assert_eq!(bytes(&future), bytes(&current));
     logs.replace_current_with_future_log(&partition).unwrap();
@@ -191,10 +191,10 @@ fn if_a_partition_has_two_current_logs_the_one_in_the_assigned_directory_is_kept
 fn a_cancelled_move_deletes_the_future_log() {
     let log_move = LogMove::begin();
     let LogMove { logs, at, id, current, .. } = &log_move;
-    assert!(current.is_cleaning_blocked());
+    assert!(current.compaction().is_blocked());
     logs.discard_future_log(at);
     logs.discard_future_log(at);
-    assert!(!current.is_cleaning_blocked());
+    assert!(!current.compaction().is_blocked());
     assert_eq!(log_move.there(), [["t-0"], ["t-0.*-delete"]]);
     let again = logs.create_future_log(at, *id, &log_move.dir(1), &LogConfig::default()).unwrap();
     assert_eq!(again.end_offset(), Offset(0));
@@ -217,7 +217,7 @@ fn a_failed_target_directory_does_not_affect_the_current_log() {
     assert!(matches!(logs.replace_current_with_future_log(at), Err(ReplaceError::Gone)));
     logs.discard_future_log(at);
     assert_eq!(log_move.there(), [["t-0"], ["t-0.*-future"]], "a failed directory should be left untouched");
-    assert!(!current.is_cleaning_blocked());
+    assert!(!current.compaction().is_blocked());
     let same_topic = at.topic.clone();
     let refused = logs.create_future_log(
         &TopicPartition { topic: same_topic, ..at.clone() },
@@ -263,7 +263,7 @@ fn a_moving_log_is_not_compacted_and_keeps_its_cleaner_checkpoint() {
     let mut job = logs.clean_filthiest(settings, now()).unwrap();
     while logs.clean_step(&mut job).is_some() {}
     drop(job);
-    assert_eq!(current.cleaner_checkpoint(), Some(Offset(9)));
+    assert_eq!(current.compaction().checkpoint(), Some(Offset(9)));
     (0..9).for_each(|_| put("k"));
     current.roll(now()).unwrap();
     let mut job = logs.clean_filthiest(settings, now()).unwrap();
@@ -271,7 +271,7 @@ fn a_moving_log_is_not_compacted_and_keeps_its_cleaner_checkpoint() {
     let future = logs.create_future_log(&partition, id, &target, &compacted).unwrap();
     while logs.clean_step(&mut job).is_some() {}
     drop(job);
-    assert_eq!(current.cleaner_checkpoint(), Some(Offset(9)), "the running compaction should have been aborted");
+    assert_eq!(current.compaction().checkpoint(), Some(Offset(9)), "the running compaction should have been aborted");
     assert!(logs.clean_filthiest(settings, now()).is_none());
     catch_up(&future, &current);
     assert_eq!(bytes(&future), bytes(&current), "the copy should be identical, including offset gaps");
@@ -279,7 +279,7 @@ fn a_moving_log_is_not_compacted_and_keeps_its_cleaner_checkpoint() {
     logs.write_stale_checkpoints();
     let written = |dir: &str| checkpoints::read(&root.path().join(dir), checkpoints::CLEANED).unwrap();
     assert_eq!((written("0").len(), written("1").get(&partition).copied()), (0, Some(Offset(9))));
-    assert!(!replaced.is_cleaning_blocked(), "compaction should be allowed again after the move");
+    assert!(!replaced.compaction().is_blocked(), "compaction should be allowed again after the move");
 }
 
 #[test]

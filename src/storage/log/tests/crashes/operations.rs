@@ -7,6 +7,7 @@ use model::Offset;
 use super::history::{COMMITTED, END, History, LEADER_END, LEADER_EPOCH};
 use super::replica::Kind::{self, Compacted, Holed, Mirrored, Plain, Replicated, Tiered, Trimmed};
 use super::replica::{HOLE, Replica};
+use crate::log::Filling;
 use crate::log::tests::kit::NOW;
 use Step::{EndAt, Restart, StartAt};
 
@@ -117,13 +118,13 @@ pub(super) static ALL: &[Operation] = &[
     Operation::new("mend", &[Plain, Replicated, Compacted, Tiered], &[], Replica::mend).after(Replica::damage),
     Operation::new("fill a hole", &[Holed], &[], Replica::heal).after(Replica::mend),
     Operation::new("restore the producers", &[Holed], &[], Replica::heal).after(|replica| {
-        replica.log.doubt_producers(Some(Offset(HOLE.start))).unwrap();
+        replica.log.repair().doubt_producers(Some(Offset(HOLE.start))).unwrap();
     }),
     Operation {
         name: "skip a hole",
         kinds: &[Holed],
         prepare: Replica::mend,
-        run: |replica| replica.log.skip_hole(Offset(HOLE.start)..Offset(HOLE.end), NOW).unwrap(),
+        run: |replica| Filling::skip_hole(&replica.log, Offset(HOLE.start)..Offset(HOLE.end), NOW).unwrap(),
         steps: &[],
         skips_hole: true,
     },

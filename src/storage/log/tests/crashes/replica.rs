@@ -12,7 +12,7 @@ use crate::checkpoints::{self, DirCheckpoints, Offsets};
 use crate::dirs;
 use crate::log::tests::kit::NOW;
 use crate::log::tests::{keyed, tiered};
-use crate::log::{Beginning, Log, LogConfig, MendingStep, OpenError, OpenOptions};
+use crate::log::{Beginning, Filling, Log, LogConfig, Mending, MendingStep, OpenError, OpenOptions};
 
 pub(super) const DIR: &str = "/t-0";
 /// The batches that [`Replica::damage`] destroys.
@@ -239,7 +239,7 @@ impl Replica {
     }
 
     pub(super) fn mend(&self) {
-        while let Some(mut mending) = self.log.begin_mending(NOW).unwrap() {
+        while let Some(mut mending) = Mending::begin(&self.log, NOW).unwrap() {
             while let MendingStep::More(_) = mending.step().unwrap() {}
         }
     }
@@ -247,17 +247,18 @@ impl Replica {
     /// Repairs all damage with the help of the leader and the tier.
     pub(super) fn heal(&self) {
         self.mend();
-        for hole in self.log.holes() {
+        for hole in self.log.repair().holes() {
             let Range { start, end } = hole.offsets;
-            let mut filling = self.log.begin_filling(start..end, self.log.truncations(), NOW).unwrap();
+            let mut filling = Filling::begin(&self.log, start..end, self.log.truncations(), NOW).unwrap();
             filling.append(&History::Leader.bytes(start.0..end.0)).unwrap();
             filling.finish(false).unwrap();
             self.mend();
         }
         // The first replay may find that it has to begin in an earlier segment.
         for _ in 0..2 {
-            let in_tier = self.log.producers_needed_from_tier(NOW).unwrap().map(|base| history::producers_at(base.0));
-            self.log.restore_producers(&history::producers_at(LEADER_END), in_tier, NOW).unwrap();
+            let in_tier =
+                self.log.repair().producers_needed_from_tier(NOW).unwrap().map(|base| history::producers_at(base.0));
+            self.log.repair().restore_producers(&history::producers_at(LEADER_END), in_tier, NOW).unwrap();
         }
     }
 }

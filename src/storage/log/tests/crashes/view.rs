@@ -38,10 +38,10 @@ impl Outline {
             end: log.end_offset().0,
             lost_end: log.lost_end().map(|end| end.0),
             origin: log.head().origin,
-            holes: log.holes().iter().map(|hole| hole.offsets.start.0..hole.offsets.end.0).collect(),
-            has_damage: log.has_damage(),
+            holes: log.repair().holes().iter().map(|hole| hole.offsets.start.0..hole.offsets.end.0).collect(),
+            has_damage: log.repair().has_damage(),
             epochs: log.leader_epochs().entries().map(|(epoch, start)| (epoch.0, start.0)).collect(),
-            producers: log.producers_doubted_from().is_none().then(|| producers.collect()),
+            producers: log.repair().producers_doubted_from().is_none().then(|| producers.collect()),
         }
     }
 }
@@ -104,7 +104,7 @@ impl View {
         let offsets = || log.local_start_offset()..log.end_offset();
         let before = offsets();
         let records = Records::of(log, before.clone());
-        outline.has_damage |= log.has_damage();
+        outline.has_damage |= log.repair().has_damage();
         Self { outline, records: (offsets() == before).then_some(records) }
     }
 }

@@ -6,7 +6,7 @@ use model::batch::Batch;
 
 use super::*;
 use crate::log::tests::keyed::{compact, compacted, keyed, put};
-use crate::log::{OpenError, Salvaged, StorageError};
+use crate::log::{Filling, Mending, OpenError, Salvaged, StorageError};
 
 /// Runs a test as a process, which meets the disk's faults.
 fn exposed(test: impl FnOnce(&Machine) + Send + 'static) {
@@ -33,7 +33,7 @@ fn with_batches_of(bytes: usize) -> Arc<Log> {
 }
 
 fn mend(log: &Arc<Log>) -> Result<(), CleanError> {
-    while let Some(mut mending) = log.begin_mending(NOW)? {
+    while let Some(mut mending) = Mending::begin(log, NOW)? {
         while let MendingStep::More(_) = mending.step()? {}
     }
     Ok(())
@@ -74,7 +74,7 @@ fn each_unreadable_file_is_repaired() {
                 assert_eq!(log.end_offset(), END, "{path:?}, {restart:?}");
                 heal(&log, &good).unwrap();
                 assert_eq!(content(&log), content(&good), "{path:?}, {restart:?}");
-                assert!(!machine.is_spoiled(&path) && !log.has_damage(), "{path:?}, {restart:?}");
+                assert!(!machine.is_spoiled(&path) && !log.repair().has_damage(), "{path:?}, {restart:?}");
             });
         }
     }
@@ -86,10 +86,10 @@ fn an_error_that_passes_before_the_repair_changes_nothing() {
         let log = with_batches_of(1_000);
         let lift = machine.spoil(&file(0, "log"), 10_000).unwrap();
         assert!(send(&log).unwrap_err().to_string().contains("/bad/00000000000000000000.log"));
-        assert!(log.has_suspects() && log.disk().take_damage_hint());
+        assert!(log.repair().has_suspects() && log.disk().take_damage_hint());
         lift();
         mend(&log).unwrap();
-        assert!(!log.has_damage() && log.files_set_aside().is_empty());
+        assert!(!log.repair().has_damage() && log.repair().files_set_aside().is_empty());
         assert_eq!(log.segment_count(), 1);
     });
 }
@@ -107,18 +107,20 @@ fn the_only_copy_returns_when_the_error_passes() {
             }
             let log = Arc::new(Log::open(only_copy(), NOW).unwrap());
             mend(&log).unwrap();
-            let hole = log.holes()[0].offsets.clone();
+            let hole = log.repair().holes()[0].offsets.clone();
             assert_eq!(hole, Offset(7)..Offset(12), "only the batches in the block should be missing");
-            assert!(log.expects_salvage(hole.clone()));
-            assert!(matches!(log.salvage(hole.clone()), Salvaged::NotYet(_)));
-            assert!(log.expects_salvage(hole.clone()));
+            assert!(log.repair().expects_salvage(hole.clone()));
+            assert!(matches!(log.repair().salvage(hole.clone()), Salvaged::NotYet(_)));
+            assert!(log.repair().expects_salvage(hole.clone()));
             lift();
-            let Salvaged::Batches(bytes) = log.salvage(hole.clone()) else { panic!("the file can be read again") };
-            let mut filling = log.begin_filling(hole, log.truncations(), NOW).unwrap();
+            let Salvaged::Batches(bytes) = log.repair().salvage(hole.clone()) else {
+                panic!("the file can be read again")
+            };
+            let mut filling = Filling::begin(&log, hole, log.truncations(), NOW).unwrap();
             filling.append(&bytes).unwrap();
             filling.finish(false).unwrap();
             assert_eq!(records(&log, Offset(0), 1), written);
-            assert_eq!((log.unreadable_files().len(), log.files_set_aside().len()), (0, 1));
+            assert_eq!((log.repair().unreadable_files().len(), log.repair().files_set_aside().len()), (0, 1));
         });
     }
 }
@@ -135,7 +137,7 @@ fn recovery_gives_up_an_unreadable_end_only_if_another_replica_is_in_sync() {
 
         drop(machine.spoil(&file(0, "log"), last_byte).unwrap());
         let log = Log::open(OpenOptions { is_in_sync_elsewhere: true, ..only_copy() }, NOW).unwrap();
-        assert_eq!((log.end_offset(), log.files_set_aside().len()), (Offset(19), 1));
+        assert_eq!((log.end_offset(), log.repair().files_set_aside().len()), (Offset(19), 1));
     });
 }
 
@@ -148,7 +150,7 @@ fn a_long_unreadable_stretch_is_a_failure_of_the_disk() {
         }
         send(&log).unwrap_err();
         assert!(matches!(mend(&log), Err(CleanError::Storage(StorageError::Io(_)))));
-        assert_eq!(log.holes(), []);
+        assert_eq!(log.repair().holes(), []);
     });
 }
 
@@ -187,12 +189,12 @@ fn a_compacted_file_explains_the_rest_of_a_hole() {
             }
             mend(&log).unwrap();
             let rest = Offset(9)..Offset(10);
-            assert!(matches!(log.salvage(rest.clone()), Salvaged::NotYet(_)));
+            assert!(matches!(log.repair().salvage(rest.clone()), Salvaged::NotYet(_)));
 
             lift();
             let log = Log::open(OpenOptions { clean: true, ..options() }, NOW).unwrap();
-            assert_eq!(log.holes()[0].offsets, Offset(0)..Offset(21));
-            match log.salvage(rest) {
+            assert_eq!(log.repair().holes()[0].offsets, Offset(0)..Offset(21));
+            match log.repair().salvage(rest) {
                 Salvaged::Batches(bytes) => assert_eq!(Batch::first(&bytes).unwrap().base_offset(), Offset(20)),
                 salvaged => assert_eq!((kept, salvaged), (5, Salvaged::Compacted)),
             }
