@@ -24,13 +24,13 @@ impl Partition {
         log.repair().has_suspects() || log.repair().holes().iter().any(|hole| hole.search == Search::New)
     }
 
-    /// Returns true if another copy may have what a read has found damaged.
+    /// Returns true if another copy, or a later read of this one, may have what a read has found damaged.
     pub(crate) fn expects_repair(&self) -> bool {
         let log = self.log();
         let holes = log.repair().holes();
         let is_hopeless =
             !log.repair().has_suspects() && !holes.is_empty() && holes.iter().all(|it| it.search == Search::Lost);
-        (log.config().is_replicated || log.is_tiered()) && !is_hopeless
+        (log.config().is_replicated || log.is_tiered() || log.repair().has_had_read_errors()) && !is_hopeless
     }
 
     /// Returns true if, as the leader, the replica could commit nothing more or take no idempotent write.

@@ -185,6 +185,11 @@ impl Repair<'_> {
         self.log.view.segments().iter().any(|segment| segment.condition.lock().had_read_error)
     }
 
+    /// Returns true if the disk has refused a read of this log. It may give those records later.
+    pub fn has_had_read_errors(&self) -> bool {
+        self.log.partition_dir.had_read_error.load(SeqCst) || !self.unreadable_files().is_empty()
+    }
+
     fn first_suspect(&self) -> Option<Arc<Segment>> {
         if !self.log.damage.may_exist.load(SeqCst) && !self.log.partition_dir.had_read_error.load(SeqCst) {
             return None;
