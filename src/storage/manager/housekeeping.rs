@@ -1,6 +1,7 @@
 //! Periodic work: retention, flushes, checkpoints, removal of deleted files, and checks for failed disks. It is
 //! done for each log directory by itself, so that a stalled one delays no other.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -14,6 +15,9 @@ use crate::space::{Level, MIN_ROLLED_BYTES};
 
 /// The time between two runs of retention on a disk that is short of space.
 const SHORT_RETENTION_MS: i64 = 5_000;
+
+/// The time between two attempts to remove a deleted log.
+const REMOVAL_RETRY_MS: i64 = 10_000;
 
 /// The time at which each periodic task is next due.
 #[derive(Debug)]
@@ -251,11 +255,20 @@ impl LogManager {
 
     fn remove_deleted_logs(&self, Directory { dir, .. }: &Directory, now: Timestamp) {
         let due: Vec<_> = self.deleted.lock().extract_if(.., |it| it.due <= now && Arc::ptr_eq(&it.dir, dir)).collect();
-        for deleted in due.into_iter().take_while(|_| dir.is_online()) {
+        for mut deleted in due.into_iter().take_while(|_| dir.is_online()) {
             let removed = match &deleted.log {
                 Some(log) => log.delete(),
                 None => host::fs::remove_dir_all(&deleted.path),
             };
+            // NFS keeps a deleted file under another name for as long as a reader has it open.
+            if let Err(error) = &removed
+                && matches!(error.kind(), ErrorKind::DirectoryNotEmpty | ErrorKind::ResourceBusy)
+            {
+                tracing::debug!(%error, "a deleted log has open files; trying again later");
+                deleted.due = host::clock::now().plus_ms(REMOVAL_RETRY_MS);
+                self.deleted.lock().push(deleted);
+                continue;
+            }
             match dir.watch(removed) {
                 Ok(()) => tracing::info!(path = %deleted.path.display(), "removed the files of a deleted log"),
                 Err(_) => self.take_logs_offline(dir),

@@ -189,6 +189,7 @@ impl LogManager {
                     self.deleted.lock().push(Deleted { path: entry.path, log: None, dir: dir.clone(), due });
                 }
                 DirKind::Stray => tracing::warn!(path = %entry.path.display(), "ignoring a stray log"),
+                DirKind::Foreign if entry.name == "lost+found" => {}
                 DirKind::Foreign => tracing::warn!(path = %entry.path.display(), "ignoring an unknown directory"),
             }
         }
