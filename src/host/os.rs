@@ -64,6 +64,11 @@ pub(crate) fn inode_and_birth(path: &std::path::Path) -> Option<(u64, std::time:
     either!(inode_and_birth(path))
 }
 
+/// Returns the position from which a sparse file has only holes, if the system can tell.
+pub(crate) fn data_end(file: &File) -> Option<u64> {
+    either!(data_end(file))
+}
+
 /// Extends a file by a range that takes disk space.
 pub(crate) fn occupy(file: &File, bytes: Range<u64>) -> io::Result<()> {
     either!(occupy(file, bytes))

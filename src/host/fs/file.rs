@@ -281,6 +281,12 @@ impl File {
         file.metadata().map(|m| m.len())
     }
 
+    /// Returns the position from which nothing was ever written to a sparse file, if the system can tell.
+    pub fn data_end(&self) -> Option<u64> {
+        let file = self.real()?;
+        may_block(|| os::data_end(file))
+    }
+
     /// Returns the number of the file system.
     fn device(&self) -> io::Result<u64> {
         let file = real_or!(Handle, &self.0, file => file.device());

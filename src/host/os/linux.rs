@@ -157,3 +157,15 @@ pub(super) fn usage() -> Usage {
         ..portable
     }
 }
+
+pub(super) fn data_end(file: &File) -> Option<u64> {
+    use rustix::fs::{SeekFrom, seek};
+    let mut end = 0;
+    loop {
+        match seek(file, SeekFrom::Data(end)) {
+            Ok(data) => end = seek(file, SeekFrom::Hole(data)).ok().filter(|hole| *hole > end)?,
+            Err(Errno::NXIO) => return Some(end),
+            Err(_) => return None,
+        }
+    }
+}

@@ -15,6 +15,10 @@ use super::Durable;
 use crate::clock;
 use crate::process::Usage;
 
+pub(super) fn data_end(_: &File) -> Option<u64> {
+    None
+}
+
 /// On macOS, `fsync` leaves the data in the drive's cache, so `sync_all` uses `F_FULLFSYNC` there. Network and virtual
 /// file systems refuse that call, and get `fsync`. An I/O error is never retried: the data may be lost already.
 pub(super) fn sync(file: &File, _: Durable) -> io::Result<()> {

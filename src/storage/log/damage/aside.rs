@@ -12,10 +12,10 @@ use model::{Offset, Timestamp};
 use super::Damage;
 use super::Repair;
 use super::survey::{STEP_BYTES, Survey};
+use crate::log::StorageError;
 use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::files::{self, LOG, PartitionDir};
 use crate::log::segment::Segment;
-use crate::log::{Log, StorageError};
 use crate::space::Work;
 
 const SUFFIX: &str = ".aside";
@@ -122,7 +122,10 @@ impl Damage {
         now: Timestamp,
     ) -> io::Result<()> {
         let Some(from) = unless_corrupt(segment.file_uncached())? else { return Ok(()) };
-        let aside = SetAside::new(dir, segment, None, bytes.end.min(from.len()?).saturating_sub(bytes.start), now);
+        // Beyond its batches, a preallocated segment ends where nothing was written.
+        let written = from.data_end().unwrap_or(u64::MAX).max(segment.size());
+        let end = bytes.end.min(from.len()?).min(written);
+        let aside = SetAside::new(dir, segment, None, end.saturating_sub(bytes.start), now);
         if aside.size == 0 {
             return Ok(());
         }

@@ -213,6 +213,11 @@ impl Window {
         let mut at = positions.start;
         while at < positions.end && at + HEADER <= self.size {
             let place = self.load(at..at + READ_BYTES / 4)?;
+            // The rest of a preallocated segment need not be read.
+            let is_zero = self.buffer[place.clone()].iter().all(|byte| *byte == 0);
+            if is_zero && self.file.as_ref().and_then(|file| file.data_end()).is_some_and(|end| end <= at) {
+                break;
+            }
             let Some(skipped) = self.buffer[place].windows(MAGIC_AT + 1).position(is_header) else {
                 at += READ_BYTES / 4 - MAGIC_AT as u64;
                 continue;
