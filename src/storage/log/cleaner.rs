@@ -170,6 +170,8 @@ struct SegmentGroup {
     output: Output,
     producers: BTreeMap<ProducerId, LastRecord>,
     retried: BTreeSet<Offset>,
+    /// The base offset of the last segment whose leader epochs were checked.
+    checked: Option<Offset>,
 }
 
 impl Cleaning {
@@ -423,11 +425,14 @@ impl Cleaning {
                 )));
             }
             let epoch = batch.leader_epoch();
-            if epoch.0 != -1 && log.epoch_at(batch.base_offset()).is_some_and(|cached| cached != epoch) {
-                return Err(CleanError::Uncleanable(format!(
-                    "the batch at offset {} has a wrong epoch",
-                    batch.base_offset()
-                )));
+            let has_other_epoch = epoch.0 != -1 && log.epoch_at(batch.base_offset()).is_some_and(|it| it != epoch);
+            // That is no damage in files that were restored into a new topic. Only a check can tell.
+            if has_other_epoch && group.checked != Some(segment.base) {
+                let mut checks = Checks::starting_at(segment.base);
+                while checks.upto == segment.base {
+                    checks.step(log, Purpose::Markers)?;
+                }
+                group.checked = Some(segment.base);
             }
             group.bounds.start = batch.next_offset();
             let retention = record_filter.retention(&batch, &mut self.transactions)?;
@@ -481,7 +486,7 @@ impl SegmentGroup {
         });
         let (reader, bounds, producers) = (None, base..base, producers.collect());
         let retried = log.producers.lock().last_offsets().filter(|_| log.config().is_replicated).collect();
-        Ok(Self { at: 0, reader, bounds, output, producers, retried, segments })
+        Ok(Self { at: 0, reader, bounds, output, producers, retried, segments, checked: None })
     }
 
     /// Replaces the segments of the group by the compacted ones.
