@@ -21,6 +21,9 @@ use removals::Removals;
 /// Interval between checks for a changed configuration.
 const CONFIG_CHECK: Duration = Duration::from_millis(500);
 
+/// The longest backoff while a disk is short of space.
+const SPACE_CHECK: Duration = Duration::from_secs(1);
+
 /// Returns the bytes for the offset maps of all cleaner tasks.
 type Memory = fn(&NodeConfig) -> u64;
 
@@ -119,8 +122,18 @@ async fn work(
             warn!(%error, "log compaction failed");
         }
         if !cleaned.unwrap_or(false) {
-            stop.sleep(Duration::from_millis(settings.backoff_ms.max(1))).await;
+            back_off(&replicas, Duration::from_millis(settings.backoff_ms.max(1)), &stop).await;
         }
+    }
+}
+
+/// Waits, but not while a disk fills up.
+async fn back_off(replicas: &ReplicaManager, mut left: Duration, stop: &StopSignal) {
+    while !left.is_zero() && stop.sleep(left.min(SPACE_CHECK)).await {
+        if replicas.logs.volumes().iter().any(|volume| volume.is_short()) {
+            return;
+        }
+        left = left.saturating_sub(SPACE_CHECK);
     }
 }
 

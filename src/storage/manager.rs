@@ -6,6 +6,7 @@
 
 mod changes;
 mod cleaner;
+mod compaction_pause;
 mod create;
 mod describe;
 mod future_logs;
@@ -121,7 +122,7 @@ pub struct LogManager {
     losses: Mutex<losses::Losses>,
     intact: Mutex<intact::IntactLogs>,
     starts_version: AtomicU64,
-    waiting_compactions: Mutex<BTreeMap<TopicPartition, cleaner::Waiting>>,
+    compaction_pauses: Mutex<BTreeMap<TopicPartition, compaction_pause::Pause>>,
 }
 
 /// A log directory, and its runtime state.

@@ -238,7 +238,7 @@ impl Volume {
 pub fn check_room_for_snapshot(dir: &Path, size: u64) -> io::Result<()> {
     let Some((_, free)) = watch::capacity_and_free(dir) else { return Ok(()) };
     let work = Work::Compaction;
-    let needed = Marks::default().needed_for(work, 0, signed(size)).unsigned_abs();
+    let needed = size.saturating_mul(2);
     if free < needed {
         return Err(NoRoom { dir: dir.to_owned(), work, size, lacking: needed - free }.into());
     }

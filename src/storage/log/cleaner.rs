@@ -9,6 +9,10 @@
 //! 3. `Copy` rewrites all segments up to the last mapped offset, drops the superseded records, merges small
 //!    segments, and swaps the new segments in.
 //!
+//! Where space is short, `Copy` first reads each group without writing (a [`Trial`]). It leaves out one that would lose
+//! nothing, or that does not fit. After the latter, the compaction is *partial*: superseded records remain, so it leaves
+//! all tombstones and markers as they are, and the cleaner checkpoint too.
+//!
 //! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. No data is lost.
 
 mod checks;
@@ -36,7 +40,7 @@ use model::{Offset, ProducerId, Timestamp};
 use super::output::{self, Output};
 use super::segment::Segment;
 use super::{Log, StorageError};
-use crate::space::Work;
+use crate::space::{NoRoom, Work};
 use checks::{Checks, Purpose};
 use group::{SegmentSize, groups};
 pub use handle::Compaction;
@@ -148,6 +152,8 @@ pub struct Cleaning {
     buffer: Vec<u8>,
     stage: Stage,
     stats: CleanerStats,
+    /// Why the compaction is partial.
+    refused: Option<NoRoom>,
 }
 
 enum Stage {
@@ -172,6 +178,26 @@ struct SegmentGroup {
     retried: BTreeSet<Offset>,
     /// The base offset of the last segment whose leader epochs were checked.
     checked: Option<Offset>,
+    trial: Option<Trial>,
+}
+
+/// A reading of a group that only measures what its copy would be.
+struct Trial {
+    /// The state at the start of the group.
+    transactions: Transactions,
+    kept_bytes: u64,
+    has_changes: bool,
+}
+
+impl Trial {
+    fn count(&mut self, batch: &Batch<'_>, kept: &Kept) {
+        self.has_changes |= *kept != Kept::Verbatim;
+        self.kept_bytes += match kept {
+            Kept::Nothing => 0,
+            Kept::Verbatim => batch.len() as u64,
+            Kept::Rewritten(bytes) => bytes.len() as u64,
+        };
+    }
 }
 
 impl Cleaning {
@@ -216,6 +242,7 @@ impl Cleaning {
             buffer: Vec::new(),
             stage: Stage::Map { left, reader: None },
             stats: CleanerStats::default(),
+            refused: None,
         })
     }
 
@@ -372,10 +399,28 @@ impl Cleaning {
         let Stage::Copy { left, group } = &mut self.stage else { return Ok(CleanStep::More(0)) };
         let Some(mut current) = group.take() else {
             let Some(segments) = left.pop_front() else { return self.finish() };
-            *group = Some(Box::new(SegmentGroup::begin(&self.log, segments, self.max_segment_bytes, self.now)?));
+            let size = segments.iter().map(|segment| segment.size()).sum();
+            let mut next = SegmentGroup::begin(&self.log, segments, self.max_segment_bytes, self.now)?;
+            if self.log.disk.volume.check_room(Work::Copy, 0, size).is_err() {
+                next.trial = Some(Trial { transactions: self.transactions.clone(), kept_bytes: 0, has_changes: false });
+            }
+            *group = Some(Box::new(next));
             return Ok(CleanStep::More(0));
         };
         if current.at == current.segments.len() {
+            if let Some(trial) = current.trial.take() {
+                if !trial.has_changes {
+                    // Recovery takes all below the cleaner checkpoint for synced.
+                    self.log.secure_sealed()?;
+                } else if let Err(refused) = self.log.disk.volume.check_room(Work::Compaction, 0, trial.kept_bytes) {
+                    self.refused.get_or_insert(refused);
+                } else {
+                    self.transactions = trial.transactions;
+                    current.at = 0;
+                    *group = Some(current);
+                }
+                return Ok(CleanStep::More(0));
+            }
             self.log.repair().retire_unreadable_files()?;
             current.swap(&self.log, self.generation, self.now)?;
             return Ok(CleanStep::More(0));
@@ -413,6 +458,7 @@ impl Cleaning {
             compacted_elsewhere: self.compacted_elsewhere,
             removed_elsewhere: self.removed_elsewhere.as_deref(),
             retried: &group.retried,
+            is_partial: self.refused.is_some(),
         };
         let bytes = reading.next(&mut self.buffer, self.cleaner_config.buffer_bytes)?;
         for batch in Batches::new(bytes) {
@@ -438,6 +484,11 @@ impl Cleaning {
             let retention = record_filter.retention(&batch, &mut self.transactions)?;
             let filtered = filter_batch(&batch, retention, &record_filter)?;
             self.stats.kept_for_others += u64::from(record_filter.is_kept_for_others(&batch));
+            if let Some(trial) = &mut group.trial {
+                trial.count(&batch, &filtered.kept);
+                continue;
+            }
+            self.stats.bytes_read += batch.len() as u64;
             self.stats.records_read += filtered.records;
             self.stats.records_kept += filtered.records_kept;
             match &filtered.kept {
@@ -447,7 +498,6 @@ impl Cleaning {
             }
         }
         let (read, written) = (bytes.len() as u64, group.output.write()?);
-        self.stats.bytes_read += read;
         self.stats.bytes_written += written;
         if reading.is_over() {
             group.at += 1;
@@ -461,6 +511,9 @@ impl Cleaning {
     }
 
     fn finish(&mut self) -> Result<CleanStep, CleanError> {
+        if let Some(refused) = self.refused.take() {
+            return Err(CleanError::NoSpace(refused.into()));
+        }
         let end = self.map.latest().plus(1).max(self.range.first_dirty);
         if self.log.compaction().set_checkpoint(end, self.generation) {
             Ok(CleanStep::Done(end))
@@ -486,7 +539,7 @@ impl SegmentGroup {
         });
         let (reader, bounds, producers) = (None, base..base, producers.collect());
         let retried = log.producers.lock().last_offsets().filter(|_| log.config().is_replicated).collect();
-        Ok(Self { at: 0, reader, bounds, output, producers, retried, segments, checked: None })
+        Ok(Self { at: 0, reader, bounds, output, producers, retried, segments, checked: None, trial: None })
     }
 
     /// Replaces the segments of the group by the compacted ones.

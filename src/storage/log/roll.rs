@@ -25,7 +25,7 @@ impl Log {
     /// Rolls an active segment of at least `min_bytes`, so that retention or compaction can free its space.
     pub(crate) fn roll_to_free_space(&self, min_bytes: u64, now: Timestamp) -> Result<(), StorageError> {
         let volume = &self.disk.volume;
-        let new_files = Work::NewLog(TopicKind::Ordinary);
+        let new_files = if self.config.load().compact { Work::Compaction } else { Work::NewLog(TopicKind::Ordinary) };
         if self.active_bytes() < min_bytes || volume.check_room(new_files, 0, BYTES_PER_LOG).is_err() {
             return Ok(());
         }

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host::clock::Instant;
-use host::troubles::{Held, Trouble};
+use host::troubles::Trouble;
 use model::{Offset, Timestamp, TopicPartition};
 
+use super::compaction_pause::{Allowed, Pause};
 use super::{Hosted, LogManager};
 use crate::checkpoints;
 use crate::dirs::LogDir;
@@ -66,19 +67,9 @@ pub enum CompactionDelay {
 
 /// The default of `log.cleaner.backoff.ms`.
 const BACKOFF: Duration = Duration::from_secs(15);
-/// A compaction without room is tried again after this time even if there is no more: it may keep fewer records then.
-const ROOM_RETRY_MS: u64 = 600_000;
 
 /// The active segment of a coordinator's log is not rolled early below this size. It takes milliseconds to load.
 const MIN_COORDINATOR_SEGMENT: u64 = 1 << 20;
-
-/// A compaction that has found no room. The cleaner works on other logs meanwhile.
-#[derive(Debug)]
-pub(super) struct Waiting {
-    refused: NoRoom,
-    since: Instant,
-    _trouble: Held,
-}
 
 impl LogManager {
     /// Rolls the active segment of each coordinator's log in which it has outgrown all the others together.
@@ -100,10 +91,7 @@ impl LogManager {
     /// Starts to compact the log with the highest dirty ratio; `None` if no compaction is due
     /// (`grabFilthiestCompactedLog`).
     pub fn clean_filthiest(&self, cleaner_config: CleanerConfig, now: Timestamp) -> Option<CleaningJob> {
-        self.waiting_compactions.lock().retain(|at, waiting| {
-            let lacks_room = self.get(at).is_some_and(|log| !log.disk().volume.has_room_for(&waiting.refused));
-            lacks_room && waiting.since.elapsed_ms() < ROOM_RETRY_MS
-        });
+        self.compaction_pauses.lock().retain(|at, pause| self.get(at).is_some_and(|log| pause.has_cause(&log)));
         loop {
             let (at, Hosted { log, dir }, range) = self.filthiest(now)?;
             // If another thread has just started to compact this log, choose again.
@@ -116,7 +104,8 @@ impl LogManager {
     fn filthiest(&self, now: Timestamp) -> Option<(TopicPartition, Hosted, CleanableRange)> {
         let mut filthiest: Option<(TopicPartition, Hosted, CleanableRange)> = None;
         for (at, hosted) in self.compacted_unless(|log| log.compaction().is_blocked()) {
-            if self.waiting_compactions.lock().contains_key(&at) {
+            let allowed = self.compaction_pauses.lock().get(&at).map_or(Allowed::Any, Pause::allowed);
+            if allowed == Allowed::Nothing {
                 continue;
             }
             let range = match hosted.log.compaction().cleanable(now) {
@@ -128,7 +117,9 @@ impl LogManager {
                 }
             };
             let is_worse = filthiest.as_ref().is_none_or(|(.., worst)| range.ratio() > worst.ratio());
-            if is_worse && range.is_due(hosted.log.config().min_cleanable_ratio) {
+            let is_for_space = allowed == Allowed::Any && hosted.log.disk().volume.is_short();
+            let min_ratio = if is_for_space { 0.0 } else { hosted.log.config().min_cleanable_ratio };
+            if is_worse && range.is_due(min_ratio) {
                 filthiest = Some((at, hosted, range));
             }
         }
@@ -143,7 +134,7 @@ impl LogManager {
                 delayed.push((at, CompactionDelay::Unstable(log.last_stable_offset())));
             } else if let Ok(range) = log.compaction().cleanable(now)
                 && range.is_due(log.config().min_cleanable_ratio)
-                && !self.waiting_compactions.lock().contains_key(&at)
+                && !self.compaction_pauses.lock().contains_key(&at)
             {
                 delayed.push((at, CompactionDelay::Due(range.first_dirty)));
             }
@@ -171,6 +162,7 @@ impl LogManager {
                     took_ms = job.started.elapsed_ms(),
                     "compacted a log"
                 );
+                self.pause_after(job, None);
                 let _ = self.write_checkpoint(dir, checkpoints::CLEANED);
                 return None;
             }
@@ -184,9 +176,7 @@ impl LogManager {
             CleanError::NoSpace(cause) => {
                 tracing::warn!(partition = %at, %cause, "compaction waits for disk space");
                 if let Some(refused) = NoRoom::within(&cause).cloned() {
-                    let since = host::clock::monotonic();
-                    let waiting = Waiting { refused, since, _trouble: Trouble::Compaction.hold(at, &cause) };
-                    self.waiting_compactions.lock().insert(at.clone(), waiting);
+                    self.pause_after(job, Some(refused));
                 } else {
                     Trouble::Compaction.recurs(at, &cause, BACKOFF + Duration::from_millis(job.started.elapsed_ms()));
                 }
@@ -200,6 +190,11 @@ impl LogManager {
             }
         }
         None
+    }
+
+    fn pause_after(&self, job: &CleaningJob, refused: Option<NoRoom>) {
+        let mut pauses = self.compaction_pauses.lock();
+        pauses.entry(job.at.clone()).or_default().begin(&job.at, &job.cleaning, refused);
     }
 
     /// Deletes the segments below the log start offset from each compacted log. Also applies the retention limits to

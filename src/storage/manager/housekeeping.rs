@@ -90,9 +90,14 @@ impl LogManager {
         if let Some(min_bytes) = dir.disk().volume.status().roll_from_bytes {
             self.for_each_log(dir, |log, _| log.roll_to_free_space(min_bytes, now));
         }
-        if is_urgent && level >= Level::Tight {
-            // No append may come that would roll them.
-            self.for_logs(dir, |log| log.config().compact, |log, _| log.roll_to_free_space(MIN_ROLLED_BYTES, now));
+        if is_urgent {
+            // No append may come that would roll them. Each roll has the cleaner read the whole log.
+            let worth_a_roll = |log: &Log| if level >= Level::Tight { 0 } else { log.size() / 16 };
+            self.for_logs(
+                dir,
+                |log| log.config().compact,
+                |log, _| log.roll_to_free_space(worth_a_roll(log).max(MIN_ROLLED_BYTES), now),
+            );
         }
         if due(&mut schedule.retention, config.retention_check_ms) || is_urgent {
             // Skip compacted logs, because a compaction may be reading their segments. The cleaner enforces retention

@@ -111,7 +111,7 @@ impl LogManager {
             losses: Mutex::default(),
             intact: Mutex::default(),
             starts_version: 0.into(),
-            waiting_compactions: Mutex::default(),
+            compaction_pauses: Mutex::default(),
         })
     }
 }

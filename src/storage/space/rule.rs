@@ -61,7 +61,8 @@ pub enum TopicKind {
 pub enum Work {
     /// A repair, a move or an added replica. It keeps what it writes, so it must stay clear of the clients' marks.
     Copy,
-    /// A compaction or a metadata snapshot. It frees space afterwards, so it may borrow half of what is left.
+    /// A compaction. It frees space afterwards, so it may borrow nearly all that is left. A small one may use the
+    /// reserve: nothing else frees a disk that coordinators have filled.
     Compaction,
     /// A copy without which a log cannot be opened or truncated.
     Recovery,
@@ -153,7 +154,8 @@ impl Marks {
         let kept_free = match work {
             Work::Copy if size <= self.step / 4 => self.of(Level::Full),
             Work::Copy => self.of(Level::Low),
-            Work::Compaction => size,
+            Work::Compaction if size <= self.reserve / 8 => -self.reserve * 3 / 4,
+            Work::Compaction => size.min(self.step / 2),
             Work::Recovery if size <= self.reserve / 8 => self.of(Level::Exhausted),
             Work::Recovery => self.of(Level::Full),
             Work::NewLog(TopicKind::Internal) => self.of(Level::Depleted),

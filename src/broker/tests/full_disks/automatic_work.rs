@@ -125,3 +125,26 @@ fn a_full_disk_has_active_segments_compacted() {
     lab.within(40 * SECOND, "it is compacted", || lab.node(1).disk_used("/a/state-0") < 2 * RECORD_BYTES);
     assert_resumes(&lab, "state", 10);
 }
+
+#[test]
+fn a_compaction_runs_with_less_than_twice_its_output() {
+    let lab = lab_with("");
+    fill(&lab, &[1], "compact");
+    leave_free(&lab, &[1], 650 * KIB);
+    lab.within(20 * SECOND, "it is compacted", || lab.node(1).disk_used(FIRST_SEGMENT) < 600 * KIB);
+}
+
+#[test]
+fn updates_go_on_behind_a_segment_that_has_no_room_for_its_compaction() {
+    let lab = lab_with("");
+    fill(&lab, &[1], "compact");
+    leave_free(&lab, &[1], 350 * KIB);
+    for _ in 0..60 {
+        lab.within(20 * SECOND, "writes go on", || write_bytes(&lab, 1, "t", 0, RECORD_BYTES).error_code == 0);
+        lab.world.run_for(SECOND / 2);
+    }
+    assert!(lab.node(1).disk_used(FIRST_SEGMENT) > 1_000 * KIB);
+    // The segment has stayed dirty.
+    lab.node(1).lift_disk_capacity();
+    lab.within(20 * SECOND, "it is compacted", || lab.node(1).disk_used(FIRST_SEGMENT) < 700 * KIB);
+}

@@ -36,6 +36,8 @@ pub(super) struct RecordFilter<'a> {
     pub(super) removed_elsewhere: Option<&'a [Range<Offset>]>,
     /// The last offsets of the batches that their producers may send again. A follower learns of them from the headers.
     pub(super) retried: &'a BTreeSet<Offset>,
+    /// True if an earlier segment was left out. No delete horizon is set or acted on then.
+    pub(super) is_partial: bool,
 }
 
 /// What compaction decides for a batch as a whole, before it looks at the record keys (`BatchRetention`).
@@ -67,7 +69,7 @@ impl RecordFilter<'_> {
         };
         // Keep an obsolete marker until its delete horizon, like a tombstone: a consumer that has already read some of
         // the transaction's records still needs the marker.
-        let is_past_horizon = batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
+        let is_past_horizon = !self.is_partial && batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
         // It may have become obsolete through any record up to `first_dirty`.
         let is_obsolete_elsewhere =
             batch.next_offset().max(self.first_dirty) <= self.compacted_elsewhere && self.is_removed_elsewhere(batch);
@@ -118,6 +120,7 @@ impl RecordFilter<'_> {
         let Some(key) = record.key else { return false };
         let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
         let is_expired_tombstone = record.value.is_none()
+            && !self.is_partial
             && offset < self.compacted_elsewhere
             && batch.delete_horizon().is_some_and(|horizon| self.now >= horizon)
             && self.is_removed_elsewhere(batch);

@@ -53,7 +53,8 @@ pub(super) fn filter_batch(
         Ok(())
     })?;
     let records = should_retain.len() as u64;
-    let needs_horizon = (keeps_tombstone || retention.is_obsolete_marker) && batch.delete_horizon().is_none();
+    let is_deletion = keeps_tombstone || retention.is_obsolete_marker;
+    let needs_horizon = is_deletion && batch.delete_horizon().is_none() && !record_filter.is_partial;
     let kept = if records_kept == 0 {
         nothing(batch, retention)
     } else if records_kept == records && !needs_horizon {

@@ -13,7 +13,7 @@ const LARGEST: usize = 1 << 20;
 
 /// The transactions that are open at the cleaner's position. Every batch, from the start of the log, must be passed to
 /// `on_data` or `on_control` in order.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Transactions {
     /// Producers with a partly read committed transaction: the cleaner has seen data, but not yet the commit marker.
     committed: BTreeSet<ProducerId>,
@@ -22,7 +22,7 @@ pub(super) struct Transactions {
     ahead: BTreeMap<(Offset, ProducerId), AbortedTxn>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Aborted {
     txn: AbortedTxn,
     /// True once a batch of the transaction has been read. If so, the abort marker is still needed.
