@@ -296,6 +296,9 @@ impl HeartbeatSender {
         };
         let mut unknown_tags = Default::default();
         own_fields::insert_tag(&mut unknown_tags, &state);
+        if let Some(short) = own_fields::ShortDirectories::of(self.logs.shortages()) {
+            own_fields::insert_tag(&mut unknown_tags, &short);
+        }
         if let Some(doubts) = self.doubts.report() {
             own_fields::insert_tag(&mut unknown_tags, &doubts);
         }

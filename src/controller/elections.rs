@@ -49,6 +49,11 @@ impl Controller {
                     let message = "The preferred leader has restarted, and not all brokers can reach it yet.";
                     return Err(ApiError::new(ErrorCode::PreferredLeaderNotAvailable, message));
                 }
+                let has_room = |id| self.sessions.has_room(image, topic.id, partition, id);
+                if partition.leader != NodeId::NONE && has_room(partition.leader) && !has_room(record.leader) {
+                    let message = "The disk of the preferred leader is full.";
+                    return Err(ApiError::new(ErrorCode::PreferredLeaderNotAvailable, message));
+                }
                 if records.len() >= MAX_RECORDS {
                     return Err(ApiError::code(ErrorCode::UnknownServerError)); // Too many metadata records.
                 }
@@ -92,8 +97,9 @@ impl Controller {
                     return true;
                 }
                 // It would refuse the producers, and hand the partition back.
-                let is_preferred_short = partition.replicas.first().is_some_and(|id| short.contains(id));
-                if is_preferred_short && partition.leader != NodeId::NONE && !short.contains(&partition.leader) {
+                let is_short = |id: &NodeId| short.contains(id) || self.sessions.shortage(partition, *id).is_some();
+                let is_preferred_short = partition.replicas.first().is_some_and(is_short);
+                if is_preferred_short && partition.leader != NodeId::NONE && !is_short(&partition.leader) {
                     continue;
                 }
                 let (min_isr, _) = defaults.for_topic(image, topic);

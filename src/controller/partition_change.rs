@@ -79,7 +79,8 @@ pub(crate) struct PartitionChange<'a> {
     pub(crate) moved: Option<(NodeId, DirectoryId)>,
     /// A follower that has lost committed records, and so is neither in sync nor eligible.
     pub(crate) short: Option<NodeId>,
-    /// If set, a broker that [awaits its peers](BrokerSessions::awaits_peers) is elected only if no other one can be.
+    /// If set, a broker that [awaits its peers](BrokerSessions::awaits_peers) or has a full disk is elected only if no
+    /// other one can be.
     pub(crate) sessions: Option<&'a BrokerSessions>,
 }
 
@@ -133,7 +134,7 @@ impl<'a> PartitionChange<'a> {
         let unchanged = PartitionChangeRecord { topic_id, partition_id, ..Default::default() };
         let mut record = unchanged.clone();
 
-        let elected = self.elect(&elr);
+        let elected = self.elect(topic_id, &elr);
         if elected.leader != old.leader {
             if elr.contains(&elected.leader) {
                 self.isr = vec![elected.leader];
@@ -198,16 +199,18 @@ impl<'a> PartitionChange<'a> {
             .collect()
     }
 
-    fn elect(&self, elr: &[NodeId]) -> Elected {
+    fn elect(&self, topic: TopicId, elr: &[NodeId]) -> Elected {
         let old = self.partition;
         let is_electable =
             |id: &NodeId| (self.isr.contains(id) || (self.isr.is_empty() && elr.contains(id))) && self.may_lead(*id);
         let clean = |leader| Elected { leader, unclean: false };
         let is_reached = |id: &NodeId| !self.sessions.is_some_and(|it| it.awaits_peers(self.image, *id));
+        let has_room = |id: &NodeId| self.sessions.is_none_or(|it| it.has_room(self.image, topic, old, *id));
         let preferred = self.replicas.first().filter(|id| self.election == Election::Preferred && is_electable(id));
         if let Some(leader) = preferred
             && !self.may_be_dead(*leader)
             && is_reached(leader)
+            && has_room(leader)
         {
             return clean(*leader);
         }
@@ -215,10 +218,8 @@ impl<'a> PartitionChange<'a> {
             return clean(old.leader);
         }
         let is_electable = |id: &NodeId| is_electable(id) && !self.may_be_dead(*id);
-        if let Some(leader) = self.replicas.iter().find(|id| is_electable(id) && is_reached(id)) {
-            return clean(*leader);
-        }
-        if let Some(leader) = self.replicas.iter().find(|id| is_electable(id)) {
+        let electable = self.replicas.iter().filter(|id| is_electable(id));
+        if let Some(leader) = electable.min_by_key(|id| (!is_reached(id), !has_room(id))) {
             return clean(*leader);
         }
         if let Election::Chosen { leader, .. } = self.election {

@@ -138,6 +138,9 @@ impl Controller {
         }
         let now = self.sessions.advance(image, at.now);
         let keys = Vec::from_iter(report.leaderless.keys().copied());
+        if let Some(session) = self.sessions.get_mut(report.broker) {
+            session.shortages.clone_from(&report.shortages);
+        }
         self.reports.by_broker.insert(report.broker, report);
         self.reports.memories.forget_outdated(image);
         let elected = keys.into_iter().filter_map(|key| self.recover(image, now, key));

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use metadata::Image;
-use model::{BrokerEpoch, NodeId, Offset, Timestamp};
+use metadata::{Image, Partition};
+use model::space::{Shortage, Shortages, Writer};
+use model::{BrokerEpoch, NodeId, Offset, Timestamp, TopicId};
 
 use crate::liveness::Liveness;
 
@@ -52,6 +53,7 @@ pub(crate) struct BrokerSession {
     /// True if the controller has allowed the broker to shut down: its process has ended or is about to.
     pub(crate) may_shut_down: bool,
     pub(crate) liveness: Liveness,
+    pub(crate) shortages: Shortages,
     /// See [`crate::BrokerHeartbeat::unreached`]. It covers the registrations up to `metadata_offset`.
     pub(crate) unreached: Option<Vec<BrokerEpoch>>,
     /// The time at which this controller first saw the broker as unfenced.
@@ -70,6 +72,7 @@ impl BrokerSession {
             may_shut_down: false,
             liveness: Liveness::default(),
             unreached: None,
+            shortages: Shortages::default(),
             unfenced_at: None,
         }
     }
@@ -180,6 +183,17 @@ impl BrokerSessions {
             let has_reached = peer.metadata_offset >= registered_at && !unreached.contains(&session.epoch);
             !has_reached && image.is_active(*id)
         })
+    }
+
+    /// Returns the shortage on the disk of a replica, if its broker has reported one.
+    pub(crate) fn shortage(&self, partition: &Partition, broker: NodeId) -> Option<&Shortage> {
+        self.brokers.get(&broker)?.shortages.of(partition.directory(broker))
+    }
+
+    /// Returns false if the replica, as the leader, would refuse producers for lack of space.
+    pub(crate) fn has_room(&self, image: &Image, topic: TopicId, partition: &Partition, broker: NodeId) -> bool {
+        let Some(shortage) = self.shortage(partition, broker) else { return true };
+        image.topic_by_id(topic).is_none_or(|topic| shortage.admits(Writer::Client, &topic.name))
     }
 
     /// Returns the unfenced brokers whose sessions have expired.

@@ -15,6 +15,7 @@ mod log_summary;
 mod numbers;
 mod schema_demand;
 mod security;
+pub mod space;
 mod subnet;
 mod text;
 mod topic;

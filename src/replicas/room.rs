@@ -12,17 +12,13 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use metadata::Partition as PartitionRegistration;
-use model::{DirectoryId, NodeId, TopicName};
-use sorting::Collect as _;
+use model::NodeId;
+use model::space::{Shortage, Shortages, Writer, replicas_needed};
 use storage::manager::LogManager;
-use storage::space::{Shortage, Writer};
-use wire::own_fields::{self, ShortDirectories, ShortDirectory, TaggedFields};
+use wire::own_fields::{self, ShortDirectories, TaggedFields};
 
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
-
-/// The directories of one broker that are short of space.
-type Shortages = BTreeMap<DirectoryId, Shortage>;
 
 /// The space on the disks of this broker's followers.
 pub struct Room {
@@ -52,7 +48,7 @@ impl Room {
 
     /// Takes the tagged fields of a Fetch request from an authorized follower.
     pub fn note_fetch(&self, follower: NodeId, fields: &TaggedFields) {
-        let reported = own_fields::get(fields).map(shortages);
+        let reported = own_fields::get(fields).map(ShortDirectories::into_shortages);
         if self.followers.load().get(&follower) == reported.as_ref() {
             return;
         }
@@ -147,12 +143,8 @@ impl Replicas<'_> {
         self.registered.isr.iter().filter(|id| **id != self.me && self.shortage(**id).is_none()).count()
     }
 
-    /// Returns how many in-sync replicas must have room. Whatever `min.insync.replicas` allows, disks that fill up
-    /// together do not turn three copies into one.
     fn needed(&self) -> usize {
-        let replicas = self.registered.established_replicas();
-        let least = if replicas >= 3 { 2 } else { 1 };
-        self.partition.min_insync_replicas().min(replicas).max(least)
+        replicas_needed(self.partition.min_insync_replicas(), self.registered.established_replicas())
     }
 
     fn has_room(&self, replica: NodeId, writer: Writer) -> bool {
@@ -163,35 +155,11 @@ impl Replicas<'_> {
     }
 
     fn shortage(&self, follower: NodeId) -> Option<&Shortage> {
-        let shortages = self.followers.get(&follower)?;
-        let unknown = [DirectoryId::UNASSIGNED_DIR, DirectoryId::LOST_DIR, DirectoryId::MIGRATING_DIR];
-        match self.registered.directory(follower) {
-            Some(directory) if !unknown.contains(&directory) => shortages.get(&directory),
-            _ => shortages.values().max_by_key(|shortage| shortage.level),
-        }
+        self.followers.get(&follower)?.of(self.registered.directory(follower))
     }
 }
 
 /// Returns the tagged fields for this broker's Fetch requests.
 pub(crate) fn fetch_fields(logs: &LogManager) -> TaggedFields {
-    let mut directories = Vec::new();
-    for dir in logs.dirs().filter(|dir| dir.disk().volume.is_short()) {
-        let Shortage { level, fastest } = dir.disk().volume.shortage();
-        let fastest = fastest.iter().map(ToString::to_string).collect();
-        directories.push(ShortDirectory { id: dir.id(), level: level as i8, fastest, ..Default::default() });
-    }
-    if directories.is_empty() {
-        return TaggedFields::new();
-    }
-    own_fields::with(&ShortDirectories { directories, ..Default::default() })
-}
-
-fn shortages(reported: ShortDirectories) -> Shortages {
-    let mut shortages = Shortages::new();
-    for directory in reported.directories {
-        let level = storage::space::Level::from_number(directory.level);
-        let fastest = directory.fastest.iter().map(|name| TopicName::from(name.as_str())).collect_set();
-        shortages.insert(directory.id, Shortage { level, fastest });
-    }
-    shortages
+    ShortDirectories::of(logs.shortages()).map(|short| own_fields::with(&short)).unwrap_or_default()
 }

@@ -25,10 +25,11 @@ use host::sync::Mutex;
 use model::{InternalTopic, TopicName};
 
 pub use growth::GrowingTopic;
+pub use model::space::{Level, Shortage, TopicKind, Writer};
 pub use report::NoRoom;
 use rule::Marks;
+pub use rule::Work;
 pub(crate) use rule::{BYTES_PER_LOG, MIN_ROLLED_BYTES};
-pub use rule::{Level, TopicKind, Work, Writer};
 pub(crate) use watch::LogSizes;
 
 /// The name of the reserve file in each directory. Apache Kafka ignores it.
@@ -81,38 +82,6 @@ pub struct Status {
     marks: Marks,
     /// `Volume::written` before the measurement.
     written: u64,
-}
-
-/// All that decides who may append on a file system. Followers send it to their leaders.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Shortage {
-    /// How short the space is.
-    pub level: Level,
-    /// The topics that stop first.
-    pub fastest: BTreeSet<TopicName>,
-}
-
-impl Shortage {
-    /// Returns true if a writer may append to a topic.
-    pub fn admits(&self, writer: Writer, topic: &TopicName) -> bool {
-        self.level.admits(writer, TopicKind::of(topic, self.fastest.contains(topic)))
-    }
-
-    fn first_refusing_level(&self) -> Level {
-        if self.fastest.is_empty() { Level::Full } else { Level::Tight }
-    }
-}
-
-impl TopicKind {
-    pub(crate) fn of(topic: &TopicName, is_fastest: bool) -> Self {
-        if InternalTopic::named_or_schemas(topic).is_some() {
-            Self::Internal
-        } else if is_fastest {
-            Self::Fastest
-        } else {
-            Self::Ordinary
-        }
-    }
 }
 
 impl Default for Volume {

@@ -275,3 +275,26 @@ fn a_partial_trim_frees_space_among_many_small_logs() {
     topics.iter().for_each(|topic| trim(&lab, topic, 1));
     assert_resumes(&lab, "t0", 2);
 }
+
+#[test]
+fn a_failover_passes_over_a_replica_without_room() {
+    let lab = with_topics();
+    leave_free(&lab, &[2], 100 * KIB);
+    lab.world.run_for(5 * SECOND);
+    assert_eq!(isr(&lab, "t"), [1, 2, 3]);
+    lab.node(1).kill();
+    lab.within(5 * SECOND, "broker 3 leads", || lab.leader(3, "t") == Some(3));
+}
+
+#[test]
+fn a_leadership_stays_away_from_the_full_one_of_two_disks() {
+    let lab = lab_with("log.dirs=/a,/b\nauto.leader.rebalance.enable=true\nleader.imbalance.check.interval.seconds=1");
+    lab.create("t", 1, &[1, 2, 3], &[]);
+    assert_eq!(lab.write(1, "t", 0, -1), (0, 0));
+    leave_free_in(&lab, 1, if lab.node(1).disk_used("/a/t-0") > 0 { "/a" } else { "/b" }, 100 * KIB);
+    lab.world.run_for(15 * SECOND);
+    for _ in 0..20 {
+        assert_eq!(leader(&lab, "t"), 2);
+        lab.world.run_for(SECOND / 2);
+    }
+}

@@ -93,6 +93,8 @@ pub struct BrokerReport {
     pub leaderless: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, LogSummary)>,
     /// The usable space of its emptiest log directory; 0 if all are short of space.
     pub usable_bytes: Option<u64>,
+    /// Its log directories that are short of space.
+    pub shortages: model::space::Shortages,
     /// The replication factors in its configuration.
     pub wanted_replicas: BTreeMap<InternalTopic, WantedReplicas>,
 }

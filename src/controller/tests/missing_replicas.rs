@@ -32,7 +32,14 @@ fn added_with_cordons(racks: &str, down: &[i32], cordoned: &[i32]) -> Vec<i32> {
             send(
                 script,
                 "",
-                Event::BrokerReport(BrokerReport { broker, epoch, leaderless, usable_bytes, wanted_replicas }),
+                Event::BrokerReport(BrokerReport {
+                    broker,
+                    epoch,
+                    leaderless,
+                    usable_bytes,
+                    shortages: Default::default(),
+                    wanted_replicas,
+                }),
             );
         }
     }
@@ -68,6 +75,7 @@ fn placed_beside_full_disk(racks: &str) -> Vec<i32> {
         epoch: heartbeat(script, 1).epoch,
         leaderless: Default::default(),
         usable_bytes: Some(0),
+        shortages: Default::default(),
         wanted_replicas: Default::default(),
     };
     send(script, "", Event::BrokerReport(report));
@@ -96,6 +104,7 @@ fn no_replica_is_added_if_an_earlier_release_would_refuse_writes_meanwhile() {
                 epoch: heartbeat(script, id).epoch,
                 leaderless: Default::default(),
                 usable_bytes: None,
+                shortages: Default::default(),
                 wanted_replicas: [(topic, wanted)].into(),
             };
             send(script, "", Event::BrokerReport(report));

@@ -31,6 +31,7 @@ pub(super) fn report_log(script: &mut Script, broker: i32, log: LogSummary) {
         epoch: heartbeat(script, broker).epoch,
         leaderless: [((id(1), PartitionIndex(0)), (partition(script.shard.latest(), "t", 0).leader_epoch, log))].into(),
         usable_bytes: None,
+        shortages: Default::default(),
         wanted_replicas: Default::default(),
     };
     send(script, "", Event::BrokerReport(report));

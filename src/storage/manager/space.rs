@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::TopicPartition;
+use model::space::Shortages;
+use sorting::Collect as _;
 
 use super::{CreateError, Hosted, LogManager, LogSpec};
 use crate::log::{Log, OpenError, OpenOptions};
@@ -32,6 +34,12 @@ impl LogManager {
         let open = self.dirs().filter(|dir| dir.is_online() && !dir.is_cordoned());
         let volumes = open.map(|dir| &dir.disk().volume);
         volumes.map(|volume| if volume.is_short() { 0 } else { volume.free_bytes() }).max()
+    }
+
+    /// Returns the log directories that are short of space.
+    pub fn shortages(&self) -> Shortages {
+        let short = self.dirs().filter(|dir| dir.disk().volume.is_short());
+        Shortages(short.map(|dir| (dir.id(), dir.disk().volume.shortage())).collect_map())
     }
 
     fn sizes_on(&self, volume: &Arc<Volume>) -> Option<LogSizes> {

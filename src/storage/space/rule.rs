@@ -1,60 +1,8 @@
-//! The rule for disk space: who may still write, and which work has room. It does no I/O.
-//!
-//! Writers stop in the order in which the cluster can do without them. Clients stop before followers, because below
-//! `min.insync.replicas` the high watermark stands still, and nothing above it can be deleted.
+//! The rule for disk space: where the levels begin, and which work has room. It does no I/O.
+
+use model::space::{Level, TopicKind};
 
 const MIB: u64 = 1 << 20;
-
-/// How short of space a file system is. Each level stops one more kind of [`Writer`].
-///
-/// The numbers are sent to other brokers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
-    /// More than five steps are free.
-    #[default]
-    Ample = 0,
-    /// At most five steps are free.
-    Low = 1,
-    /// At most four.
-    Tight = 2,
-    /// At most three.
-    Scarce = 3,
-    /// At most two, which is `ottla.disk.min.free.bytes`.
-    Full = 4,
-    /// At most one.
-    Critical = 5,
-    /// A quarter of the reserve file is used up.
-    Depleted = 6,
-    /// Half of it is. The rest is for the metadata log, deletions and restarts.
-    Exhausted = 7,
-}
-
-/// Who wants to append to a log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Writer {
-    /// A mirror.
-    Mirror,
-    /// A producer.
-    Client,
-    /// A follower outside the ISR.
-    Follower,
-    /// A follower in the ISR. Its leader removes it from there if enough others have room. If not, the leader refuses
-    /// clients, so that only transaction markers and the batches on their way are left to copy.
-    InSyncFollower,
-    /// A coordinator, with its records or transaction markers.
-    Coordinator,
-}
-
-/// What the rule knows of a topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TopicKind {
-    /// It is among those that have filled the disk fastest.
-    Fastest,
-    /// Any other topic of a user.
-    Ordinary,
-    /// The cluster needs it, as it does `__consumer_offsets`.
-    Internal,
-}
 
 /// Work that writes a known amount, and can wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,39 +16,6 @@ pub enum Work {
     Recovery,
     /// The files of an empty log.
     NewLog(TopicKind),
-}
-
-impl Level {
-    const ALL: [Self; 8] = [
-        Self::Ample,
-        Self::Low,
-        Self::Tight,
-        Self::Scarce,
-        Self::Full,
-        Self::Critical,
-        Self::Depleted,
-        Self::Exhausted,
-    ];
-
-    /// Returns the level with a number. An unknown one counts as the worst.
-    pub fn from_number(number: i8) -> Self {
-        Self::ALL.into_iter().find(|level| *level as i8 == number).unwrap_or(Self::Exhausted)
-    }
-
-    /// Returns true if a writer may append at this level.
-    pub fn admits(self, writer: Writer, topic: TopicKind) -> bool {
-        let stops_at = match (writer, topic) {
-            (Writer::Client | Writer::Follower | Writer::Mirror, TopicKind::Internal) => Self::Depleted,
-            (Writer::InSyncFollower, TopicKind::Internal) | (Writer::Coordinator, _) => Self::Exhausted,
-            (Writer::Mirror, _) => Self::Low,
-            (Writer::Client, TopicKind::Fastest) => Self::Tight,
-            (Writer::Follower, TopicKind::Fastest) => Self::Scarce,
-            (Writer::Client, TopicKind::Ordinary) => Self::Full,
-            (Writer::Follower, TopicKind::Ordinary) => Self::Critical,
-            (Writer::InSyncFollower, _) => Self::Depleted,
-        };
-        self < stops_at
-    }
 }
 
 /// The marks of one file system.

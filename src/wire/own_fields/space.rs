@@ -1,12 +1,15 @@
-//! The field with which a follower tells its leader that it is short of disk space.
+//! The field with which a broker tells that it is short of disk space.
 
-use model::DirectoryId;
+use model::space::{Level, Shortage, Shortages};
+use model::{DirectoryId, TopicName};
+use sorting::Collect as _;
 
 use super::OwnField;
 use crate::schema;
 
 schema! {
-    /// The log directories of a follower that are short of space, in its Fetch requests. Absent if there is none.
+    /// The log directories of a broker that are short of space, in its Fetch requests and heartbeats. In a
+    /// DescribeLogDirs response, each directory has its own. Absent if there is none.
     message ShortDirectories versions 0-0, flexible 0+ {
         /// The directories.
         directories: Vec<ShortDirectory>, 0+;
@@ -16,7 +19,7 @@ schema! {
     struct ShortDirectory {
         /// The directory id.
         id: DirectoryId, 0+;
-        /// The number of a `storage::space::Level`.
+        /// The number of a `model::space::Level`.
         level: i8, 0+;
         /// The topics that stop first there.
         fastest: Vec<String>, 0+;
@@ -25,4 +28,26 @@ schema! {
 
 impl OwnField for ShortDirectories {
     const TAG: i32 = 0x4f8a;
+}
+
+impl ShortDirectories {
+    /// Returns `None` if no directory is short of space.
+    pub fn of(shortages: Shortages) -> Option<Self> {
+        let mut directories = Vec::new();
+        for (id, Shortage { level, fastest }) in shortages.0 {
+            let fastest = fastest.iter().map(ToString::to_string).collect();
+            directories.push(ShortDirectory { id, level: level as i8, fastest, ..Default::default() });
+        }
+        if directories.is_empty() { None } else { Some(Self { directories, ..Default::default() }) }
+    }
+
+    /// Returns what was reported.
+    pub fn into_shortages(self) -> Shortages {
+        let mut shortages = Shortages::default();
+        for directory in self.directories {
+            let fastest = directory.fastest.iter().map(|name| TopicName::from(name.as_str())).collect_set();
+            shortages.0.insert(directory.id, Shortage { level: Level::from_number(directory.level), fastest });
+        }
+        shortages
+    }
 }

@@ -11,7 +11,7 @@ use replicas::ReplicaManager;
 use requests::FileSlice;
 use requests::text::{text, topic_name};
 use wire::log_dirs::{DescribeLogDirs, Dir, Response};
-use wire::own_fields::{self, RemoteLog, ReplicaQuery, TaggedFields};
+use wire::own_fields::{self, RemoteLog, ReplicaQuery, ShortDirectories, TaggedFields};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -77,7 +77,10 @@ impl Handle<DescribeLogDirs> for Node {
             let topics = topics.into_iter().map(|(name, partitions)| {
                 DescribeLogDirsTopic::default().with_name(topic_name(&name)).with_partitions(partitions)
             });
-            let described = described.with_topics(topics.collect());
+            let mut described = described.with_topics(topics.collect());
+            if own_fields::is_requested::<ShortDirectories>(&request.0.unknown_tagged_fields) {
+                described.unknown_tagged_fields = shortage_in(&self.replicas, &dir.path);
+            }
             results.push(described.with_total_bytes(dir.total_bytes).with_usable_bytes(dir.usable_bytes));
         }
         Response { body: body.with_results(results), cordoned }.into()
@@ -100,4 +103,11 @@ fn remote_log(replicas: &ReplicaManager, id: &TopicPartition) -> Option<RemoteLo
         remote.failing_ms = since.elapsed_ms() as i64;
     }
     Some(remote)
+}
+
+fn shortage_in(replicas: &ReplicaManager, path: &std::path::Path) -> TaggedFields {
+    let id = replicas.logs.dirs().find(|dir| dir.path() == path).map(|dir| dir.id());
+    let mut shortages = replicas.logs.shortages();
+    shortages.0.retain(|other, _| Some(*other) == id);
+    ShortDirectories::of(shortages).map(|short| own_fields::with(&short)).unwrap_or_default()
 }

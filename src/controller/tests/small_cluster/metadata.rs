@@ -237,6 +237,7 @@ impl Quorum {
             epoch: self.epoch(broker),
             leaderless: [((kit::id(TOPIC), PARTITION), (self.partition().leader_epoch, log.clone()))].into(),
             usable_bytes: None,
+            shortages: Default::default(),
             wanted_replicas: Default::default(),
         }));
     }

@@ -7,9 +7,11 @@ use client::protocol::{joined, topic_name};
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{DescribeLogDirsResponse, MetadataRequest};
+use model::space::{Writer, replicas_needed};
 use model::{ErrorCode, InternalTopic};
 use regex::Regex;
 use sorting::Collect as _;
+use wire::own_fields::{self, ShortDirectories};
 
 use super::Obstacle;
 use crate::configs::{self, Resource};
@@ -30,6 +32,8 @@ enum Harm {
     /// Too few of its replicas would run, even if all were in sync.
     TooFewReplicas(usize),
     BelowMinIsr(usize),
+    /// It would need this broker, which is in sync but takes no records.
+    FullDisk(i32),
     UnknownMinIsr,
 }
 
@@ -38,6 +42,32 @@ struct Brokers<'a> {
     stopping: &'a BTreeSet<i32>,
     /// Those that have just responded. The ISR still lists a broker for some seconds after its death.
     responding: BTreeSet<i32>,
+    /// The replicas without room for records: broker, topic and partition.
+    full: BTreeSet<(i32, String, i32)>,
+}
+
+impl Brokers<'_> {
+    fn note_full_disks(&mut self, id: i32, dirs: &DescribeLogDirsResponse) {
+        for dir in &dirs.results {
+            let shortages = own_fields::get(&dir.unknown_tagged_fields).map(ShortDirectories::into_shortages);
+            let Some(shortage) = shortages.as_ref().and_then(|it| it.of(None)) else { continue };
+            for topic in dir.topics.iter().filter(|it| !shortage.admits(Writer::Client, &it.name.as_str().into())) {
+                let current = topic.partitions.iter().filter(|partition| !partition.is_future_key);
+                self.full.extend(current.map(|partition| (id, topic.name.to_string(), partition.partition_index)));
+            }
+        }
+    }
+
+    /// A partition that refuses producers already is no obstacle: a stop may be needed to enlarge the disk.
+    fn harm_by_full_disk(&self, partition: &PartitionState, min_isr: usize) -> Option<Harm> {
+        let in_sync = partition.isr.iter().copied().filter(|id| self.responding.contains(id));
+        let is_full = |id: &i32| self.full.contains(&(*id, partition.topic.clone(), partition.partition));
+        let (full, with_room): (Vec<i32>, Vec<i32>) = in_sync.partition(is_full);
+        let blocker = full.into_iter().find(|id| !self.stopping.contains(id))?;
+        let needed = replicas_needed(min_isr, partition.replicas.len());
+        let left = with_room.iter().filter(|id| !self.stopping.contains(id)).count();
+        if with_room.len() >= needed && left < needed { Some(Harm::FullDisk(blocker)) } else { None }
+    }
 }
 
 pub async fn obstacles(
@@ -48,10 +78,11 @@ pub async fn obstacles(
     ignored: &[Regex],
 ) -> Result<Vec<Obstacle>, ToolError> {
     let mut obstacles = Vec::new();
-    let mut brokers = Brokers { stopping, responding: BTreeSet::new() };
+    let mut brokers = Brokers { stopping, responding: BTreeSet::new(), full: BTreeSet::new() };
     for (id, dirs) in crate::broker::log_dirs(cluster, registered).await {
         let Ok(dirs) = dirs else { continue };
         brokers.responding.insert(id);
+        brokers.note_full_disks(id, &dirs);
         if stopping.contains(&id) {
             obstacles.extend(hidden_topics(cluster, id, &dirs, states).await?);
         }
@@ -101,7 +132,7 @@ fn harm(partition: &PartitionState, min_isr: Option<usize>, brokers: &Brokers<'_
     } else if in_sync < needed {
         Some(Harm::BelowMinIsr(min_isr))
     } else {
-        None
+        brokers.harm_by_full_disk(partition, min_isr)
     }
 }
 
@@ -113,6 +144,7 @@ async fn obstacle(cluster: &mut Cluster, all: &[PartitionState], harm: Harm, har
         Harm::NoLeader => "would be offline, with no other replica running and in sync".to_owned(),
         Harm::TooFewReplicas(min) => format!("would reject acks=all, with too few other replicas for {MIN_ISR}={min}"),
         Harm::BelowMinIsr(min) => format!("would reject acks=all, with too few replicas in sync for {MIN_ISR}={min}"),
+        Harm::FullDisk(id) => format!("would refuse producers, because the disk of broker {id} is full"),
         Harm::UnknownMinIsr => format!("cannot be checked: reading {MIN_ISR} needs DescribeConfigs on the topic"),
     };
     let noun = if harmed.len() == 1 { "partition" } else { "partitions" };
@@ -165,9 +197,15 @@ mod tests {
 
     #[test]
     fn only_replicas_that_are_in_sync_and_respond_stand_in_for_a_broker() {
-        let brokers = Brokers { stopping: &BTreeSet::from([1]), responding: BTreeSet::from([1, 2, 3]) };
+        let brokers = Brokers {
+            stopping: &BTreeSet::from([1]),
+            responding: BTreeSet::from([1, 2, 3, 5]),
+            full: BTreeSet::from([(5, String::new(), 0)]),
+        };
         for (replicas, isr, min_isr, expected) in [
             (&[1, 2, 3][..], &[1, 2, 3][..], Some(2), None),
+            (&[1, 2, 5], &[1, 2, 5], Some(1), Some(Harm::FullDisk(5))),
+            (&[1, 2, 3, 5], &[1, 2, 3, 5], Some(2), None),
             (&[1, 2, 3], &[2], Some(2), None),
             (&[1, 2, 3], &[1, 2], Some(2), Some(Harm::BelowMinIsr(2))),
             (&[1, 2, 4], &[1, 2, 4], Some(2), Some(Harm::BelowMinIsr(2))),

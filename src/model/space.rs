@@ -1,0 +1,149 @@
+//! Who may write to a disk that is short of space. Leaders, elections and `ottla broker can-stop` all ask here.
+//!
+//! Writers stop in the order in which the cluster can do without them. Clients stop before followers, because below
+//! `min.insync.replicas` the high watermark stands still, and nothing above it can be deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{DirectoryId, InternalTopic, TopicName};
+
+/// How short of space a file system is. Each level stops one more kind of [`Writer`].
+///
+/// The numbers are sent to other brokers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    /// More than five steps are free.
+    #[default]
+    Ample = 0,
+    /// At most five steps are free.
+    Low = 1,
+    /// At most four.
+    Tight = 2,
+    /// At most three.
+    Scarce = 3,
+    /// At most two, which is `ottla.disk.min.free.bytes`.
+    Full = 4,
+    /// At most one.
+    Critical = 5,
+    /// A quarter of the reserve file is used up.
+    Depleted = 6,
+    /// Half of it is. The rest is for the metadata log, deletions and restarts.
+    Exhausted = 7,
+}
+
+/// Who wants to append to a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Writer {
+    /// A mirror.
+    Mirror,
+    /// A producer.
+    Client,
+    /// A follower outside the ISR.
+    Follower,
+    /// A follower in the ISR. Its leader removes it from there if enough others have room. If not, the leader refuses
+    /// clients, so that only transaction markers and the batches on their way are left to copy.
+    InSyncFollower,
+    /// A coordinator, with its records or transaction markers.
+    Coordinator,
+}
+
+/// What the rule knows of a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TopicKind {
+    /// It is among those that have filled the disk fastest.
+    Fastest,
+    /// Any other topic of a user.
+    Ordinary,
+    /// The cluster needs it, as it does `__consumer_offsets`.
+    Internal,
+}
+
+impl Level {
+    /// All levels, from the best to the worst.
+    pub const ALL: [Self; 8] = [
+        Self::Ample,
+        Self::Low,
+        Self::Tight,
+        Self::Scarce,
+        Self::Full,
+        Self::Critical,
+        Self::Depleted,
+        Self::Exhausted,
+    ];
+
+    /// Returns the level with a number. An unknown one counts as the worst.
+    pub fn from_number(number: i8) -> Self {
+        Self::ALL.into_iter().find(|level| *level as i8 == number).unwrap_or(Self::Exhausted)
+    }
+
+    /// Returns true if a writer may append at this level.
+    pub fn admits(self, writer: Writer, topic: TopicKind) -> bool {
+        let stops_at = match (writer, topic) {
+            (Writer::Client | Writer::Follower | Writer::Mirror, TopicKind::Internal) => Self::Depleted,
+            (Writer::InSyncFollower, TopicKind::Internal) | (Writer::Coordinator, _) => Self::Exhausted,
+            (Writer::Mirror, _) => Self::Low,
+            (Writer::Client, TopicKind::Fastest) => Self::Tight,
+            (Writer::Follower, TopicKind::Fastest) => Self::Scarce,
+            (Writer::Client, TopicKind::Ordinary) => Self::Full,
+            (Writer::Follower, TopicKind::Ordinary) => Self::Critical,
+            (Writer::InSyncFollower, _) => Self::Depleted,
+        };
+        self < stops_at
+    }
+}
+
+/// All that decides who may append on a file system. A broker tells its leaders, the controller and the tools.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Shortage {
+    /// How short the space is.
+    pub level: Level,
+    /// The topics that stop first.
+    pub fastest: BTreeSet<TopicName>,
+}
+
+impl Shortage {
+    /// Returns true if a writer may append to a topic.
+    pub fn admits(&self, writer: Writer, topic: &TopicName) -> bool {
+        self.level.admits(writer, TopicKind::of(topic, self.fastest.contains(topic)))
+    }
+
+    /// Returns the level at which the first producers are refused.
+    pub fn first_refusing_level(&self) -> Level {
+        if self.fastest.is_empty() { Level::Full } else { Level::Tight }
+    }
+}
+
+impl TopicKind {
+    /// Returns the kind of a topic.
+    pub fn of(topic: &TopicName, is_fastest: bool) -> Self {
+        if InternalTopic::named_or_schemas(topic).is_some() {
+            Self::Internal
+        } else if is_fastest {
+            Self::Fastest
+        } else {
+            Self::Ordinary
+        }
+    }
+}
+
+/// The log directories of one broker that are short of space.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Shortages(pub BTreeMap<DirectoryId, Shortage>);
+
+impl Shortages {
+    /// Returns the shortage in a replica's directory, or the worst one if that is not known.
+    pub fn of(&self, directory: Option<DirectoryId>) -> Option<&Shortage> {
+        let unknown = [DirectoryId::UNASSIGNED_DIR, DirectoryId::LOST_DIR, DirectoryId::MIGRATING_DIR];
+        match directory {
+            Some(directory) if !unknown.contains(&directory) => self.0.get(&directory),
+            _ => self.0.values().max_by_key(|shortage| shortage.level),
+        }
+    }
+}
+
+/// Returns how many in-sync replicas must have room, if one has none. Whatever `min.insync.replicas` allows, disks that
+/// fill up together do not turn three copies into one.
+pub fn replicas_needed(min_isr: usize, replicas: usize) -> usize {
+    let least = if replicas >= 3 { 2 } else { 1 };
+    min_isr.min(replicas).max(least)
+}
