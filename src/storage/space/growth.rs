@@ -2,6 +2,8 @@
 //!
 //! The past fades as the logs grow, not as time passes. So a topic that is being refused stays the fastest, and a slow
 //! one takes its place only after it has used a comparable amount of space.
+//!
+//! A topic that takes back what its retention or compaction has just freed does not grow.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +12,8 @@ use sorting::Order as _;
 
 /// A topic with a smaller share of the growth is never singled out.
 const MIN_SHARE: f64 = 0.1;
+/// A topic's peak size fades this many times more slowly than its growth.
+const PEAK_HALF_LIVES: f64 = 8.0;
 /// The number of topics in reports.
 const LISTED: usize = 5;
 /// Reports leave out a topic with a smaller share.
@@ -29,6 +33,8 @@ pub struct GrowingTopic {
 #[derive(Debug, Default)]
 pub(super) struct Growth {
     topics: BTreeMap<TopicName, GrowingTopic>,
+    /// What each topic has freed lately, in bytes.
+    freed: BTreeMap<TopicName, u64>,
     pub fastest: BTreeSet<TopicName>,
 }
 
@@ -40,17 +46,24 @@ impl Growth {
     pub fn update(&mut self, sizes: BTreeMap<TopicName, u64>, half_life: u64, is_refusing: bool) {
         let earlier = std::mem::take(&mut self.topics);
         let size_before = |name: &TopicName| earlier.get(name).map_or(0, |topic| topic.size);
-        let all_growth: u64 = sizes.iter().map(|(name, size)| size.saturating_sub(size_before(name))).sum();
+        let freed = std::mem::take(&mut self.freed);
+        let peak = |name: &TopicName| size_before(name) + freed.get(name).unwrap_or(&0);
+        let all_growth: u64 = sizes.iter().map(|(name, size)| size.saturating_sub(peak(name))).sum();
         let kept = 0.5_f64.powf(all_growth as f64 / half_life.max(1) as f64);
         self.fastest.retain(|name| is_refusing && sizes.get(name).is_some_and(|size| *size > size_before(name) / 2));
 
         for (name, size) in sizes {
             let before = size_before(&name);
             let mut share = kept * earlier.get(&name).map_or(0.0, |topic| topic.share);
-            if size > before {
-                share += (1.0 - kept) * (size - before) as f64 / all_growth as f64;
+            if size > peak(&name) {
+                share += (1.0 - kept) * (size - peak(&name)) as f64 / all_growth as f64;
             } else if size < before {
                 share *= size as f64 / before as f64;
+            }
+            // A topic that was emptied starts afresh.
+            let below_peak = peak(&name).saturating_sub(size).min(size);
+            if below_peak > 0 {
+                self.freed.insert(name.clone(), (below_peak as f64 * kept.powf(1.0 / PEAK_HALF_LIVES)) as u64);
             }
             self.topics.insert(name.clone(), GrowingTopic { name, size, share });
         }

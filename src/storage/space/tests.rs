@@ -92,3 +92,13 @@ fn a_snapshot_is_refused_if_it_would_fill_the_disk() {
     assert!(host::fs::is_out_of_space(&check_room_for_snapshot(dir.path(), capacity).unwrap_err()));
     check_room_for_snapshot(dir.path(), 1).unwrap();
 }
+
+#[test]
+fn a_busy_topic_that_its_retention_holds_at_one_size_is_not_blamed() {
+    let mut growth = Growth::default();
+    for round in 0..60 {
+        let sizes = [("audit".into(), 1_000 + 6 * round), ("orders".into(), 500 + 50 * (round % 5))];
+        growth.update(sizes.into(), 100, false);
+    }
+    assert_eq!(growth.fastest, ["audit".into()].into());
+}
