@@ -17,6 +17,7 @@ mod link;
 mod metadata_partition;
 mod metadata_reader;
 mod metadata_topic;
+mod reclaim;
 mod status;
 mod tasks;
 mod tier;

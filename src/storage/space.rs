@@ -176,7 +176,15 @@ impl Volume {
             return 0;
         }
         let status = self.status.load();
-        status.marks.end_of(Level::Low).abs_diff(self.balance_after(&status))
+        (status.marks.end_of(Level::Low) - self.balance_after(&status)).max(0).unsigned_abs()
+    }
+
+    /// Returns the bytes that should be freed, so that the disk is not short again at once.
+    pub fn wanted_bytes(&self) -> u64 {
+        match self.lacking_bytes() {
+            0 => 0,
+            lacking => lacking + self.status.load().marks.of(Level::Full).unsigned_abs(),
+        }
     }
 
     /// Counts bytes that were written.

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
 use super::copy::Copier;
 use super::expire::Expirer;
@@ -11,6 +12,9 @@ use super::leadership::Leadership;
 use super::status::Activity;
 use super::tier::Tier;
 use crate::partition::Partition;
+
+/// The longest pause between uploads while the disk is short of space.
+const URGENT_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs until the leadership ends, or the partition is no longer tiered.
 pub(super) async fn run(tier: Arc<Tier>, partition: Arc<Partition>) {
@@ -36,10 +40,21 @@ async fn keep_copying(leadership: &Leadership, is_over: &AtomicBool) {
         failures = if copied.is_ok() { 0 } else { failures + 1 };
         tier.statuses.record(partition, Activity::Copy, copied.map(drop));
         if !has_more {
-            leadership.sleep(tier.pause(failures)).await;
+            rest(leadership, failures).await;
         }
     }
     copier.give_up(leadership).await;
+}
+
+/// Waits for the next round of uploads, which comes early once the disk is short of space.
+async fn rest(leadership: &Leadership, failures: u32) {
+    let mut left = leadership.tier.pause(failures);
+    while leadership.sleep(left.min(URGENT_PAUSE)).await {
+        left = left.saturating_sub(URGENT_PAUSE);
+        if left.is_zero() || (failures == 0 && leadership.partition.log().disk().volume.is_short()) {
+            return;
+        }
+    }
 }
 
 async fn keep_expiring(leadership: &Leadership, is_over: &AtomicBool) {

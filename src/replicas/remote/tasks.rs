@@ -9,7 +9,7 @@ use replication::follower::TopicIdPartition;
 
 use super::deleted_topics::Deadlines;
 use super::tier::Tier;
-use super::{deleted_topics, identity, leader_task, trim};
+use super::{deleted_topics, identity, leader_task, reclaim, trim};
 
 /// How often new metadata is read and new leaderships are noticed, unless the task interval is shorter.
 const TICK: Duration = Duration::from_secs(1);
@@ -23,6 +23,7 @@ pub(super) async fn run(tier: Arc<Tier>, stop: StopSignal) {
         () = follow_metadata(&tier) => {}
         () = follow_partitions(&tier, &deadlines) => {}
         () = deleted_topics::run(&tier, &deadlines) => {}
+        () = reclaim::run(&tier) => {}
         () = identity::watch(&tier) => {}
     }
 }

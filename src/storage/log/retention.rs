@@ -156,6 +156,21 @@ impl Log {
         Ok(deleted)
     }
 
+    /// Deletes the segments below `offset` that are in remote storage, whatever the local retention, and removes their
+    /// files at once. Returns their number.
+    pub fn delete_uploaded(&self, offset: Offset, now: Timestamp) -> Result<usize, StorageError> {
+        // The leader epochs and the producer snapshots must be on disk before the segments that they come from go.
+        self.extend_first_epoch()?;
+        self.flush_sealed()?;
+        let mut writer = self.writer.lock();
+        self.check(&writer)?;
+        let uploaded = self.highest_remote_offset().plus(1).min(self.recovery_point()).min(self.high_watermark());
+        let deleted = self.delete_below(&mut writer, offset.min(uploaded), now)?;
+        drop(writer);
+        self.remove_due_files(Timestamp(i64::MAX))?;
+        Ok(deleted)
+    }
+
     /// Returns the end of the oldest committed segments that exceed a limit, if any does. A negative limit is none.
     fn expired_below(&self, retention_bytes: i64, retention_ms: i64, now: Timestamp) -> io::Result<Option<Offset>> {
         let mut surplus = self.bytes_above(retention_bytes);
