@@ -201,7 +201,7 @@ impl Running {
             tasks: tasks.clone(),
             controller,
             lookahead: None,
-            space: space::start(&tasks, &logs),
+            space: space::start(&tasks, &logs, &shared_config, &metadata.watch().0),
             broker: None,
             metrics: None,
             metrics_address: None,

@@ -9,6 +9,7 @@ mod lock;
 pub mod power;
 mod reserve;
 mod unreadable;
+mod usage;
 
 pub use dir::{
     DirEntryInfo, FileStamp, absolute, create_dir, create_dir_all, create_dir_all_durably, exists, hard_link,
@@ -21,6 +22,7 @@ pub use file::{File, UNCACHED_ALIGNMENT, only_cached, read_uncached};
 pub use identity::{cache_identity, file_identity};
 pub use reserve::{Reserve, is_out_of_space};
 pub use unreadable::{ReadWatcher, is_unreadable, unreadable};
+pub use usage::{allocated_ahead, allocates_ahead, total_and_free_inodes};
 
 /// Prefixes the error message with the path, and preserves the error kind.
 pub(crate) fn with_path(path: &std::path::Path, error: std::io::Error) -> std::io::Error {

@@ -4,15 +4,17 @@
 //! two measurements, a volume counts what the node writes.
 
 mod claims;
+mod crowded;
 mod forecast;
 mod growth;
+mod inodes;
+mod remedy;
 mod report;
 mod rule;
 #[cfg(test)]
 mod tests;
 mod watch;
 
-use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,15 +24,17 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use host::fs::Reserve;
 use host::sync::Mutex;
-use model::{InternalTopic, TopicName};
+use model::TopicName;
 
 pub use growth::GrowingTopic;
 pub use model::space::{Level, Shortage, TopicKind, Writer};
+pub use remedy::Restriction;
+pub(crate) use remedy::{ReplicaSize, TopicUse};
 pub use report::NoRoom;
 use rule::Marks;
 pub use rule::Work;
 pub(crate) use rule::{BYTES_PER_LOG, MIN_ROLLED_BYTES};
-pub(crate) use watch::LogSizes;
+pub(crate) use watch::{LogSizes, Logs};
 
 /// The name of the reserve file in each directory. Apache Kafka ignores it.
 pub const RESERVE_FILE: &str = "ottla-reserve";
@@ -50,7 +54,7 @@ pub struct SpaceConfig {
 /// A file system with some of the node's directories. The default has room for everything.
 #[derive(Debug)]
 pub struct Volume {
-    config: SpaceConfig,
+    pub(crate) inodes: inodes::Inodes,
     /// One for each directory.
     reserves: Vec<Arc<Reserve>>,
     /// All bytes that were charged.
@@ -77,6 +81,7 @@ pub struct Status {
     /// Active segments of this size are to be rolled, because together they hold too much of the disk.
     pub(crate) roll_from_bytes: Option<u64>,
     capacity: u64,
+    lacks_inodes: bool,
     log_bytes: u64,
     balance: i64,
     marks: Marks,
@@ -87,7 +92,7 @@ pub struct Status {
 impl Default for Volume {
     fn default() -> Self {
         Self {
-            config: SpaceConfig::default(),
+            inodes: inodes::Inodes::default(),
             reserves: Vec::new(),
             written: AtomicU64::new(0),
             ample_until: AtomicU64::new(u64::MAX),
@@ -112,7 +117,7 @@ impl Volume {
 
     /// Returns true if the level is not [`Level::Ample`]. Takes no lock.
     pub fn is_short(&self) -> bool {
-        self.written.load(Relaxed) >= self.ample_until.load(Relaxed) || self.has_run_out()
+        self.written.load(Relaxed) >= self.ample_until.load(Relaxed) || self.has_run_out() || self.inodes.are_short()
     }
 
     /// Returns the level at this moment.
@@ -121,7 +126,8 @@ impl Volume {
             return Level::Ample;
         }
         let status = self.status.load();
-        status.marks.level(self.balance_after(&status), status.shortage.level)
+        let level = status.marks.level(self.balance_after(&status), status.shortage.level);
+        if self.inodes.are_short() { level.max(Level::Critical) } else { level }
     }
 
     /// Returns the shortage at this moment.
@@ -147,12 +153,13 @@ impl Volume {
         let status = self.status.load();
         let needed = status.marks.needed_for(work, signed(done), signed(left));
         let balance = self.balance_after(&status);
-        if left == 0 || balance >= needed {
+        let lacks_inodes = self.inodes.are_short() && matches!(work, Work::Copy | Work::NewLog(TopicKind::Ordinary));
+        if left == 0 || (balance >= needed && !lacks_inodes) {
             return Ok(());
         }
         let dir = self.dirs().next().map(PathBuf::from).unwrap_or_default();
         // Work that gives up removes what it has written, and begins anew.
-        Err(NoRoom { dir, work, size: done.saturating_add(left), lacking: needed.abs_diff(balance) })
+        Err(NoRoom { dir, work, size: done.saturating_add(left), lacking: (needed - balance).max(0).unsigned_abs() })
     }
 
     /// Returns true if work that was refused would be admitted now.

@@ -57,7 +57,7 @@ const WARNING: Effect = Effect::Warning;
 const RENEW: &str = "renew it; see \"Renewing certificates\" in docs/security.md";
 const RETRIES: &str = "remove the cause; the node keeps trying";
 const CONNECTION: &str = "check the addresses, logins and rights between the nodes";
-const FREE_SPACE: &str = "trim or delete a topic, or add space; see \"The disk is full\" in docs/operations.md";
+const FREE_SPACE: &str = "see \"The disk is full\" in docs/operations.md";
 
 troubles! {
     InternalTopic "internal_topic" OUTAGE "cannot create",

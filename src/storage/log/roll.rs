@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use model::{Offset, Timestamp};
 
+use super::files::{CLEANED, LOG};
 use super::segment::Segment;
 use super::{Log, StorageError, Writer};
-use crate::space::{BYTES_PER_LOG, TopicKind, Work};
+use crate::space::{BYTES_PER_LOG, MIN_ROLLED_BYTES, TopicKind, Work};
 
 impl Log {
     /// Rolls a new segment at the log end offset. Does nothing if the active segment is empty.
@@ -22,11 +23,26 @@ impl Log {
         self.view.end().size
     }
 
+    /// Returns the bytes that the file system has allocated ahead of the files that grow, or did last.
+    pub(crate) fn allocated_ahead(&self) -> u64 {
+        let segments = self.view.segments();
+        let newest = segments.iter().rev().take(2).filter(|segment| segment.size() >= MIN_ROLLED_BYTES);
+        let mut paths = Vec::from_iter(newest.map(|segment| segment.path(LOG)));
+        if self.compaction.is_claimed() {
+            let files = host::fs::list_dir(self.dir()).unwrap_or_default();
+            paths.extend(files.into_iter().filter(|file| file.name.ends_with(CLEANED)).map(|file| file.path));
+        }
+        paths.iter().map(|path| host::fs::allocated_ahead(path)).sum()
+    }
+
     /// Rolls an active segment of at least `min_bytes`, so that retention or compaction can free its space.
     pub(crate) fn roll_to_free_space(&self, min_bytes: u64, now: Timestamp) -> Result<(), StorageError> {
         let volume = &self.disk.volume;
         let new_files = if self.config.load().compact { Work::Compaction } else { Work::NewLog(TopicKind::Ordinary) };
-        if self.active_bytes() < min_bytes || volume.check_room(new_files, 0, BYTES_PER_LOG).is_err() {
+        if self.active_bytes() < min_bytes
+            || volume.inodes.are_short()
+            || volume.check_room(new_files, 0, BYTES_PER_LOG).is_err()
+        {
             return Ok(());
         }
         volume.charge(BYTES_PER_LOG);
@@ -100,6 +116,7 @@ impl Log {
             }
             self.repair().change_gaps(|_| {})?;
         }
+        self.disk.volume.inodes.charge();
         old.complete_indexes()?;
         old.trim()?;
         let allocate = config.preallocate.then_some(config.segment_bytes);

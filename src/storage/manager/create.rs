@@ -293,6 +293,7 @@ impl LogManager {
         let work = Work::NewLog(TopicKind::of(&at.topic, false));
         volume.check_room(work, 0, BYTES_PER_LOG).map_err(OpenError::NoRoom)?;
         volume.charge(BYTES_PER_LOG);
+        volume.inodes.charge();
         // The turn shows a stall to those who place the next logs.
         let _turn = dir.disk().writes.try_take();
         if let Some(directory) = self.directory(dir) {

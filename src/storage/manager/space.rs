@@ -3,19 +3,63 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use model::TopicPartition;
 use model::space::Shortages;
+use model::{Offset, TopicName, TopicPartition};
 use sorting::Collect as _;
 
 use super::{CreateError, Hosted, LogManager, LogSpec};
 use crate::log::{Log, OpenError, OpenOptions};
-use crate::space::{LogSizes, NoRoom, Volume};
+use crate::space::{LogSizes, Logs, NoRoom, ReplicaSize, Restriction, TopicUse, Volume};
 
 /// A log whose recovery has to copy more than there is room for.
 #[derive(Clone, Debug)]
 pub(super) struct AwaitedRecovery {
     pub refused: NoRoom,
     pub options: OpenOptions,
+}
+
+type Restrictions<'a> = &'a dyn Fn(&TopicName) -> Option<Restriction>;
+
+/// The logs on one file system.
+struct LogsOn<'a> {
+    manager: &'a LogManager,
+    volume: &'a Arc<Volume>,
+    restriction: Restrictions<'a>,
+}
+
+impl LogsOn<'_> {
+    fn all(&self) -> impl Iterator<Item = (TopicName, Arc<Log>)> {
+        let all = self.manager.all_hosted().into_iter().chain(self.manager.all_future_logs());
+        all.map(|(at, hosted)| (at.topic, hosted.log)).filter(|(_, log)| Arc::ptr_eq(&log.disk().volume, self.volume))
+    }
+}
+
+impl Logs for LogsOn<'_> {
+    fn sizes(&self) -> Option<LogSizes> {
+        let mut sizes = LogSizes::default();
+        for (topic, log) in self.all() {
+            sizes.logs += 1;
+            sizes.active_bytes += log.active_bytes();
+            *sizes.by_topic.entry(topic).or_default() += log.size();
+        }
+        let is_loaded = self.manager.dirs.iter().any(|directory| directory.loaded.load(Ordering::Acquire));
+        is_loaded.then_some(sizes)
+    }
+
+    fn allocated_ahead(&self) -> u64 {
+        self.all().map(|(_, log)| log.allocated_ahead()).sum()
+    }
+
+    fn topic(&self, name: &TopicName) -> TopicUse {
+        let mut found = TopicUse { restriction: (self.restriction)(name), ..TopicUse::default() };
+        for (_, log) in self.all().filter(|(topic, _)| topic == name) {
+            let sealed = log.sealed_segments(Offset(0));
+            let largest_segment = sealed.iter().map(|segment| segment.size).fold(log.active_bytes(), u64::max);
+            found.replicas.push(ReplicaSize { size: log.size(), largest_segment });
+            found.config = (*log.config()).clone();
+        }
+        found
+    }
 }
 
 impl LogManager {
@@ -25,8 +69,8 @@ impl LogManager {
     }
 
     /// Measures one of [`LogManager::volumes`], and keeps its reserve. Call it twice a second. Blocks on the disk.
-    pub fn watch_space(&self, volume: &Arc<Volume>) {
-        volume.watch(|| self.sizes_on(volume));
+    pub fn watch_space(&self, volume: &Arc<Volume>, min_free_bytes: Option<u64>, restriction: Restrictions<'_>) {
+        volume.watch(&LogsOn { manager: self, volume, restriction }, min_free_bytes);
     }
 
     /// Returns the free bytes of the emptiest log directory that takes new replicas; 0 if all are short of space.
@@ -40,19 +84,6 @@ impl LogManager {
     pub fn shortages(&self) -> Shortages {
         let short = self.dirs().filter(|dir| dir.disk().volume.is_short());
         Shortages(short.map(|dir| (dir.id(), dir.disk().volume.shortage())).collect_map())
-    }
-
-    fn sizes_on(&self, volume: &Arc<Volume>) -> Option<LogSizes> {
-        let mut sizes = LogSizes::default();
-        for (at, Hosted { log, .. }) in self.all_hosted().into_iter().chain(self.all_future_logs()) {
-            if Arc::ptr_eq(&log.disk().volume, volume) {
-                sizes.logs += 1;
-                sizes.active_bytes += log.active_bytes();
-                *sizes.by_topic.entry(at.topic).or_default() += log.size();
-            }
-        }
-        let is_loaded = self.dirs.iter().any(|directory| directory.loaded.load(Ordering::Acquire));
-        is_loaded.then_some(sizes)
     }
 
     /// Opens a log whose recovery has waited, if there is room by now. Does nothing for any other log.

@@ -9,14 +9,27 @@ use host::troubles::{Held, Trouble};
 
 use super::{Level, Status, Volume, Work};
 
+const NO_INODES: &str = "; it refuses all producers, because too few inodes are left (`df -i`): trim or delete a topic \
+                         with many segments, and raise its segment.ms or segment.bytes";
+
 /// Work cannot begin or go on for lack of space. The disk has not failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no room for {} in {}: free at least {} more", Size(*.size), .dir.display(), Size(*.lacking))]
 pub struct NoRoom {
     pub(super) dir: PathBuf,
     pub(super) work: Work,
     pub(super) size: u64,
+    /// 0 if only inodes are lacking.
     pub(super) lacking: u64,
+}
+
+impl fmt::Display for NoRoom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "there is no room for {} in {}: ", Size(self.size), self.dir.display())?;
+        match self.lacking {
+            0 => write!(f, "too few inodes are left"),
+            bytes => write!(f, "free at least {} more", Size(bytes)),
+        }
+    }
 }
 
 impl NoRoom {
@@ -40,25 +53,25 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    pub fn update(&mut self, volume: &Volume) {
+    pub fn update(&mut self, volume: &Volume, remedy: Option<&str>) {
         let status = volume.status();
         let level = status.shortage.level;
         let dirs = || Vec::from_iter(volume.dirs().map(|dir| dir.display().to_string())).join(", ");
         if level > self.logged {
-            tracing::warn!(dir = dirs(), "the disk is short of space: {}", describe(&status));
+            tracing::warn!(dir = dirs(), "the disk is short of space: {}", describe(&status, remedy));
         } else if level < self.logged {
-            tracing::info!(dir = dirs(), "the disk has more space again: {}", describe(&status));
+            tracing::info!(dir = dirs(), "the disk has more space again: {}", describe(&status, remedy));
         }
         self.logged = level;
 
         if status.refuses_clients() {
             self.filling = None;
-            Trouble::DiskFull.keep(&mut self.full, dirs(), describe(&status));
+            Trouble::DiskFull.keep(&mut self.full, dirs(), describe(&status, remedy));
             return;
         }
         self.full = None;
         if level > Level::Ample || status.full_in.is_some() {
-            Trouble::DiskFilling.keep(&mut self.filling, dirs(), describe(&status));
+            Trouble::DiskFilling.keep(&mut self.filling, dirs(), describe(&status, remedy));
         } else {
             self.filling = None;
         }
@@ -72,10 +85,13 @@ impl Status {
     }
 }
 
-fn describe(status: &Status) -> String {
+fn describe(status: &Status, remedy: Option<&str>) -> String {
     let free = Size(status.balance.max(0).unsigned_abs());
     let mut text = format!("{free} of {} are free, and topics take {}", Size(status.capacity), Size(status.log_bytes));
     let level = status.shortage.level;
+    if status.lacks_inodes && remedy.is_none() {
+        return text + NO_INODES;
+    }
     if status.refuses_clients() {
         let refused = match level {
             Level::Exhausted => "all records and offset commits".to_owned(),
@@ -95,6 +111,9 @@ fn describe(status: &Status) -> String {
     for (place, topic) in status.growing.iter().enumerate() {
         text += if place == 0 { "; it is filled by " } else { ", " };
         let _ = write!(text, "{} ({}, {:.0} % of the growth)", topic.name, Size(topic.size), topic.share * 100.0);
+    }
+    if let Some(remedy) = remedy {
+        let _ = write!(text, "; {remedy}");
     }
     text
 }

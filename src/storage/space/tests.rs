@@ -102,3 +102,41 @@ fn a_busy_topic_that_its_retention_holds_at_one_size_is_not_blamed() {
     }
     assert_eq!(growth.fastest, ["audit".into()].into());
 }
+
+#[test]
+fn the_remedy_fits_the_topic_and_frees_enough() {
+    let replicas = [100, 10].map(|mib| ReplicaSize { size: mib * MIB, largest_segment: 8 * MIB });
+    let mut topic = TopicUse { replicas: replicas.into(), ..TopicUse::default() };
+    let remedy = |topic: &TopicUse, mib| topic.remedy(&"t".into(), mib * MIB).unwrap_or_default();
+    assert!(remedy(&topic, 30).ends_with(&format!(" retention.bytes={}`", 62 * MIB)));
+    assert!(remedy(&topic, 100).contains("trim --all"));
+    assert_eq!(remedy(&topic, 111), "");
+    topic.restriction = Some(Restriction::Rule("r".to_owned()));
+    assert!(remedy(&topic, 30).contains("`ottla rule delete r`"));
+    topic.config.delete = false;
+    assert!(remedy(&topic, 30).contains("cannot be trimmed"));
+}
+
+#[test]
+fn users_topics_stop_before_the_last_inode_is_gone() {
+    let volume = Volume::default();
+    let admitted = || [Writer::Client, Writer::Coordinator].map(|writer| volume.admits(writer, &"t".into()));
+    volume.inodes.note(800, 0);
+    assert_eq!(admitted(), [true, true], "this file system may not count");
+    volume.inodes.note(800, 105);
+    assert_eq!(admitted(), [true, true]);
+    volume.inodes.charge();
+    assert_eq!(admitted(), [false, true]);
+    assert!(volume.check_room(Work::NewLog(TopicKind::Ordinary), 0, 1).unwrap_err().to_string().contains("inodes"));
+}
+
+#[test]
+fn only_a_node_without_logs_takes_the_marks_for_a_crowded_disk_and_it_keeps_them() {
+    for (free, is_crowded) in [(GIB, true), (50 * GIB, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let began_crowded = |free| crowded::began_crowded(&[dir.path()], 128 * GIB, free).unwrap();
+        assert_eq!(began_crowded(free), is_crowded);
+        host::fs::create_dir(dir.path().join("t-0")).unwrap();
+        assert_eq!(began_crowded(GIB), is_crowded);
+    }
+}

@@ -10,11 +10,12 @@ use std::time::Duration;
 use host::fs::{Reserve, is_out_of_space};
 use model::{Timestamp, TopicName};
 
+use super::crowded::began_crowded;
 use super::forecast::Forecast;
 use super::growth::{GrowingTopic, Growth};
 use super::report::Reporter;
 use super::rule::{Marks, default_min_free, default_reserve, roll_from_bytes};
-use super::{Level, RESERVE_FILE, Shortage, SpaceConfig, Status, UNLIMITED, Volume, signed};
+use super::{Level, RESERVE_FILE, Shortage, SpaceConfig, Status, TopicUse, UNLIMITED, Volume, signed};
 
 /// The longest time between two looks at the sizes of all logs, while the node writes or is short of space.
 const SURVEY_MS: i64 = 10_000;
@@ -27,6 +28,8 @@ const SLACK_BYTES: u64 = 1 << 20;
 /// A quota has room again when this much can be written.
 const PROBE_BYTES: u64 = 4 << 20;
 
+const NO_TOPIC: &str = "no single topic can free enough: free other files or several topics, add space, or lower ottla.disk.min.free.bytes";
+
 /// The logs on a file system.
 #[derive(Debug, Default)]
 pub(crate) struct LogSizes {
@@ -36,9 +39,20 @@ pub(crate) struct LogSizes {
     pub by_topic: BTreeMap<TopicName, u64>,
 }
 
+/// What the watch asks of the logs on its file system.
+pub(crate) trait Logs {
+    /// Returns `None` until the logs are loaded.
+    fn sizes(&self) -> Option<LogSizes>;
+    /// See [`host::fs::allocated_ahead`].
+    fn allocated_ahead(&self) -> u64;
+    fn topic(&self, name: &TopicName) -> TopicUse;
+}
+
 /// What one measurement leaves for the next.
 #[derive(Debug, Default)]
 pub(super) struct Watch {
+    config: SpaceConfig,
+    began_crowded: bool,
     growth: Growth,
     forecast: Forecast,
     reporter: Reporter,
@@ -59,11 +73,21 @@ struct Survey {
     log_bytes: u64,
     active_bytes: u64,
     growing: Vec<GrowingTopic>,
+    largest: Option<TopicName>,
+    /// What the operator can do, once the disk is short.
+    remedy: Option<String>,
+}
+
+impl Survey {
+    fn find_remedy(&self, logs: &dyn Logs, wanted: u64) -> String {
+        let mut topics = self.growing.iter().map(|topic| &topic.name).chain(&self.largest);
+        topics.find_map(|topic| logs.topic(topic).remedy(topic, wanted)).unwrap_or_else(|| NO_TOPIC.to_owned())
+    }
 }
 
 impl Volume {
-    /// Returns the file systems of those directories that work. Writes nothing, but from now on a call that finds no
-    /// space draws on their reserve files.
+    /// Returns the file systems of those directories that work. From now on, a call that finds no space draws
+    /// on their reserve files.
     pub(crate) fn of_dirs(dirs: &[PathBuf], config: SpaceConfig) -> Vec<Arc<Self>> {
         let mut found: Vec<((u64, Option<u64>), Self)> = Vec::new();
         for dir in dirs {
@@ -72,25 +96,32 @@ impl Volume {
             let key = (reserve.device(), capacity_and_free(dir).map(|(capacity, _)| capacity));
             match found.iter_mut().find(|(other, _)| *other == key) {
                 Some((_, volume)) => volume.reserves.push(reserve),
-                None => found.push((key, Self { config, reserves: vec![reserve], ..Self::default() })),
+                None => found.push((key, Self { reserves: vec![reserve], ..Self::default() })),
             }
         }
         for (_, volume) in &found {
-            volume.measure(&mut volume.watch.lock());
+            let mut watch = volume.watch.lock();
+            watch.config = config;
+            if config.min_free_bytes.is_none() {
+                let (capacity, free) = volume.capacity_and_free();
+                watch.began_crowded = began_crowded(&Vec::from_iter(volume.dirs()), capacity, free).unwrap_or(false);
+            }
+            volume.measure(&mut watch, None);
         }
         found.into_iter().map(|(_, volume)| Arc::new(volume)).collect()
     }
 
-    /// Measures, refills the reserve, and reports. `sizes` returns `None` until the logs are loaded. Blocks on the disk.
-    pub(crate) fn watch(&self, sizes: impl FnOnce() -> Option<LogSizes>) {
+    /// Measures, refills the reserve, and reports. Blocks on the disk.
+    pub(crate) fn watch(&self, logs: &dyn Logs, min_free_bytes: Option<u64>) {
         let mut watch = self.watch.lock();
+        watch.config.min_free_bytes = min_free_bytes;
         let written = self.written.load(Relaxed);
         if self.is_survey_due(&watch.survey, written)
-            && let Some(sizes) = sizes()
+            && let Some(sizes) = logs.sizes()
         {
             self.note_sizes(&mut watch, sizes, written);
         }
-        self.measure(&mut watch);
+        self.measure(&mut watch, Some(logs));
         if watch.is_doubted || self.status().reserve_bytes != watch.reserve_target {
             watch.is_doubted = match self.refill(&watch) {
                 Ok(()) => false,
@@ -99,9 +130,15 @@ impl Volume {
                     is_out_of_space(&error)
                 }
             };
-            self.measure(&mut watch);
+            self.measure(&mut watch, Some(logs));
         }
-        watch.reporter.update(self);
+        let Watch { survey, reporter, .. } = &mut *watch;
+        match self.wanted_bytes() {
+            0 => survey.remedy = None,
+            wanted if survey.remedy.is_none() => survey.remedy = Some(survey.find_remedy(logs, wanted)),
+            _ => {}
+        }
+        reporter.update(self, survey.remedy.as_deref());
     }
 
     /// Returns true more often the nearer the marks come, so that the fastest topics are known in time.
@@ -119,20 +156,38 @@ impl Volume {
         let log_bytes: u64 = sizes.by_topic.values().sum();
         let LogSizes { logs, active_bytes, .. } = sizes;
         let is_refusing = status.shortage.level >= Level::Tight;
+        let largest = sizes.by_topic.iter().max_by_key(|(_, size)| **size).map(|(name, _)| name.clone());
         watch.growth.update(sizes.by_topic, status.marks.step.unsigned_abs(), is_refusing);
         let growing = watch.growth.leading();
-        watch.survey = Survey { at: Some(host::clock::uptime()), written, logs, log_bytes, active_bytes, growing };
+        watch.survey = Survey {
+            at: Some(host::clock::uptime()),
+            written,
+            logs,
+            log_bytes,
+            active_bytes,
+            growing,
+            largest,
+            remedy: None,
+        };
     }
 
     /// Publishes a new status.
-    fn measure(&self, watch: &mut Watch) {
+    fn measure(&self, watch: &mut Watch, logs: Option<&dyn Logs>) {
         let written = self.written.load(Relaxed);
         let has_run_out = self.has_run_out();
         watch.is_doubted |= has_run_out;
-        let (capacity, free) = self.capacity_and_free();
+        let (capacity, mut free) = self.capacity_and_free();
         let reserve_bytes = self.reserves.iter().map(|reserve| reserve.measure()).sum();
-        let min_free = self.config.min_free_bytes.unwrap_or_else(|| default_min_free(capacity));
+        let space = if watch.began_crowded { capacity.min(free + watch.survey.log_bytes) } else { capacity };
+        let min_free = watch.config.min_free_bytes.unwrap_or_else(|| default_min_free(space));
         let mut marks = Marks { step: signed(min_free) / 2, reserve: 0 };
+        // Far from the marks, this is not worth a look at each log.
+        if signed(free) < 4 * marks.of(Level::Low) && self.dirs().any(host::fs::allocates_ahead) {
+            free += logs.map_or(0, Logs::allocated_ahead);
+        }
+        if let Some((total, free)) = self.dirs().find_map(host::fs::total_and_free_inodes) {
+            self.inodes.note(total, free);
+        }
         let spare = free.saturating_sub(marks.end_of(Level::Low).unsigned_abs());
         watch.reserve_target = self.reserve_target(watch, capacity, reserve_bytes, spare);
         marks.reserve = signed(watch.reserve_target);
@@ -141,6 +196,8 @@ impl Volume {
         let believed = if watch.is_doubted && free > SLACK_BYTES + PROBE_BYTES { 0 } else { free };
         let balance = signed(believed) + signed(reserve_bytes) - marks.reserve;
         let level = marks.level(balance, self.status.load().shortage.level);
+        let lacks_inodes = self.inodes.are_short();
+        let level = if lacks_inodes { level.max(Level::Critical) } else { level };
         let shortage = Shortage { level, fastest: watch.growth.fastest.clone() };
         let refusing = shortage.first_refusing_level();
         let forecast = watch.forecast.update(host::clock::uptime(), balance, marks.of(refusing));
@@ -152,6 +209,7 @@ impl Volume {
             reserve_bytes,
             roll_from_bytes: roll_from_bytes(log_bytes.saturating_add(free), logs, active_bytes),
             capacity,
+            lacks_inodes,
             log_bytes,
             balance,
             marks,
@@ -168,7 +226,7 @@ impl Volume {
 
     /// Returns the size that the reserve files should have. Beyond the least, they grow only into `spare` bytes.
     fn reserve_target(&self, watch: &Watch, capacity: u64, held: u64, spare: u64) -> u64 {
-        if let Some(bytes) = self.config.reserve_bytes {
+        if let Some(bytes) = watch.config.reserve_bytes {
             return bytes.min(capacity / 2).max(bytes.min(held));
         }
         let target = watch.reserve_target.max(held).max(default_reserve(capacity, 0, 0));
