@@ -16,6 +16,16 @@ const CLIENT_AUTH: &str = "ssl.client.auth";
 const ADMIT_NOBODY: [&str; 5] =
     ["ssl.keystore.", "ssl.key.password", "ssl.cipher.suites", "ssl.enabled.protocols", "sasl.login.refresh."];
 
+/// Ottla 0.3 has stored this key without effect. Such a value must not stop producers after an upgrade, so it counts
+/// only beside an equal [`MIN_FREE_CONFIRMED`].
+pub const MIN_FREE: &str = "ottla.disk.min.free.bytes";
+/// The controller writes this key whenever it writes [`MIN_FREE`].
+pub const MIN_FREE_CONFIRMED: &str = "ottla.disk.min.free.bytes.confirmed";
+
+pub(crate) fn is_unconfirmed(layer: &Settings, name: &str) -> bool {
+    name == MIN_FREE && layer.get(name).is_some_and(|value| layer.get(MIN_FREE_CONFIRMED) != Some(value))
+}
+
 fn key_of(name: &str) -> Option<&'static Key> {
     crate::key(Scope::Broker, name).or_else(|| listener_key(name))
 }
@@ -96,6 +106,12 @@ impl NodeConfig {
     /// that takes effect here but not in Apache Kafka.
     pub fn dynamic_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
+        if is_unconfirmed(&self.layers.cluster, MIN_FREE) || is_unconfirmed(&self.layers.broker, MIN_FREE) {
+            warnings.push(format!(
+                "the dynamic config {MIN_FREE} has no effect, because an earlier release or Apache Kafka has stored it; \
+                 if it is meant, set {MIN_FREE_CONFIRMED} to the same value"
+            ));
+        }
         for (name, value) in self.layers.dynamic() {
             match why_withheld(&self.layers.file, name, value) {
                 Some(reason) if !Self::is_unknown(name) => {

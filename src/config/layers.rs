@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use sorting::Collect as _;
 
-use crate::dynamic::why_withheld;
+use crate::dynamic::{is_unconfirmed, why_withheld};
 use crate::effect::check_supported;
 use crate::synonyms::{broker_synonyms, listener_base, listener_key};
 use crate::value::FromValue;
@@ -60,7 +60,8 @@ impl Layers {
 
     /// Returns the dynamic configs, from the lowest precedence to the highest.
     pub(crate) fn dynamic(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.cluster.iter().chain(&*self.broker)
+        let layers = [&self.cluster, &self.broker].into_iter();
+        layers.flat_map(|layer| layer.iter().filter(|(name, _)| !is_unconfirmed(layer, name)))
     }
 }
 

@@ -122,6 +122,12 @@ impl Controller {
         // Use the same order: `validate` runs first for broker configs, and `check_record` runs first for all others. A
         // request that fails both checks then gets the same error as in Kafka.
         let is_broker = resource.kind == ResourceType::BROKER;
+        if is_broker && changes.contains_key(config::MIN_FREE) {
+            let confirmation =
+                config_record(resource, config::MIN_FREE_CONFIRMED, wanted.get(config::MIN_FREE).cloned());
+            apply_record(&mut wanted, &confirmation);
+            records.push(confirmation);
+        }
         if is_broker {
             self.validate(image, resource, &current, &wanted)?;
         }

@@ -27,8 +27,10 @@ keys! {
         "Time for which a request to remote storage may make no progress. An upload gets more, and its completion 30 times as much.";
     "ottla.log.write.back.bytes" Long "2097152" at_least(0), Low ReadOnly,
         "Whenever a segment has grown by this much, the system is asked to write that part to the disk. This is no sync. 0 leaves the time to the system.";
-    "ottla.disk.min.free.bytes" Long "-1" at_least(-1), Medium ReadOnly,
+    "ottla.disk.min.free.bytes" Long "-1" at_least(-1), Medium ClusterWide,
         "Free space at which a disk refuses all producers; at twice as much, those of the fastest-growing topics. -1 means 1 % of the disk, from 16 MiB to 1 GiB. 0 lets them fill the disk.";
+    "ottla.disk.min.free.bytes.confirmed" String null any(), Low ClusterWide,
+        "A dynamic ottla.disk.min.free.bytes counts only beside an equal value of this key. Ottla's controllers set it by themselves.";
     "ottla.disk.reserve.bytes" Long "-1" at_least(-1), Low ReadOnly,
         "Size of the file ottla-reserve, on which a node lives when something else has filled its disk. -1 means 4 MiB, and more as the logs grow. 0 keeps none.";
     "ottla.scrub.interval.ms" Long "604800000" at_least(0), Medium ReadOnly,
