@@ -32,6 +32,9 @@ const MAX_REQUEST: usize = 8 << 20;
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for the broker to auto-create the topic.
 const TOPIC_TIMEOUT_MS: u64 = 10_000;
+/// A shorter wait is part of any failover, and is not mentioned.
+const SILENT_WAIT_MS: u64 = 3_000;
+const NOTE_INTERVAL_MS: u64 = 30_000;
 /// The errors with which a leader refuses a batch for its size, or for one of its records.
 const BAD_BATCH: [ErrorCode; 4] =
     [ErrorCode::MessageTooLarge, ErrorCode::RecordListTooLarge, ErrorCode::InvalidRecord, ErrorCode::InvalidTimestamp];
@@ -63,6 +66,9 @@ pub trait Input: Send + 'static {
     /// # Errors
     /// A record is invalid. `visit` has already been called for the earlier ones.
     fn drain(&mut self, partition_count: usize, visit: impl FnMut(u64, NewRecord<'_>)) -> Result<bool, Self::Error>;
+
+    /// Tells the user why records have been waiting for some seconds.
+    fn note_wait(reason: &ClientError);
 }
 
 /// The records that were written to a partition.
@@ -112,6 +118,7 @@ pub struct Sender<I> {
     /// When the first attempt to send a partition's next batch began. Progress elsewhere does not renew it.
     waiting_since: BTreeMap<i32, Instant>,
     is_retry_scheduled: bool,
+    last_noted_wait: Option<Instant>,
     written: BTreeMap<i32, Written>,
     last_read: u64,
     /// The first record that a leader has refused, with the reason. The records before it are still sent.
@@ -164,6 +171,7 @@ impl<I: Input> Sender<I> {
             tasks: JoinSet::new(),
             waiting_since: BTreeMap::new(),
             is_retry_scheduled: false,
+            last_noted_wait: None,
             written: BTreeMap::new(),
             last_read: 0,
             refusal: None,
@@ -392,6 +400,11 @@ impl<I: Input> Sender<I> {
         if !error.is_transient() || is_late {
             self.fatal.get_or_insert(error);
         } else if !self.is_retry_scheduled {
+            let has_waited = self.waiting_since.values().any(|since| since.elapsed_ms() >= SILENT_WAIT_MS);
+            if has_waited && self.last_noted_wait.is_none_or(|at| at.elapsed_ms() >= NOTE_INTERVAL_MS) {
+                self.last_noted_wait = Some(host::clock::monotonic());
+                I::note_wait(&error);
+            }
             self.is_retry_scheduled = true;
             self.tasks.spawn(async {
                 host::task::sleep(RETRY_INTERVAL).await;

@@ -35,6 +35,10 @@ impl Source {
 impl Input for Source {
     type Error = ToolError;
 
+    fn note_wait(reason: &client::ClientError) {
+        crate::report::note(format!("waiting, and trying again: {reason}"));
+    }
+
     fn fill(&mut self) -> io::Result<()> {
         self.chunk = vec![0; CHUNK];
         let mut length = self.reader.read(&mut self.chunk)?;
