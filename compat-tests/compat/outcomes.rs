@@ -8,6 +8,7 @@ mod backlog;
 mod cleanup;
 mod consumer;
 mod counts;
+mod full_disks;
 mod producer;
 mod real_clients;
 mod recording;
@@ -36,6 +37,7 @@ pub fn entries() -> Vec<Entry> {
         let needs: &[Need] = match row.load {
             Load::Java { .. } => &[Need::Java],
             Load::Librdkafka { .. } => &[Need::Kcat],
+            Load::NearlyFull { .. } => &[Need::FileSystems],
             _ => &[],
         };
         entries.push(Entry::isolated(format!("{CHECK}{}", row.name), with_recording).tier(row.tier).needs(needs));
@@ -89,6 +91,7 @@ fn run(harness: &Harness, name: &str, row: &Row, kind: Kind) -> Result<Counts> {
         Load::Compaction { keys, rounds } => cleanup::compaction(stage, keys, rounds),
         Load::Retention { kib } => cleanup::retention(stage, kib),
         Load::Stream(accident, _) => accidents::during_writes(stage, accident),
+        Load::NearlyFull { rounds, .. } => full_disks::write_and_read(stage, rounds),
         Load::SlowUploads => uploads::beside_a_producer(stage),
         Load::Java { kib } => real_clients::java(stage, &harness.tools, kib),
         Load::Librdkafka { kib } => real_clients::librdkafka(stage, kib),

@@ -48,6 +48,11 @@ impl Counts {
         self
     }
 
+    pub fn only(mut self, wanted: Count) -> Self {
+        self.0.retain(|(count, _)| *count == wanted);
+        self
+    }
+
     fn get(&self, wanted: Count) -> Option<u64> {
         self.0.iter().find(|(count, _)| *count == wanted).map(|(_, value)| *value)
     }

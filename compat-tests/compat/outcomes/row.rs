@@ -7,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::counts::Count;
 use crate::compat::Tier;
+use crate::crash::power::disk::FileSystem;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Load {
@@ -26,6 +27,8 @@ pub enum Load {
     Compaction { keys: usize, rounds: usize },
     /// After so much is written, `retention.bytes` is set to half of it.
     Retention { kib: usize },
+    /// Other files leave a tenth of the disk. Then 8 MiB of keys are written again in each round.
+    NearlyFull { disk: FileSystem, rounds: usize },
     /// Twelve producers upload a record slowly, while another one writes small batches.
     SlowUploads,
     /// Kafka's `ProducerPerformance` writes so much, and its `ConsumerPerformance` reads the first half.

@@ -4,15 +4,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use checks::Skipped;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest};
+use seed::Dice;
 
 use super::row::{Controllers, Load, Row, Settings};
 use crate::crash::node_failures::nodes::Nodes;
 use crate::crash::node_failures::state;
+use crate::crash::power::disk::Disk;
 use crate::kit::{Kind, Layout, paths, segments};
 use crate::raw::leader::eventually;
 use crate::raw::{Connection, admin};
@@ -33,11 +36,17 @@ pub struct Stage<'a> {
     pub row: &'a Row,
     pub nodes: Nodes,
     dir: PathBuf,
+    disk: Option<Disk>,
 }
 
 impl<'a> Stage<'a> {
     pub fn start(row: &'a Row, kind: Kind, dir: &Path) -> Result<Self> {
-        let mut stage = Self { row, nodes: nodes_of(row, kind, dir)?, dir: dir.to_owned() };
+        let mut stage = Self { row, nodes: nodes_of(row, kind, dir)?, dir: dir.to_owned(), disk: None };
+        if let Load::NearlyFull { disk, .. } = row.load {
+            let disk =
+                Disk::sized(disk, &stage.nodes.log_dir(LEADER)?, super::full_disks::DISK_BYTES, &mut Dice::new(0));
+            stage.disk = Some(disk.map_err(|why| Skipped(format!("a disk cannot be mounted here: {why:#}")))?);
+        }
         if matches!(row.load, Load::Producers | Load::Commits | Load::TransactionalIds) {
             stage.slow_down_syncs()?;
         }

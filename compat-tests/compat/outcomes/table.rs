@@ -9,12 +9,13 @@ use super::row::Load::{
     TransactionalIds,
 };
 use super::row::{Load, Row, row};
+use crate::crash::power::disk::FileSystem;
 
 const SMALL: Load = Backlog { kib: 1 << 10 };
 const LARGE: Load = Backlog { kib: 5 << 10 };
 
 pub fn rows() -> Vec<Row> {
-    [consumers(), producers(), topics(), syncs(), cleanup(), replication(), real_clients(), accidents()]
+    [consumers(), producers(), topics(), syncs(), cleanup(), replication(), real_clients(), accidents(), full_disks()]
         .into_iter()
         .flatten()
         .collect()
@@ -194,4 +195,21 @@ fn accidents() -> Vec<Row> {
             .slow()
     });
     rows.into()
+}
+
+fn full_disks() -> Vec<Row> {
+    let mut rows = Vec::new();
+    for disk in [FileSystem::Ext4, FileSystem::Xfs] {
+        let on_disk = |topic: &str, rounds| {
+            let name = format!("a {topic} topic on a nearly full {} disk", disk.text());
+            row(&name, Load::NearlyFull { disk, rounds }).record_bytes(128 << 10).slow()
+        };
+        rows.push(on_disk("plain", 12).partitions(32));
+        rows.push(
+            on_disk("compacted", 24)
+                .topic("cleanup.policy=compact segment.bytes=16777216 file.delete.delay.ms=0")
+                .broker("log.cleaner.backoff.ms=200"),
+        );
+    }
+    rows
 }
