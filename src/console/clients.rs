@@ -1,4 +1,4 @@
-//! The clients that create the most, and the metrics that clients push to this broker (KIP-714).
+//! The clients that are refused or create the most, and the metrics that clients push to this broker (KIP-714).
 
 use maud::{Markup, html};
 use telemetry::clients::{ClientMetric, ClientReport};
@@ -12,6 +12,8 @@ use crate::visit::Visit;
 
 /// The number of rows in the list of the clients that create the most.
 const BUSIEST: usize = 15;
+/// The same for those that were refused.
+const REFUSED: usize = 50;
 /// The metric columns of the client list, as (title, metric name suffix). If several of a client's metrics have the
 /// suffix, the largest value is shown.
 const SHOWN: [(&str, &str); 3] = [
@@ -44,7 +46,25 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     };
     let brokers = visit.cluster.broker_ids().await.map_err(queries::ToolError::from)?;
     let busiest = queries::busiest_clients(&mut visit.cluster, &brokers).await;
-    Ok(View::new("Clients", "Clients", html! { (creations(&busiest[..busiest.len().min(BUSIEST)])) (content) }))
+    let refused = queries::refusals(&mut visit.cluster, &brokers).await;
+    let content = html! {
+        (refusals(&refused[..refused.len().min(REFUSED)]))
+        (creations(&busiest[..busiest.len().min(BUSIEST)]))
+        (content)
+    };
+    Ok(View::new("Clients", "Clients", content))
+}
+
+fn refusals(refused: &[(i32, queries::RecentRefusal)]) -> Markup {
+    let table = Table::<(i32, queries::RecentRefusal)>::new("No broker has refused a client since its start.")
+        .text("Last time", |(_, it)| format::time(it.timestamp.0))
+        .text("Client", |(_, it)| html! { (it.client_id) div.quiet { (it.principal) " " (it.address) } })
+        .text("Likely cause", |(_, it)| html! { (it.reason) })
+        .number("Broker", |(broker, _)| Some((*broker).into()), |id| id.to_string())
+        .wide()
+        .number("Times", |(_, it)| Some(it.count), format::number)
+        .stacked();
+    layout::card("Refused clients", table.all(refused))
 }
 
 fn creations(clients: &[BusyClient]) -> Markup {

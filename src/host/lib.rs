@@ -38,6 +38,7 @@ pub mod net;
 mod os;
 pub mod process;
 pub mod random;
+pub mod refusals;
 pub mod service;
 pub mod signals;
 #[cfg(feature = "simulation")]

@@ -14,6 +14,7 @@ use std::time::Duration;
 use host::clock::{Instant, monotonic};
 use host::limits::{Reserved, open_files, reserved_for_peers};
 use host::net::{Listener, Stream};
+use host::refusals::{Client, Refusal};
 use host::task::JoinSet;
 use host::troubles::Trouble;
 
@@ -142,7 +143,7 @@ impl Acceptor {
         match registry.connection_rates.record(&limits, &self.name, !self.is_evictable, ip) {
             Admission::Serve(pause) => self.paused_until = (!pause.is_zero()).then(|| monotonic().plus(pause)),
             Admission::Reject(delay) => {
-                tracing::debug!(listener = %self.name, %ip, "connection rejected: connection_creation_rate is exceeded");
+                refuse(Refusal::Connection, &self.name, stream.peer_addr(), &"connection_creation_rate is exceeded");
                 // Delay the close, so that the client does not reconnect at once. The delay occupies a handshake slot,
                 // so close immediately if slots are scarce.
                 if self.handshakes.len() < limits.max_handshakes / 2 {
@@ -174,14 +175,14 @@ impl Acceptor {
         let ip = peer.ip().to_canonical();
         let (started, queued) = self.pending.get(&ip).map_or((0, 0), |it| (it.started, it.queued.len()));
         if registry.connections_from(ip) as usize + started + queued >= limits.for_ip(&ip) as usize {
-            tracing::info!(listener = %self.name, %peer, "connection rejected: max.connections.per.ip is reached");
+            refuse(Refusal::Connection, &self.name, peer, &"max.connections.per.ip is reached");
         } else if self.has_slot(started, limits) {
             self.pending.entry(ip).or_default().started += 1;
             self.start_handshake(stream, limits);
         } else if self.may_queue(queued, limits) {
             self.pending.entry(ip).or_default().queued.push_back((stream, monotonic()));
         } else {
-            tracing::info!(listener = %self.name, %peer, "connection rejected: too many handshakes from this IP");
+            refuse(Refusal::Connection, &self.name, peer, &"too many handshakes from this IP");
         }
     }
 
@@ -234,7 +235,8 @@ impl Acceptor {
                 Err(_) => Err(io::ErrorKind::TimedOut.into()),
             };
             if let Err(error) = &result {
-                tracing::info!(%listener, %peer, %error, "connection closed: the handshake failed");
+                let reason = format!("{error}; check the client's security.protocol, trust store and certificate");
+                refuse(Refusal::Handshake, &listener, peer, &reason);
             }
             Some((ip, result.ok()))
         });
@@ -272,7 +274,7 @@ fn admit<S: Service>(
 ) -> Option<Weak<Shared>> {
     let Transport { peer, local, certificate, read, write } = transport;
     let Some(slot) = registry.admit(peer.ip(), listener, is_evictable) else {
-        tracing::info!(%listener, %peer, "connection rejected: max.connections.per.ip is reached");
+        refuse(Refusal::Connection, listener, peer, &"max.connections.per.ip is reached");
         return None;
     };
     let info = PeerInfo { listener: Arc::clone(listener), peer, local, certificate, number: slot.number };
@@ -291,4 +293,8 @@ async fn accept(listener: &Listener, paused_until: Option<Instant>) -> io::Resul
         host::task::sleep_until(until).await;
     }
     listener.accept_any().await
+}
+
+fn refuse(refusal: Refusal, listener: &str, peer: std::net::SocketAddr, reason: &dyn std::fmt::Display) {
+    refusal.note(Client { listener, peer, principal: "", client_id: "" }, reason);
 }

@@ -159,7 +159,7 @@ impl<S: Service> Reader<S> {
         match usize::try_from(len) {
             Ok(size) if len <= max_bytes => Continue(Some(size)),
             _ => {
-                tracing::debug!(connection = self.shared.slot.number, len, max_bytes, "closed: invalid request size");
+                self.service.note_invalid_size(&self.connection, &self.buffer, max_bytes);
                 Break(End::Close)
             }
         }

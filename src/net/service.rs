@@ -25,6 +25,9 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Learns that a connection is closed because of the length prefix at the start of `received`.
+    fn note_invalid_size(&self, _connection: &Self::Connection, _received: &[u8], _max_bytes: i32) {}
+
     /// Returns who connects to a listener. It matters when only the descriptors reserved for peers are left.
     fn callers(&self, _listener: &str) -> Callers {
         Callers::Clients

@@ -18,12 +18,13 @@ use model::{ErrorCode, KafkaPrincipal};
 use net::RequestOutcome;
 use parking_lot::Mutex;
 use security::{AuthenticatedUser, Evaluation, Mechanism, SaslError};
-use tracing::{debug, info};
 use wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use wire::{ApiKey, ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Work};
 
+use crate::client_ids::client_id;
 use crate::connection::{close_after, to_net_outcome};
 use crate::credentials::{ClientVerifier, Exchange, MAX_LOGGED_BYTES};
+use crate::refusals::{self, Refusal};
 use crate::text::{text, text_or_null};
 use crate::{CredentialStore, FileSlice};
 
@@ -135,7 +136,11 @@ impl Authenticator {
                 Some(in_turn(frame, self.handle_request(frame, session)).await)
             }
             Received::Unexpected => {
-                debug!(peer = %session.peer, ?api, "closing a connection: not authenticated, or the session expired");
+                let reason = match self.principal() {
+                    None => "a request came before the login: check the client's security.protocol and sasl.mechanism",
+                    Some(_) => "the session has expired, and the client has not logged in again",
+                };
+                refusals::note(Refusal::NoLogin, session, client_id(frame).unwrap_or_default(), &reason);
                 Some(RequestOutcome::Close)
             }
         }
@@ -144,8 +149,15 @@ impl Authenticator {
     #[compiled_once]
     async fn handle_request(&self, frame: &Bytes, session: &Arc<Session>) -> RequestOutcome {
         let mut body = frame.clone();
-        let Ok(header) = Header::decode(APIS, &mut body) else { return RequestOutcome::Close };
+        let header = Header::decode(APIS, &mut body).inspect_err(|error| refusals::of_header(session, frame, error));
+        let Ok(header) = header else { return RequestOutcome::Close };
         let Ok(outcome) = dispatch(self, Context::new(header, session.clone()), body).await else {
+            refusals::note(
+                Refusal::Malformed,
+                session,
+                client_id(frame).unwrap_or_default(),
+                &"a login cannot be decoded",
+            );
             return RequestOutcome::Close;
         };
         let outcome = to_net_outcome(outcome);
@@ -164,7 +176,7 @@ impl Authenticator {
                 RequestOutcome::Ready(net::Response::Chunks(vec![net::Chunk::Bytes(frame.freeze())]))
             }
             Err(error) => {
-                info!(peer = %session.peer, reason = error.to_string(), "authentication failed");
+                refusals::note(Refusal::Login, session, "", &error);
                 let delay = self.verifier.listener.failure_delay;
                 RequestOutcome::Later(Box::pin(async move {
                     host::task::sleep(delay).await;
@@ -307,8 +319,9 @@ impl Handle<SaslHandshakeRequest> for Authenticator {
             }
             None => {
                 state.step = Step::Failed;
-                let (peer, mechanism) = (context.session().peer, model::cut(&request.mechanism, MAX_LOGGED_BYTES));
-                info!(%peer, mechanism, "authentication failed: the SASL mechanism is not enabled, or has changed");
+                let mechanism = model::cut(&request.mechanism, MAX_LOGGED_BYTES);
+                let reason = format!("the SASL mechanism is not enabled, or has changed: {mechanism}");
+                refusals::note(Refusal::Login, context.session(), context.client_id(), &reason);
                 self.delayed(response.with_error_code(ErrorCode::UnsupportedSaslMechanism.code()))
             }
         }
@@ -329,7 +342,7 @@ impl Handle<SaslAuthenticateRequest> for Authenticator {
             }
             Err(error) => {
                 let reason = error.to_string();
-                info!(peer = %context.session().peer, reason, "authentication failed");
+                refusals::note(Refusal::Login, context.session(), context.client_id(), &reason);
                 let response = response.with_error_code(ErrorCode::SaslAuthenticationFailed.code());
                 self.delayed(response.with_error_message(text_or_null(Some(reason))))
             }

@@ -8,12 +8,15 @@ use channels::{LoginSettings, principal_of_certificate};
 use config::NodeConfig;
 use model::SecurityProtocol;
 use net::{PeerInfo, RequestOutcome, Response};
-use tracing::{debug, error, info};
+use tracing::error;
 use wire::{Api, Chunk, Context, Header, InvalidRequest, Session};
 
 use crate::authentication::Authenticator;
+use crate::refusals::{self, Refusal};
 use crate::write_order::WriteOrder;
 use crate::{CredentialStore, FileSlice};
+
+const MAX_CLIENT_ID_BYTES: usize = 100;
 
 /// State of one connection.
 pub struct Connection {
@@ -32,6 +35,8 @@ pub struct Connection {
     authenticator: Option<Box<Authenticator>>,
     /// True if the client's certificate cannot be mapped to a principal.
     is_rejected: bool,
+    /// Of the first request.
+    client_id: Option<Box<str>>,
 }
 
 impl Connection {
@@ -51,7 +56,7 @@ impl Connection {
             match principal_of_certificate(&logins.mapper(config, &peer.listener), certificate) {
                 Ok(name) => session.principal.name = name,
                 Err(error) => {
-                    info!(peer = %peer.peer, reason = error.to_string(), "authentication failed");
+                    refusals::note(Refusal::Login, &session, "", &error);
                     is_rejected = true;
                 }
             }
@@ -66,6 +71,7 @@ impl Connection {
             expects_throttle: false,
             authenticator,
             is_rejected,
+            client_id: None,
         }
     }
 
@@ -97,11 +103,16 @@ impl Connection {
     }
 
     /// Decodes a request's header. Returns `None` if it is invalid; the caller must then close the connection.
-    pub fn decode_header(&self, apis: &[Api], frame: &mut Bytes) -> Option<Context> {
+    pub fn decode_header(&mut self, apis: &[Api], frame: &mut Bytes) -> Option<Context> {
+        let request = frame.clone();
         match Header::decode(apis, frame) {
-            Ok(header) => Some(Context::new(header, self.session.clone())),
+            Ok(header) => {
+                let context = Context::new(header, self.session.clone());
+                self.client_id.get_or_insert_with(|| model::cut(context.client_id(), MAX_CLIENT_ID_BYTES).into());
+                Some(context)
+            }
             Err(error) => {
-                debug!(peer = %self.peer.peer, %error, "closing a connection: a request has no valid header");
+                refusals::of_header(&self.session, &request, &error);
                 None
             }
         }
@@ -112,7 +123,12 @@ impl Connection {
         match outcome {
             Ok(outcome) => to_net_outcome(outcome),
             Err(error) => {
-                debug!(peer = %self.peer.peer, %error, "closing a connection: a request cannot be decoded");
+                refusals::note(
+                    Refusal::Malformed,
+                    &self.session,
+                    self.client_id.as_deref().unwrap_or_default(),
+                    &error,
+                );
                 RequestOutcome::Close
             }
         }
@@ -196,14 +212,14 @@ mod tests {
         let mut connection = Connection::new(peer, &config, &logins, || unreachable!("only SASL needs the store"));
         let api = Api { key: ApiKey::ApiVersions, min: 0, max: 4, shape: &wire::request_shapes::ApiVersions };
         // The frame is an ApiVersions v0 request.
-        let request = |connection: &Connection| {
+        let request = |connection: &mut Connection| {
             let mut frame = Bytes::from_static(&[0, 18, 0, 0, 0, 0, 0, 9, 0xff, 0xff]);
             connection.decode_header(&[api], &mut frame).unwrap()
         };
-        let before = request(&connection);
+        let before = request(&mut connection);
         let alice = KafkaPrincipal::user("alice");
         connection.session = Arc::new(Session { principal: alice.clone(), ..Session::clone(&connection.session) });
-        let after = request(&connection);
+        let after = request(&mut connection);
         assert_eq!(before.session().principal, KafkaPrincipal::anonymous());
         assert_eq!(after.session().principal, alice);
     }

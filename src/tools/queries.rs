@@ -5,7 +5,7 @@
 pub use crate::acl::{ListedAcl, acls};
 pub use crate::broker::{ListedBroker, brokers};
 pub use crate::cluster::health::controllers::problems as quorum_problems;
-pub use crate::cluster::health::{BusyClient, GroupWarning, busiest_clients, group_warnings};
+pub use crate::cluster::health::{BusyClient, GroupWarning, busiest_clients, group_warnings, refusals};
 pub use crate::cluster::health::{Health, Problem, Severity, check as health};
 pub use crate::cluster::quorum::{Quorum, QuorumNode, Role, read as quorum};
 pub use crate::commands::{run, run_while_awaited};
@@ -50,3 +50,4 @@ pub use crate::units::{config_value, parse_size};
 pub use client::cluster::{Address, Cluster, CoordinatorType, Dialer, Missing, MissingList};
 pub use client::consumer::Position;
 pub use client::producer::{NewRecord, produce};
+pub use wire::own_fields::RecentRefusal;

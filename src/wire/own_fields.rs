@@ -6,6 +6,7 @@
 mod clients;
 mod healing;
 mod peers;
+mod recent;
 mod registry;
 mod space;
 mod troubles;
@@ -19,6 +20,7 @@ use sorting::Collect as _;
 pub use self::clients::*;
 pub use self::healing::*;
 pub use self::peers::*;
+pub use self::recent::*;
 pub use self::registry::*;
 pub use self::space::*;
 pub use self::troubles::*;

@@ -8,6 +8,7 @@ use controller_server::LIVENESS_CLIENT_ID;
 use model::NodeId;
 use net::{Caller, Callers, Frame, PeerInfo};
 use requests::Connection;
+use requests::client_ids::{broker_named_in, client_id};
 use telemetry::{ProducerClient, RequestMetrics};
 
 use crate::apis::{APIS, dispatch};
@@ -64,6 +65,10 @@ impl net::Service for Service {
         }
     }
 
+    fn note_invalid_size(&self, served: &Served, received: &[u8], max_bytes: i32) {
+        requests::refusals::of_size(&served.connection, received, max_bytes);
+    }
+
     fn may_abandon(&self, request: &[u8]) -> bool {
         requests::admission::may_abandon(request)
     }
@@ -92,7 +97,7 @@ impl net::Service for Service {
             return outcome;
         }
         let Some(context) = connection.decode_header(APIS, &mut bytes) else { return net::RequestOutcome::Close };
-        if let Some(storms) = uncounted.take() {
+        if let Some(storms) = uncounted.take_if(|_| connection.request_max_bytes().is_none()) {
             storms.count(Created::Connections, &context, 1);
         }
         connection.metrics_slot = crate::metrics::request_slot(&context);
@@ -108,17 +113,4 @@ impl net::Service for Service {
         connection.expects_throttle = is_pending && limited.is_some_and(|it| self.0.quotas.expects_throttle(&it));
         connection.writes.track(key, outcome)
     }
-}
-
-/// Reads the client id, which follows the API key, version and correlation id in every request header.
-fn client_id(request: &[u8]) -> Option<&str> {
-    let (length, rest) = request.get(8..)?.split_first_chunk()?;
-    let length = usize::try_from(i16::from_be_bytes(*length)).ok()?;
-    str::from_utf8(rest.get(..length)?).ok()
-}
-
-/// Returns the broker in a client id such as `broker-3-fetcher-0`, which Apache Kafka's followers send too.
-fn broker_named_in(client_id: &str) -> Option<NodeId> {
-    let (id, _) = client_id.strip_prefix("broker-")?.split_once('-')?;
-    id.parse().ok().map(NodeId)
 }

@@ -15,13 +15,8 @@ const MAX_BYTES: usize = 800;
 /// The most warnings that differ only in their numbers, such as ports or partitions.
 const MAX_SIMILAR: usize = 3;
 /// What is routine for an operator, and so is logged as INFO, but explains why a test fails.
-const NOTABLE: [&str; 5] = [
-    "settings without effect",
-    "authentication failed",
-    "the handshake failed",
-    " is Denied operation",
-    "outcome=\"POLICY_VIOLATION\"",
-];
+const NOTABLE: [&str; 4] =
+    ["settings without effect", " refusal=", " is Denied operation", "outcome=\"POLICY_VIOLATION\""];
 /// A broker warns of this if it starts before the controllers have a leader.
 const USUAL_AT_START: &str = "fetching metadata failed; retrying";
 

@@ -41,6 +41,10 @@ impl net::Service for ControllerService {
         connection.request_max_bytes()
     }
 
+    fn note_invalid_size(&self, connection: &Connection, received: &[u8], max_bytes: i32) {
+        requests::refusals::of_size(connection, received, max_bytes);
+    }
+
     fn may_abandon(&self, request: &[u8]) -> bool {
         requests::admission::may_abandon(request)
     }

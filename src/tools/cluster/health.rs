@@ -28,7 +28,7 @@ use crate::partition::state::{self, PartitionState};
 use crate::report::{Report, lines};
 use crate::time::parse_duration;
 use crate::txn::hanging::MIN_AGE_MS;
-pub use clients::{BusyClient, GroupWarning, busiest_clients, group_warnings};
+pub use clients::{BusyClient, GroupWarning, busiest_clients, group_warnings, refusals};
 use controllers::START_VOTERS;
 use problem::problem;
 pub use problem::{Problem, Severity};

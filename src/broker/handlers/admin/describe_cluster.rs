@@ -105,6 +105,11 @@ impl Node {
         {
             own_fields::insert(response, &self.storms.busiest());
         }
+        if own_fields::is_requested::<own_fields::RecentRefusals>(request)
+            && self.authorization(context).cluster(AclOperation::Describe)
+        {
+            own_fields::insert(response, &requests::refusals::latest());
+        }
         if own_fields::is_requested::<UnreadQuery>(request)
             && self.authorization(context).cluster(AclOperation::ClusterAction)
             && let Some(query) = own_fields::get(request)

@@ -26,6 +26,7 @@ use replicas::validation::Validation;
 use replicas::{LeaderAppend, Partition};
 use requests::Authorization;
 use requests::FileSlice;
+use requests::refusals::{self, Refusal};
 use requests::text::{text, text_or_null, topic_name};
 use storage::log::LogAppendInfo;
 use wire::{Context, Handle, HandlerResponse, SequenceRange};
@@ -123,6 +124,8 @@ impl Handle<ProduceRequest> for Node {
                     }
                     Err(error) => {
                         failed = true;
+                        let name = resolved.as_ref().map_or(topic.name.as_str(), |(name, _)| name);
+                        note_refusal(context, name, index, &error);
                         self.error_response(context, error)
                     }
                 };
@@ -162,6 +165,29 @@ fn in_sequence<T>(
     let key = || BuildHasherDefault::<DefaultHasher>::default().hash_one(&partition);
     let result = rejected.take(key, batch).map_or_else(append, |error| Err(error.into()));
     result.inspect_err(|failed| rejected.add(key(), batch, failed.error))
+}
+
+/// Leaves out the errors that a producer retries, or handles by itself.
+fn note_refusal(context: &Context, topic: &str, partition: i32, failed: &ProduceError) {
+    let cause = match failed.error {
+        ErrorCode::MessageTooLarge => "the batch exceeds the topic's max.message.bytes",
+        ErrorCode::RecordListTooLarge => "the batch exceeds the topic's segment.bytes",
+        ErrorCode::TopicAuthorizationFailed | ErrorCode::TransactionalIdAuthorizationFailed => "see `ottla acl why`",
+        ErrorCode::InvalidRecord
+        | ErrorCode::InvalidTimestamp
+        | ErrorCode::CorruptMessage
+        | ErrorCode::InvalidRequiredAcks
+        | ErrorCode::InvalidTopicException
+        | ErrorCode::PolicyViolation
+        | ErrorCode::UnsupportedCompressionType
+        | ErrorCode::UnsupportedForMessageFormat => {
+            let of_record = failed.records.first().and_then(|(_, message)| message.as_deref());
+            of_record.or(failed.message.as_deref()).unwrap_or("the request is invalid")
+        }
+        _ => return,
+    };
+    let reason = format_args!("{} for {topic:.249}-{partition}: {cause}", failed.error.name());
+    refusals::note(Refusal::Records, context.session(), context.client_id(), &reason);
 }
 
 fn append_response(appended: &LogAppendInfo) -> PartitionProduceResponse {

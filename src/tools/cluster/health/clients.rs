@@ -116,6 +116,16 @@ pub async fn busiest_clients(cluster: &mut Cluster, brokers: &[i32]) -> Vec<Busy
     clients
 }
 
+/// Returns the clients that `brokers` have refused last, each with its broker, the latest first.
+pub async fn refusals(cluster: &mut Cluster, brokers: &[i32]) -> Vec<(i32, own_fields::RecentRefusal)> {
+    let mut refusals = Vec::new();
+    for (broker, told) in ask::<own_fields::RecentRefusals>(cluster, brokers, "the refused clients").await {
+        refusals.extend(told.refusals.into_iter().map(|refusal| (broker, refusal)));
+    }
+    refusals.order_by_key(|(_, refusal)| std::cmp::Reverse(refusal.timestamp));
+    refusals
+}
+
 async fn ask<T: OwnField>(cluster: &mut Cluster, brokers: &[i32], what: &str) -> Vec<(i32, T)> {
     let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::request::<T>());
     let mut answers = Vec::new();

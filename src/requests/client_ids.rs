@@ -1,0 +1,16 @@
+//! What the `client.id` of a request tells.
+
+use model::NodeId;
+
+/// Reads the client id, which follows the API key, version and correlation id in every request header.
+pub fn client_id(request: &[u8]) -> Option<&str> {
+    let (length, rest) = request.get(8..)?.split_first_chunk()?;
+    let length = usize::try_from(i16::from_be_bytes(*length)).ok()?;
+    str::from_utf8(rest.get(..length)?).ok()
+}
+
+/// Returns the broker in a client id such as `broker-3-fetcher-0`, which Apache Kafka's followers send too.
+pub fn broker_named_in(client_id: &str) -> Option<NodeId> {
+    let (id, _) = client_id.strip_prefix("broker-")?.split_once('-')?;
+    id.parse().ok().map(NodeId)
+}
