@@ -34,7 +34,7 @@ const MAX_INTERVAL_MS: u64 = 10_000;
 /// The time that a leader has to answer, and the positions that it is asked for at once.
 const TIMEOUT: Duration = Duration::from_secs(3);
 const POSITIONS: usize = 20_000;
-/// Further warnings are only counted. The worst kinds come first.
+/// Further warnings of a kind are only counted. Those about abandoned groups count apart.
 const MAX_WARNINGS: usize = 1_000;
 /// The most new warnings that a round logs.
 const MAX_LOGGED: usize = 10;
@@ -187,13 +187,17 @@ impl GroupWatch {
     }
 
     async fn publish(&self, findings: Vec<Finding>) {
-        let omitted = i32::try_from(findings.len().saturating_sub(MAX_WARNINGS)).unwrap_or(i32::MAX);
+        let kinds = findings.chunk_by(|a, b| (a.is_abandoned, a.kind) == (b.is_abandoned, b.kind));
+        let listed = Vec::from_iter(kinds.flat_map(|of_kind| of_kind.iter().take(MAX_WARNINGS)).cloned());
+        let omitted = i32::try_from(findings.len() - listed.len()).unwrap_or(i32::MAX);
         let before = self.warnings();
         let known = before.warnings.iter().map(|it| (&it.group, &it.kind)).collect_set();
         let mut warnings = Vec::new();
         let mut logged = 0;
-        for mut finding in findings.into_iter().take(MAX_WARNINGS) {
-            if let Some((at, _)) = &finding.position {
+        for mut finding in listed {
+            if let Some((at, _)) = &finding.position
+                && !finding.is_abandoned
+            {
                 let owner = self.groups.send(&finding.group, FindOwner(finding.group.clone(), at.clone()));
                 finding.client = coordinator_result(owner).await.ok().flatten();
             }
@@ -237,10 +241,12 @@ impl Source {
     }
 }
 
-fn to_warning(Finding { group, kind, mut message, position, client }: Finding) -> GroupWarning {
+fn to_warning(Finding { group, kind, mut message, position, client, is_abandoned }: Finding) -> GroupWarning {
     match &client {
         Some(client) => message += &format!(" (client {} at {})", client.id, client.host),
-        None if kind == Kind::Stalled => message += " (no member has the partition)",
+        None if kind == Kind::Stalled => {
+            message += " (no member has the partition; a consumer that hangs may have left the group)"
+        }
         None => {}
     }
     let client = client.unwrap_or_default();
@@ -251,6 +257,7 @@ fn to_warning(Finding { group, kind, mut message, position, client }: Finding) -
         advice: kind.advice().to_owned(),
         client_id: client.id,
         host: client.host,
+        is_abandoned,
         ..GroupWarning::default()
     };
     if let Some((at, offset)) = position {

@@ -8,6 +8,7 @@ mod offsets;
 mod rebalances;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +29,7 @@ pub struct Watch {
 struct Watched {
     progress: offsets::Progress,
     rebalances: rebalances::Rebalances,
+    usage: usage::Usage,
 }
 
 /// What a leader is asked.
@@ -65,7 +67,7 @@ pub enum Kind {
     Lost,
     /// Retention is about to delete records that it has not read.
     Retention,
-    /// It has members and records to read, but commits no progress.
+    /// Its members have records to read, but commit no progress. That lasts until the next commit, even if they leave.
     Stalled,
     /// It keeps rebalancing.
     Rebalancing,
@@ -86,6 +88,8 @@ pub struct Finding {
     pub position: Option<(TopicPartition, Offset)>,
     /// The member, if the finding is about one.
     pub client: Option<Client>,
+    /// True if the group is idle, and was not seen in lasting use.
+    pub is_abandoned: bool,
 }
 
 impl Kind {
@@ -133,11 +137,19 @@ impl Watch {
         let mut findings = Vec::new();
         for group in round.groups {
             let mut watched = known.remove(&group.id).unwrap_or_default();
-            findings.extend(watched.progress.update(group, afterwards.get(&group.id).copied(), round, elapsed_ms));
+            let of_offsets = watched.progress.update(group, afterwards.get(&group.id).copied(), round, elapsed_ms);
+            let has_worked = watched.usage.update(group, round.uptime);
+            let is_abandoned = watched.usage.looks_abandoned(round.uptime, round.stall_ms)
+                && !watched.progress.is_stalled(round.stall_ms);
+            findings.extend(of_offsets.into_iter().map(|finding| Finding { is_abandoned, ..finding }));
+            let has_read_all = group.members.is_empty() && !group.offsets.is_empty() && !watched.progress.has_lag();
+            if has_worked || has_read_all {
+                watched.rebalances.note_finished_job(has_read_all);
+            }
             findings.extend(watched.rebalances.update(group, round.now, round.stall_ms));
             self.groups.insert(group.id.clone(), watched);
         }
-        findings.order_by(|a, b| (a.kind, &a.group).cmp(&(b.kind, &b.group)));
+        findings.order_by(|a, b| (a.is_abandoned, a.kind, &a.group).cmp(&(b.is_abandoned, b.kind, &b.group)));
         findings
     }
 }

@@ -19,7 +19,8 @@ pub fn write(page: &mut Page, storms: &Storms, watch: &GroupWatch) {
             ("offset", &offset),
             ("host", &warning.host),
         ];
-        family.add(&labels, 1.0);
+        let abandoned = warning.is_abandoned.then_some(("abandoned", "true"));
+        family.add(&[&labels[..], abandoned.as_slice()].concat(), 1.0);
     }
     let mut family = page.family(&metrics::CREATED);
     for kind in Created::ALL {

@@ -23,6 +23,8 @@ pub(super) struct Progress {
     lagging: BTreeMap<TopicPartition, Lagging>,
     /// The latest loss, and when its offset was last seen.
     loss: Option<Box<(Finding, Timestamp)>>,
+    /// The `max.poll.interval.ms` of the latest members.
+    poll_interval_ms: Option<i32>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +36,7 @@ struct Lagging {
     has_record: bool,
     /// The last stable offset in the latest round.
     end: Offset,
-    /// For how long the group has had members and that record.
+    /// For how long the group has had members and that record. Once they hang, it runs on without them.
     stalled_ms: i64,
 }
 
@@ -48,6 +50,14 @@ struct Worst {
 impl Progress {
     pub(super) fn questions(&self, group: &ObservedGroup) -> impl Iterator<Item = Question> {
         committed(group).map(|(at, offset)| self.question(at, offset))
+    }
+
+    pub(super) fn is_stalled(&self, stall_ms: i64) -> bool {
+        self.lagging.values().any(|it| it.stalled_ms >= stall_ms)
+    }
+
+    pub(super) fn has_lag(&self) -> bool {
+        self.lagging.values().any(|it| it.skipped_to < it.end)
     }
 
     fn question(&self, at: TopicPartition, committed: Offset) -> Question {
@@ -66,6 +76,10 @@ impl Progress {
         round: &Round<'_>,
         elapsed_ms: i64,
     ) -> Vec<Finding> {
+        self.poll_interval_ms = group.rebalance_timeout_ms.or(self.poll_interval_ms);
+        // librdkafka leaves its group when the application hangs. It takes a few rounds to see a stall begin.
+        let hung_ms =
+            self.poll_interval_ms.map_or(i64::MAX, |ms| i64::from(ms) - 3 * elapsed_ms).clamp(1, round.stall_ms);
         let mut lagging = BTreeMap::new();
         let mut worst = BTreeMap::<Kind, Worst>::new();
         for (at, offset) in committed(group) {
@@ -79,10 +93,12 @@ impl Progress {
             }
             let mut found = |kind: Kind, weight: i64, message: String| {
                 let position = Some((at.clone(), offset));
-                let finding = Finding { group: group.id.clone(), kind, message, position, client: None };
+                let finding =
+                    Finding { group: group.id.clone(), kind, message, position, client: None, is_abandoned: false };
                 worst.entry(kind).or_default().add(weight, finding);
             };
-            let state = Lagging::after(before, offset, answer, if group.members.is_empty() { 0 } else { elapsed_ms });
+            let is_awaited = !group.members.is_empty() || before.is_some_and(|it| it.stalled_ms >= hung_ms);
+            let state = Lagging::after(before, offset, answer, if is_awaited { elapsed_ms } else { 0 });
             let lag = answer.end.0 - state.skipped_to.0;
             if state.skipped_to < answer.start {
                 let lost = answer.start.0 - state.skipped_to.0;
@@ -104,7 +120,7 @@ impl Progress {
                     );
                     found(Kind::Retention, used.into(), message);
                 }
-                if state.stalled_ms >= round.stall_ms && !group.members.is_empty() {
+                if state.stalled_ms >= round.stall_ms {
                     let time = duration(state.stalled_ms);
                     let message = format!("has not moved from offset {offset} of {at} for {time}, with a lag of {lag}");
                     found(Kind::Stalled, state.stalled_ms, message);
@@ -167,7 +183,7 @@ impl Worst {
     }
 }
 
-fn committed(group: &ObservedGroup) -> impl Iterator<Item = (TopicPartition, Offset)> {
+pub(super) fn committed(group: &ObservedGroup) -> impl Iterator<Item = (TopicPartition, Offset)> {
     let all = group.offsets.iter().flat_map(|(topic, partitions)| {
         partitions.iter().map(|(index, it)| (TopicPartition { topic: topic.clone(), partition: *index }, it.offset))
     });

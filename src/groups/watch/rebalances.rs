@@ -54,6 +54,7 @@ struct Visits {
 struct Departure {
     at: Timestamp,
     reason: String,
+    is_voluntary: bool,
     is_poll_timeout: bool,
     may_be_timeout: bool,
 }
@@ -70,7 +71,14 @@ impl Rebalances {
         self.note_epoch(group.epoch, now, stall_ms);
 
         let finding = |kind, message, client: Option<&Client>| {
-            Some(Finding { group: group.id.clone(), kind, message, position: None, client: client.cloned() })
+            Some(Finding {
+                group: group.id.clone(),
+                kind,
+                message,
+                position: None,
+                client: client.cloned(),
+                is_abandoned: false,
+            })
         };
         // A member that overruns each time comes back less often than its timeout.
         let quiet_ms = stall_ms.max(2 * i64::from(self.rebalance_timeout_ms.unwrap_or(0)));
@@ -108,6 +116,15 @@ impl Rebalances {
         None
     }
 
+    /// Forgets the visits of members that have done their work and closed, as a scheduled job does.
+    pub(super) fn note_finished_job(&mut self, has_read_all: bool) {
+        self.unrest = None;
+        for visits in self.clients.values_mut() {
+            let has_closed = has_read_all && visits.left.as_ref().is_some_and(|left| left.is_voluntary);
+            visits.returns.retain(|(_, may_be_timeout)| *may_be_timeout && !has_closed);
+        }
+    }
+
     fn note(&mut self, event: &GroupEvent) {
         let at = event.timestamp;
         self.last_event = self.last_event.max(at);
@@ -137,6 +154,7 @@ impl Rebalances {
         visits.left = Some(Departure {
             at,
             reason: event.reason.clone(),
+            is_voluntary: movement == Movement::Left,
             is_poll_timeout: movement == Movement::MissedPoll,
             may_be_timeout: movement != Movement::Left || has_outstayed,
         });

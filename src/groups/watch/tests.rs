@@ -95,7 +95,7 @@ impl Scene {
 }
 
 #[test]
-fn a_group_is_stalled_only_while_it_has_members_and_a_record() {
+fn a_stall_begins_with_members_and_a_record_and_ends_with_a_commit() {
     let mut scene = Scene::new("rrmm", 2);
     assert!(scene.rounds(20).is_empty(), "markers should be no lag");
     scene.log.push(true);
@@ -104,6 +104,8 @@ fn a_group_is_stalled_only_while_it_has_members_and_a_record() {
     scene.group.members = members;
     assert!(scene.rounds(2).is_empty(), "the time without members should not count");
     assert_eq!(scene.rounds(1), ["has not moved from offset 2 of t-0 for 30 s, with a lag of 1"]);
+    scene.group.members.clear();
+    assert_eq!(scene.rounds(6), ["has not moved from offset 2 of t-0 for 90 s, with a lag of 1"]);
     scene.commit(5);
     assert!(scene.rounds(1).is_empty());
 }
@@ -192,4 +194,28 @@ fn a_single_poll_timeout_is_named_if_the_client_reports_it() {
     assert_eq!(scene.rounds(6), ["lost a member 55 s ago that did not poll within max.poll.interval.ms"]);
     scene.happens(1, "joined");
     assert!(scene.rounds(1).is_empty());
+}
+
+#[test]
+fn only_an_idle_group_that_was_not_in_lasting_use_is_abandoned() {
+    for (active_rounds, is_abandoned) in [(0, true), (5, true), (70, false)] {
+        let mut scene = Scene::new("rr", 2);
+        scene.rounds(active_rounds);
+        scene.group.members.clear();
+        scene.rounds(4);
+        assert_eq!(scene.watch.groups["g"].usage.looks_abandoned(scene.now, STALL_MS), is_abandoned);
+    }
+}
+
+#[test]
+fn a_job_that_reads_everything_and_closes_does_not_keep_rebalancing() {
+    for (committed, warnings) in [(2, 0), (1, 1)] {
+        let mut scene = Scene::new("rr", committed);
+        scene.group.members.clear();
+        for _ in 0..30 {
+            scene.group.epoch += 2;
+            scene.rounds(1);
+        }
+        assert_eq!(scene.rounds(1).len(), warnings);
+    }
 }

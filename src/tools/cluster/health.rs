@@ -79,12 +79,13 @@ pub struct Health {
 
 pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, ToolError> {
     cluster.accept_partial_results();
-    let health = examine(cluster, args).await?;
+    let mut health = examine(cluster, args).await?;
     let text: String = match health.problems.as_slice() {
         [] => format!("healthy: {} brokers, {} partitions\n", health.brokers, health.partitions),
         problems => lines(problems.iter().filter(|problem| !problem.is_summed_up())),
     };
     let warnings = lines(health.warnings.iter().map(|warning| format!("warning: {warning}")));
+    clients::spell_out(&mut health.warnings, &health.groups);
     let has_failed = !health.is_healthy || (args.fail_on_warnings && !health.warnings.is_empty());
     Ok(Report::new(text + &warnings + &lines(&health.repairs), &health).failed_if(has_failed))
 }
@@ -160,7 +161,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     dropped::merge(&mut dropped);
     warnings.extend(dropped.iter().map(dropped::DroppedRecords::warning));
     let groups = group_warnings(cluster, &reachable).await;
-    warnings.extend(groups.iter().map(GroupWarning::to_problem));
+    warnings.extend(clients::group_problems(&groups));
     problems.extend(topic_problems);
     problems.extend(probes::offsets_topic(cluster, &reachable, running.len()).await?);
     // The partitions without a reachable leader have been reported.

@@ -20,6 +20,7 @@ use super::in_flight::{self, InFlight};
 use super::list::{self, ListedGroup};
 use super::share;
 use super::streams::{self, Subtopology, Tasks};
+use crate::cluster::health::{GroupWarning, group_warnings};
 use crate::completion;
 use crate::error::{self, ToolError};
 use crate::report::{Report, Table, lines};
@@ -44,6 +45,9 @@ pub struct DescribeArgs {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedGroups {
     groups: Vec<DescribedGroup>,
+    /// What `ottla cluster health` says of them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<GroupWarning>,
 }
 
 /// A group.
@@ -140,8 +144,14 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
             group.in_flight = cluster.tolerate(format!("the records in flight of group {name}"), found)?.flatten();
         }
     }
-    let text = groups.iter().map(text).collect::<Vec<_>>().join("\n");
-    Ok(Report::new(text, &DescribedGroups { groups }))
+    let coordinators = Vec::from_iter(groups.iter().map(|it| it.group.coordinator).collect_set());
+    let mut warnings = group_warnings(cluster, &coordinators).await;
+    warnings.retain(|warning| groups.iter().any(|it| it.group.name == warning.group));
+    let mut text = groups.iter().map(text).collect::<Vec<_>>().join("\n");
+    text += &crate::report::lines(
+        warnings.iter().map(|it| format!("warning: group {} {}; {}", it.group, it.message, it.advice)),
+    );
+    Ok(Report::new(text, &DescribedGroups { groups, warnings }))
 }
 
 /// Describes the named groups, or all groups if `names` is empty.

@@ -74,6 +74,8 @@ schema! {
         client_id: String, 0+;
         /// The address of the member; empty if there is none.
         host: String, 0+;
+        /// True if the group is idle, and was not seen in lasting use.
+        is_abandoned: bool, 0+, tag 0;
     }
 
     /// The clients that have created the most on a broker in the last ten minutes. Needs Describe on the cluster.

@@ -26,6 +26,8 @@ pub struct GroupWarning {
     pub client_id: Option<String>,
     /// The address of the member.
     pub host: Option<String>,
+    /// True if the group is idle, and its coordinator has not seen it in lasting use.
+    pub is_abandoned: bool,
     /// The warning in words.
     #[serde(skip)]
     pub message: String,
@@ -68,6 +70,7 @@ impl GroupWarning {
             offset: None,
             client_id: None,
             host: None,
+            is_abandoned: told.is_abandoned,
             message: told.message,
             advice: told.advice,
         };
@@ -84,6 +87,36 @@ impl GroupWarning {
     }
 }
 
+const IDLE_GROUPS: &str = "idle groups";
+
+/// Replaces the line that abandoned groups share by one for each, as scripts expect.
+pub(super) fn spell_out(problems: &mut Vec<Problem>, warnings: &[GroupWarning]) {
+    let is_shared = |it: &Problem| it.subject.trim_start_matches(|c: char| c.is_ascii_digit()).trim() == IDLE_GROUPS;
+    if let Some(at) = problems.iter().position(is_shared) {
+        problems.splice(at..=at, warnings.iter().filter(|it| it.is_abandoned).map(GroupWarning::to_problem));
+    }
+}
+
+/// Returns the lines of `ottla cluster health`. Many abandoned groups share one.
+pub(super) fn group_problems(warnings: &[GroupWarning]) -> Vec<Problem> {
+    /// So many abandoned groups still get a line each.
+    const FEW: usize = 3;
+    let mut abandoned = Vec::from_iter(warnings.iter().filter(|it| it.is_abandoned).map(|it| &it.group));
+    abandoned.order();
+    abandoned.dedup();
+    let are_many = abandoned.len() > FEW;
+    let listed = warnings.iter().filter(|warning| !(are_many && warning.is_abandoned));
+    let mut problems = Vec::from_iter(listed.map(GroupWarning::to_problem));
+    if are_many {
+        let subject = format!("{} {IDLE_GROUPS}", abandoned.len());
+        let message = format!("have lost records, or are about to: {}", crate::report::first_few(abandoned));
+        let advice =
+            "`ottla cluster health --json` lists them; remove those that nobody uses with `ottla group delete`";
+        problems.push(problem(Severity::Risk, subject, &message, advice));
+    }
+    problems
+}
+
 /// Returns the warnings about the groups that `brokers` coordinate, those about lost records first.
 pub async fn group_warnings(cluster: &mut Cluster, brokers: &[i32]) -> Vec<GroupWarning> {
     let mut warnings = Vec::new();
@@ -94,7 +127,7 @@ pub async fn group_warnings(cluster: &mut Cluster, brokers: &[i32]) -> Vec<Group
             cluster.missing().add_detail(what, &"there are too many");
         }
     }
-    warnings.order_by_key(|warning| (warning.kind != "lost", warning.kind != "retention"));
+    warnings.order_by_key(|warning| (warning.is_abandoned, warning.kind != "lost", warning.kind != "retention"));
     warnings
 }
 
