@@ -224,7 +224,8 @@ impl Machine for Controller {
 
     fn decide(&mut self, image: &Image, at: EventContext, Request { to, event }: Request) -> Outcome<Self> {
         self.reports.memories.note_first_metadata(image);
-        let Decision { records, reply: body, atomic } = self.decide_event(image, at, event);
+        let Decision { mut records, reply: body, atomic } = self.decide_event(image, at, event);
+        self.pin_protected_topics(image, &mut records);
         self.reports.memories.note_decision(image, self.effective_config.election_defaults(image), &records);
         Outcome { records, effects: vec![Effect::Reply { to, body }], atomic, scope: Scope::All }
     }

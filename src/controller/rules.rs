@@ -3,6 +3,7 @@
 //! Rules judge effective values, on every broker.
 
 mod defaults;
+mod pins;
 
 use std::collections::BTreeMap;
 

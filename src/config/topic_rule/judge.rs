@@ -34,6 +34,38 @@ impl TopicState {
         Self { partitions, replicas, configs: self.configs.clone() }
     }
 
+    /// Returns the configs by which a topic keeps more `on_replicas` than it would `anywhere`, with those values.
+    pub fn at_risk(on_replicas: &[Self], anywhere: &[Self]) -> Vec<(&'static str, String)> {
+        let mut configs = Vec::new();
+        let Some(first) = on_replicas.first() else { return configs };
+        let policy = first.text("cleanup.policy");
+        let all_have_policy = |states: &[Self]| states.iter().all(|state| state.text("cleanup.policy") == policy);
+        // If the replicas disagree, either policy may delete what the other has kept.
+        if all_have_policy(on_replicas) && !all_have_policy(anywhere) {
+            configs.push(("cleanup.policy", policy));
+        }
+        for key in first.limits() {
+            let kept = |state: &&Self| unlimited_as_max(state.number(key));
+            let most = on_replicas.iter().max_by_key(kept).unwrap_or(first);
+            if anywhere.iter().any(|state| kept(&state) < kept(&most)) {
+                configs.push((key, most.text(key)));
+            }
+        }
+        configs
+    }
+
+    /// Returns the configs that delete more if they are lowered.
+    fn limits(&self) -> Vec<&'static str> {
+        let mut limits = Vec::new();
+        if self.has_policy("delete") {
+            limits.extend(["retention.ms", "retention.bytes"]);
+        }
+        if self.has_policy("compact") {
+            limits.extend(["delete.retention.ms", "min.compaction.lag.ms"]);
+        }
+        limits
+    }
+
     /// Returns the effective value. A local retention of -2 stands for the whole retention.
     fn value(&self, key: &str) -> Option<&Value> {
         let value = self.configs.value(key)?;
@@ -147,13 +179,6 @@ fn loss(before: &TopicState, after: &TopicState) -> Option<String> {
     if before.text("remote.storage.enable") == "true" && after.text("remote.storage.enable") != "true" {
         return change("remote.storage.enable");
     }
-    let mut limits = Vec::new();
-    if after.has_policy("delete") {
-        limits.extend(["retention.ms", "retention.bytes"]);
-    }
-    if after.has_policy("compact") {
-        limits.extend(["delete.retention.ms", "min.compaction.lag.ms"]);
-    }
     let is_lowered = |key: &&str| unlimited_as_max(after.number(key)) < unlimited_as_max(before.number(key));
-    limits.into_iter().find(is_lowered).and_then(change)
+    after.limits().into_iter().find(is_lowered).and_then(change)
 }

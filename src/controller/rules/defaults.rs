@@ -65,6 +65,18 @@ pub(super) fn of_brokers(controller: &NodeConfig, before: &Image, after: &Image)
     pairs
 }
 
+/// Returns the defaults of the brokers that have told theirs.
+pub(super) fn by_broker(image: &Image) -> BTreeMap<model::NodeId, Defaults> {
+    let shared = dynamic(image, "");
+    let mut all = BTreeMap::new();
+    for (id, broker) in &image.brokers {
+        if let Some(file) = registered(broker) {
+            all.insert(*id, Defaults { file, shared: shared.clone(), own: dynamic(image, &id.to_string()) });
+        }
+    }
+    all
+}
+
 /// Configurations that have nothing but certain defaults. Building one takes far longer than judging a topic.
 #[derive(Default)]
 pub(crate) struct NodesByDefaults(BTreeMap<Defaults, Arc<NodeConfig>>);
