@@ -32,7 +32,7 @@ pub use orders::{
     Uncopied, Verdict,
 };
 pub use rhythm::{Rhythm, sampled_ages_ms};
-pub use rules::forbidding_rule;
+pub use rules::{forbidding_rule, protecting_rule};
 pub use second_hand::{describe_copy, is_compacted_copy, is_doubted_at_source};
 pub use tag::{State, Tag};
 

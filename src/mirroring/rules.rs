@@ -1,4 +1,4 @@
-//! Whether the rules for topics let a copy be created.
+//! What the rules for topics mean for a copy.
 
 use config::topic_rule::{TopicState, stored_rules};
 use config::{NodeConfig, Settings};
@@ -26,4 +26,10 @@ pub fn forbidding_rule(image: &Image, node: &NodeConfig, topic: &TopicCopy) -> O
         }
     }
     None
+}
+
+/// Returns the name of a rule that keeps a topic from being trimmed. Such a copy does not follow its source's start.
+pub fn protecting_rule(image: &Image, topic: &str) -> Option<String> {
+    let rules = stored_rules(image.config(&Definition::resource()).into_iter().flatten());
+    rules.into_iter().find(|(_, rule)| rule.forbids_trimming(topic)).map(|(name, _)| name)
 }

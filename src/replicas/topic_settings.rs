@@ -76,10 +76,12 @@ impl TopicSettings {
     }
 
     /// A copy's log start follows the source's. Its own retention would act on configs that arrive later than the
-    /// records, and on segments with other boundaries.
+    /// records, and on segments with other boundaries. Only a protected copy goes by its own.
     fn leave_deletes_to_source(&mut self, image: &Image, topic: &str) {
-        self.log.retention_ms = -1;
-        self.log.retention_bytes = -1;
+        if mirroring::protecting_rule(image, topic).is_none() {
+            self.log.retention_ms = -1;
+            self.log.retention_bytes = -1;
+        }
         // Without a marker that it has missed, compaction would let an aborted record replace a committed one.
         if !Mark::Doubt.all_of(image, topic).is_empty() {
             self.log.min_compaction_lag_ms = i64::MAX / 2;

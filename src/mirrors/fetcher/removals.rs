@@ -28,6 +28,9 @@ impl Task {
     pub(super) async fn follow_starts(&mut self) {
         for (key, start) in std::mem::take(&mut self.starts) {
             let Some((Route { partition, .. }, _)) = self.active.get(&key) else { continue };
+            if self.protecting_rule(partition).is_some() {
+                continue;
+            }
             if start > partition.log().high_watermark() {
                 self.starts.insert(key, start);
             } else if let Some(_turn) = partition.write_turn().await
@@ -47,6 +50,8 @@ impl Task {
         let starts = requests::starts(connection, &outside).await?;
         let mut verdict = None;
         for (route, position) in outside {
+            let rule = self.protecting_rule(&route.partition);
+            let has_records = route.partition.log().start_offset() < position.log_end;
             let obstacle =
                 match starts.get(&route.partition.id).copied().unwrap_or(Err(ErrorCode::UnknownServerError.code())) {
                     Err(code) => Obstacle::of_code(code),
@@ -62,6 +67,11 @@ impl Task {
                     Ok(start) if start <= position.from => diverged(),
                     // Such a copy may have the only records of what the source has lost.
                     Ok(_) if self.has_diverged(&route) => diverged(),
+                    Ok(_) if has_records && rule.is_some() => Obstacle::Passing(format!(
+                        "the source has deleted its next records, and to go on behind them would delete those that the \
+                         rule {} protects here",
+                        rule.unwrap_or_default()
+                    )),
                     // The log start follows, so what lies below it would be deleted here too.
                     Ok(from) => {
                         self.add(route, Position { from, last_epoch: None, ..position });
@@ -71,6 +81,10 @@ impl Task {
             self.rest(route.partition.key(), &obstacle);
         }
         Ok(())
+    }
+
+    fn protecting_rule(&self, partition: &replicas::Partition) -> Option<String> {
+        self.job.mirror.all.metadata.with_image(|image| mirroring::protecting_rule(image, &partition.id.topic))
     }
 
     async fn explain_shorter_log(&self) -> Result<Obstacle> {
