@@ -28,6 +28,7 @@ mod offset_reset;
 pub mod preset;
 mod properties;
 mod providers;
+mod readable;
 mod registry;
 mod remote;
 mod rules;
@@ -57,6 +58,7 @@ pub use node::{CONSOLE_ENABLE, METRICS_LISTENER, METRICS_NAMING, NodeConfig};
 pub use offset_reset::OffsetReset;
 pub use properties::{decode_properties, java_properties, parse_override, parse_properties};
 pub use providers::{Environment, resolve_dynamic, resolve_providers};
+pub use readable::readable;
 pub use registry::{REGISTRY_LISTENER, REGISTRY_SECURITY, RegistryConfig, SCHEMA_VALIDATION};
 pub use remote::{
     AIVEN_STORAGE_MANAGER, Bucket, REMOTE_STORAGE_OPTIONS, REMOTE_STORAGE_URL, RemoteMetadataConfig, RemoteStoreConfig,

@@ -136,6 +136,7 @@ pub async fn topic_outline(cluster: &mut Cluster, name: &str) -> Result<TopicOut
         remote: None,
     };
     let topic = DescribedTopic {
+        retention: None,
         name: name.to_owned(),
         id: Uuid(found.topic_id).to_string(),
         configs: Default::default(),

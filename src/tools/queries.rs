@@ -35,6 +35,7 @@ pub use crate::partition::state::{
     PartitionState, read_for_display as partitions, read_metadata as partition_states, reassignments,
 };
 pub use crate::report::{Report, write_stdout};
+pub use crate::rule::{ListedRule, rules};
 pub use crate::schema::client::RegistryClient;
 pub use crate::schema::diff::{LineChange, SchemaDiff};
 pub use crate::schema::list::{ListedSubject, describable_subjects};
@@ -42,6 +43,7 @@ pub use crate::schema::version::{SchemaReference, SchemaVersion};
 pub use crate::time::format_datetime;
 pub use crate::topic::describe::{DescribedPartition, DescribedTopic, topic};
 pub use crate::topic::producers::{TopicProducer, producers as topic_producers};
+pub use crate::topic::retention::{TopicRetention, retentions};
 pub use crate::topic::{ListedTopic, is_internal, topics};
 pub use crate::txn::blocking::{BlockingTransaction, BlockingTransactions, blocking};
 pub use crate::txn::list::{ListedTransaction, all as transactions};

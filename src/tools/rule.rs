@@ -1,6 +1,6 @@
 //! `ottla rule`: the rules that topics must follow, which are stored among the defaults of all brokers.
 
-mod effects;
+pub mod effects;
 
 use std::collections::BTreeMap;
 
@@ -94,12 +94,13 @@ pub struct RuleList {
 /// A rule for topics.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-struct ListedRule {
-    name: String,
+pub struct ListedRule {
+    /// The name.
+    pub name: String,
     /// Names and patterns.
-    topics: Vec<String>,
+    pub topics: Vec<String>,
     /// The names and patterns that are left out.
-    except: Vec<String>,
+    pub except: Vec<String>,
     is_protected: bool,
     min_replicas: Option<u32>,
     min_isr: Option<u32>,
@@ -133,7 +134,8 @@ impl ListedRule {
         Self { name, topics, except, is_protected, min_replicas, min_isr, max_partitions, configs, problem: None }
     }
 
-    fn demands(&self) -> String {
+    /// Returns what the rule demands, as `ottla rule set` takes it.
+    pub fn demands(&self) -> String {
         let mut demands = Vec::new();
         if self.is_protected {
             demands.push("protected".to_owned());
@@ -141,7 +143,10 @@ impl ListedRule {
         demands.extend(self.min_replicas.map(|count| format!("min-replicas={count}")));
         demands.extend(self.min_isr.map(|count| format!("min-isr={count}")));
         demands.extend(self.max_partitions.map(|count| format!("max-partitions={count}")));
-        demands.extend(self.configs.iter().map(|(key, allowed)| format!("{key}={allowed}")));
+        for (key, allowed) in &self.configs {
+            let bounds = Vec::from_iter(allowed.split("..").map(|bound| config::readable(key, bound)));
+            demands.push(format!("{key}={}", bounds.join("..")));
+        }
         demands.extend(self.problem.iter().map(|problem| format!("(because it cannot be read: {problem})")));
         demands.join(" ")
     }
@@ -159,27 +164,40 @@ impl ClusterCommand for Command {
                     return Err(ToolError::Usage(format!("there is no rule {name}")));
                 }
                 let mut changes = Changes::new(dry_run);
-                changes.add(format!("rule {name}"), store(cluster, &name, None, dry_run).await);
+                let unprotected = effects::on_protection(cluster, &[(&name, None)]).await;
+                let result = store(cluster, &name, None, dry_run).await;
+                changes.warn(unprotected.filter(|_| result.is_ok()));
+                changes.add(format!("rule {name}"), result);
                 Ok(changes.report("deleted"))
             }
         }
     }
 }
 
-async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
+/// Returns all rules.
+///
+/// # Errors
+/// The client may not see them, or the broker hides them.
+pub async fn rules(cluster: &mut Cluster) -> Result<Vec<ListedRule>, ToolError> {
     let texts = stored(cluster).await?;
     if texts.values().any(String::is_empty) {
         let names = Vec::from_iter(texts.into_keys()).join(", ");
         let message = format!("this broker does not know rules, and hides the text of those that it keeps: {names}");
         return Err(ToolError::kafka(ErrorCode::UnsupportedVersion, message));
     }
-    let mut table = Table::new(["RULE", "TOPICS", "EXCEPT", "DEMANDS"]);
     let mut rules = Vec::new();
     for (name, rule) in parsed(&texts) {
         let problem = TopicRule::parse(&texts[&name]).err();
-        let rule = ListedRule { problem, ..ListedRule::new(name, rule) };
+        rules.push(ListedRule { problem, ..ListedRule::new(name, rule) });
+    }
+    Ok(rules)
+}
+
+async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
+    let rules = rules(cluster).await?;
+    let mut table = Table::new(["RULE", "TOPICS", "EXCEPT", "DEMANDS"]);
+    for rule in &rules {
         table.row([rule.name.clone(), rule.topics.join(","), rule.except.join(","), rule.demands()]);
-        rules.push(rule);
     }
     Ok(Report::new(table.to_string(), &RuleList { rules }))
 }
@@ -191,6 +209,7 @@ async fn set(cluster: &mut Cluster, name: String, rule: TopicRule, is_dry_run: b
     if was_protected && !rule.is_protected {
         warnings.push("without --protected, the rule no longer protects its topics".to_owned());
     }
+    warnings.extend(effects::on_protection(cluster, &[(&name, Some(&rule))]).await);
     store(cluster, &name, Some(&rule), is_dry_run).await?;
     if !is_dry_run {
         warnings.extend(effects::on_brokers(cluster, &name).await);
@@ -282,11 +301,19 @@ async fn check_protection(
     forbids: fn(&TopicRule, &str) -> bool,
     verb: &str,
 ) -> Result<(), ToolError> {
-    let mut texts = stored(cluster).await.unwrap_or_default();
-    texts.retain(|_, text| !text.is_empty());
-    let Some((name, _)) = parsed(&texts).into_iter().find(|(_, rule)| forbids(rule, topic)) else { return Ok(()) };
+    let Some((name, _)) = visible(cluster).await.unwrap_or_default().into_iter().find(|(_, rule)| forbids(rule, topic))
+    else {
+        return Ok(());
+    };
     let message = format!("The rule {name} forbids this for the topic {topic}: it is protected, and cannot be {verb}.");
     Err(ToolError::kafka(ErrorCode::PolicyViolation, message))
+}
+
+/// Returns the rules whose text the broker shows; `None` if the client may not read them.
+pub async fn visible(cluster: &mut Cluster) -> Option<BTreeMap<String, TopicRule>> {
+    let mut texts = stored(cluster).await.ok()?;
+    texts.retain(|_, text| !text.is_empty());
+    Some(parsed(&texts))
 }
 
 fn parsed(texts: &BTreeMap<String, String>) -> BTreeMap<String, TopicRule> {

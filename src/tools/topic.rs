@@ -3,6 +3,7 @@
 mod alter;
 pub mod describe;
 pub mod producers;
+pub mod retention;
 pub mod sizes;
 mod trim;
 

@@ -6,7 +6,7 @@ use super::allowed::{spelling, unlimited_as_max};
 use super::{Allowed, TopicRule};
 use crate::layers::Resolved;
 use crate::topic::resolve_topic;
-use crate::{ConfigError, NodeConfig, Settings, Value};
+use crate::{ConfigError, NodeConfig, Settings, Value, readable};
 
 /// What rules look at.
 #[derive(Clone, Debug)]
@@ -104,7 +104,7 @@ struct Breach {
 
 impl Breach {
     fn describe(&self) -> String {
-        format!("{} must be {}, not {}", self.subject, self.demand, self.value)
+        format!("{} must be {}, not {}", self.subject, self.demand, readable(&self.subject, &self.value))
     }
 }
 
@@ -160,10 +160,11 @@ fn breach(subject: &str, value: Option<&Value>, allowed: &Allowed) -> Option<Bre
     if distance == 0 {
         return None;
     }
+    let show = |number: &i64| readable(subject, &number.to_string());
     let demand = match allowed {
-        Allowed::Range { min: Some(min), max: Some(max) } => format!("between {min} and {max}"),
-        Allowed::Range { min: Some(min), .. } => format!("at least {min}"),
-        Allowed::Range { max, .. } => format!("at most {}", max.unwrap_or(i64::MAX)),
+        Allowed::Range { min: Some(min), max: Some(max) } => format!("between {} and {}", show(min), show(max)),
+        Allowed::Range { min: Some(min), .. } => format!("at least {}", show(min)),
+        Allowed::Range { max, .. } => format!("at most {}", show(&max.unwrap_or(i64::MAX))),
         Allowed::OneOf(values) => values.join(" or "),
     };
     let value = value.map_or_else(|| "unset".to_owned(), spelling);
@@ -172,7 +173,9 @@ fn breach(subject: &str, value: Option<&Value>, allowed: &Allowed) -> Option<Bre
 
 /// Says how the topic would keep fewer records than before, if it would.
 fn loss(before: &TopicState, after: &TopicState) -> Option<String> {
-    let change = |key: &str| Some(format!("{key} would go from {} to {}", before.text(key), after.text(key)));
+    let change = |key: &str| {
+        Some(format!("{key} would go from {} to {}", readable(key, &before.text(key)), readable(key, &after.text(key))))
+    };
     if before.text("cleanup.policy") != after.text("cleanup.policy") {
         return change("cleanup.policy");
     }

@@ -57,3 +57,16 @@ pub(super) async fn on_brokers(cluster: &mut Cluster, name: &str) -> Vec<String>
     }
     warnings
 }
+
+/// Names the topics that no rule protects any more, once these rules are set or deleted.
+pub async fn on_protection(cluster: &mut Cluster, changes: &[(&String, Option<&TopicRule>)]) -> Option<String> {
+    let before = super::visible(cluster).await?;
+    let unchanged = before.iter().filter(|(name, _)| changes.iter().all(|(changed, _)| changed != name));
+    let after = Vec::from_iter(unchanged.map(|(_, rule)| rule).chain(changes.iter().filter_map(|(_, rule)| *rule)));
+    let mut topics = Vec::from_iter(leaders::topics(cluster, &[]).await.ok()?.iter().map(leaders::name));
+    topics.retain(|it| before.values().any(|rule| rule.protects(it)) && !after.iter().any(|rule| rule.protects(it)));
+    if topics.is_empty() {
+        return None;
+    }
+    Some(format!("these topics lose their protection: {}", crate::report::first_few(topics)))
+}

@@ -15,6 +15,7 @@ use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
 use super::producers::{self, TopicProducer};
+use super::retention::{TopicRetention, retentions};
 use super::sizes::{RemotePart, sizes};
 use crate::completion;
 use crate::error::{self, ToolError};
@@ -56,6 +57,9 @@ pub struct DescribedTopic {
     pub id: String,
     /// The configurations that are not Kafka's defaults. Secret values are null.
     pub configs: BTreeMap<String, Option<String>>,
+    /// Its cleanup policy, retention and protection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention: Option<TopicRetention>,
     /// The partitions, sorted.
     pub partitions: Vec<DescribedPartition>,
     /// The clients that write to the topic, the busiest first; only with `--producers`.
@@ -97,6 +101,10 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
         topics.retain(|topic| !topic.partitions.is_empty());
     }
     let mut described = describe_all(cluster, topics, 0..i32::MAX).await?;
+    let retentions = retentions(cluster, &Vec::from_iter(described.iter().map(|it| it.name.as_str()))).await;
+    for (topic, retention) in described.iter_mut().zip(retentions) {
+        topic.retention = retention;
+    }
     for topic in described.iter_mut().filter(|_| args.producers) {
         topic.producers = producers::producers(cluster, topic).await?;
     }
@@ -157,6 +165,7 @@ async fn describe_all(
             configs: configs.remove(name.as_str()).unwrap_or_default(),
             partitions: topic.partitions.into_iter().map(partition).collect(),
             producers: Vec::new(),
+            retention: None,
             name: name.to_string(),
         });
     }
@@ -195,6 +204,14 @@ async fn configs(
 
 fn text(topic: &DescribedTopic) -> String {
     let mut text = format!("{}  TopicId: {}\n", topic.name, topic.id);
+    if let Some(it) = &topic.retention {
+        text += &lines([format!(
+            "  Cleanup: {}  Retention: {}  Protected: {}",
+            it.cleanup_policy,
+            it.limits(),
+            it.protection()
+        )]);
+    }
     let configs = topic.configs.iter();
     text += &lines(configs.map(|(name, value)| format!("  {name}={}", value.as_deref().unwrap_or("(secret)"))));
     let mut table = Table::new(["PARTITION", "LEADER", "REPLICAS", "ISR", "START OFFSET", "END OFFSET", "BYTES"]);
