@@ -31,7 +31,7 @@ pub struct Args {
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "8081")]
     pub registry: Option<String>,
     /// The format of log lines on stderr. RUST_LOG sets the log level.
-    #[arg(long, value_enum, default_value_t, global = true)]
+    #[arg(long, value_enum, default_value_t, global = true, help_heading = "Common options")]
     pub log_format: LogFormat,
 }
 

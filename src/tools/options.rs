@@ -18,23 +18,36 @@ use crate::report::Report;
 pub struct Options {
     /// Addresses of brokers; the first that responds is used. The default is `bootstrap.servers` of the settings, then
     /// KAFKA_BOOTSTRAP_SERVERS, then 127.0.0.1:9092.
-    #[arg(long, short, global = true, value_name = "HOST:PORT,...", value_delimiter = ',')]
+    #[arg(
+        long,
+        short,
+        global = true,
+        help_heading = "Common options",
+        value_name = "HOST:PORT,...",
+        value_delimiter = ','
+    )]
     pub bootstrap_server: Vec<String>,
     /// A Kafka client properties file, with `bootstrap.servers`, `security.protocol`, `sasl.*` and `ssl.*`.
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, global = true, help_heading = "Common options", value_name = "FILE")]
     pub command_config: Option<PathBuf>,
     /// Uses the client properties file ~/.config/ottla/NAME.properties. The default is OTTLA_PROFILE.
-    #[arg(long, global = true, value_name = "NAME", conflicts_with = "command_config")]
+    #[arg(
+        long,
+        global = true,
+        help_heading = "Common options",
+        value_name = "NAME",
+        conflicts_with = "command_config"
+    )]
     pub profile: Option<String>,
     /// A client property, which overrides the file or profile; may be repeated.
-    #[arg(long = "command-property", short = 'X', global = true, value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long = "command-property", short = 'X', global = true, help_heading = "Common options", value_name = "KEY=VALUE", value_parser = key_value)]
     pub settings: Vec<(String, String)>,
     /// How long to wait for nodes that do not respond, such as 5s; 30s by default. A command that only reads then
     /// prints what it knows, and says what is missing. Without it, producing, consuming and moving wait two minutes.
-    #[arg(long, global = true, value_name = "DURATION", value_parser = timeout)]
+    #[arg(long, global = true, help_heading = "Common options", value_name = "DURATION", value_parser = timeout)]
     pub timeout: Option<Duration>,
     /// Prints the result, or the error, as one JSON object.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, help_heading = "Common options")]
     pub json: bool,
 }
 
@@ -130,7 +143,7 @@ pub fn is_selected(value: &str, filter: &[String]) -> bool {
 #[derive(Debug, clap::Args)]
 pub struct Local<C: clap::Args> {
     /// Prints the result, or the error, as JSON.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, help_heading = "Common options")]
     json: bool,
     #[command(flatten)]
     command: C,
