@@ -8,6 +8,7 @@ use model::java_trim;
 use crate::effect::why_ignored;
 use crate::layers::DYNAMIC_SECURITY;
 use crate::synonyms::listener_key;
+use crate::topic_rule::RULE_PREFIX;
 use crate::{Key, NodeConfig, Scope, Settings};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
@@ -47,6 +48,22 @@ pub(crate) fn why_withheld(file: &Settings, name: &str, value: &str) -> Option<&
     let strictness = |value| ["none", "requested", "required"].iter().position(|it| *it == java_trim(value));
     let least = file.get(name).or(file.get(CLIENT_AUTH))?;
     (strictness(value) < strictness(least)).then_some("it asks less of clients than the node's configuration file")
+}
+
+/// The prefix of the keys in which `ottla apply --shared-state` keeps its state.
+pub const APPLIED_PREFIX: &str = "ottla.applied.";
+
+/// Warns of a dynamic broker config named `ottla.*` that is accepted, but has no effect.
+pub fn own_key_warning(name: &str) -> Option<String> {
+    let is_state = [RULE_PREFIX, APPLIED_PREFIX].iter().any(|prefix| name.starts_with(prefix));
+    if !name.starts_with("ottla.") || is_state || crate::key(Scope::Broker, name).is_some() {
+        return None;
+    }
+    if !NodeConfig::is_unknown(name) {
+        return Some(format!("{name} has no effect here: set it in each node's file, and restart the node"));
+    }
+    let nearest = crate::own_keys().min_by_key(|key| strsim::osa_distance(name, key.name))?;
+    Some(format!("{name} is unknown, and has no effect; the nearest key is {}", nearest.name))
 }
 
 /// Returns true if a change of this dynamic broker config can let somebody log in, or change a principal. Such a change

@@ -46,7 +46,10 @@ pub use address::{HostPort, Listener, Voter};
 pub use describe::{
     ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list, is_secret_broker_config,
 };
-pub use dynamic::{Login, MIN_FREE, MIN_FREE_CONFIRMED, decides_logins, is_dormant_in_kafka, read_only_login};
+pub use dynamic::{
+    APPLIED_PREFIX, Login, MIN_FREE, MIN_FREE_CONFIRMED, decides_logins, is_dormant_in_kafka, own_key_warning,
+    read_only_login,
+};
 pub use effect::{Effect, without_effect};
 pub use error::{AlterConfigError, ConfigError};
 pub use hint::{Hint, hint};

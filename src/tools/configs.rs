@@ -288,6 +288,11 @@ async fn change(
     }
     if is_any_changed {
         results.add_forecast(&forecast);
+        if resources.iter().any(|resource| resource.kind == ResourceType::Broker) {
+            for (key, _) in changes.iter().filter(|(_, value)| value.is_some()) {
+                results.warn(config::own_key_warning(key));
+            }
+        }
     }
     Ok(results.report("changed"))
 }
