@@ -134,7 +134,7 @@ impl ApplyArgs {
             outcomes.extend(steps.into_iter().map(|(step, place)| Outcome::new(step, place)));
             // Once a step is made, what it has removed cannot be counted again.
             if done == 0 {
-                summary.preview = Preview::of(cluster, &outcomes).await;
+                summary.preview = Preview::of(cluster, file, &outcomes).await;
             }
             let on_progress = |outcomes: &[Outcome]| {
                 if !self.dry_run {

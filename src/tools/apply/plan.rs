@@ -29,6 +29,7 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
     steps.extend(quotas(cluster, file, prune).await?);
     steps.extend(acls(cluster, file, prune).await?);
     steps.extend(rules::plan(cluster, file, prune).await?);
+    rules::check_deletions(file, &steps)?;
     let early = before_defaults(file, &steps)?;
     steps.order_by_key(|(step, _)| match step {
         Step::Configure(resource, _) if early.contains(resource) => -1,

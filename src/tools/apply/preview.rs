@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use client::cluster::Cluster;
 use config::topic_rule::TopicRule;
 
+use super::file::File;
 use super::outcome::Outcome;
+use super::prune::is_of_streams;
 use super::step::{Step, new_values};
 use crate::configs::{self, ResourceType};
 use crate::consequences::{ConfigChanges, Forecast, Removal};
@@ -21,12 +23,14 @@ pub struct Preview {
     deletions: Vec<Removal>,
     retention: Vec<Removal>,
     gap: Option<String>,
+    of_rules: Vec<String>,
     /// Known only if the plan creates a topic with a replication factor.
     default_replicas: Option<i16>,
 }
 
 impl Preview {
-    pub async fn of(cluster: &mut Cluster, outcomes: &[Outcome]) -> Self {
+    pub async fn of(cluster: &mut Cluster, file: &File, outcomes: &[Outcome]) -> Self {
+        let mut rules = Vec::new();
         let mut deleted = Vec::new();
         let mut configured = ConfigChanges::new();
         let mut sets_replicas = false;
@@ -35,6 +39,7 @@ impl Preview {
                 Step::DeleteTopic(name) => deleted.push(name.clone()),
                 Step::Configure(resource, changes) => configured.push((resource.clone(), new_values(changes))),
                 Step::CreateTopic { replication_factor: Some(_), .. } => sets_replicas = true,
+                Step::SetRule { name, new, .. } => rules.push((name, new.as_ref())),
                 _ => {}
             }
         }
@@ -43,7 +48,14 @@ impl Preview {
         let mut retention = forecast.removals();
         retention.retain(|removal| !deleted.contains(&removal.topic));
         let default_replicas = if sets_replicas { default_replicas(cluster).await } else { None };
-        Self { deletions, retention, gap: forecast.warning(), default_replicas }
+        let mut of_rules = Vec::new();
+        if !rules.is_empty() {
+            let new = Vec::from_iter(rules.iter().filter_map(|(name, rule)| Some((*name, (*rule)?))));
+            let unchecked = |error| vec![format!("the topics cannot be checked against the file's rules: {error}")];
+            of_rules = super::rules::breaches(cluster, file, &new).await.unwrap_or_else(unchecked);
+            of_rules.extend(crate::rule::effects::on_protection(cluster, &rules).await);
+        }
+        Self { of_rules, deletions, retention, gap: forecast.warning(), default_replicas }
     }
 
     /// Returns what these steps of the plan remove.
@@ -69,6 +81,17 @@ impl Preview {
     pub fn warnings(&self, steps: &[&Step]) -> Vec<String> {
         let mut warnings = Vec::from_iter(steps.iter().filter_map(|step| Self::warning(step)));
         warnings.extend(self.few_replicas(steps));
+        if steps.iter().any(|step| matches!(step, Step::SetRule { .. })) {
+            warnings.extend(self.of_rules.clone());
+        }
+        for step in steps {
+            if let Step::Configure(resource, changes) = step
+                && resource.kind == ResourceType::Broker
+            {
+                let set = changes.iter().filter(|change| change.new.is_some());
+                warnings.extend(set.filter_map(|change| config::own_key_warning(&change.key)));
+            }
+        }
         if steps.iter().any(|step| matches!(step, Step::Configure(..))) {
             warnings.extend(self.gap.clone());
         }
@@ -94,6 +117,9 @@ impl Preview {
 
     fn warning(step: &Step) -> Option<String> {
         match step {
+            Step::DeleteTopic(name) if is_of_streams(name) => Some(format!(
+                "{name} looks like the state of a Kafka Streams application: --keep-streams-topics keeps it"
+            )),
             Step::AddAcl(acl) => acl::reach::warning(acl),
             Step::SetQuotas(entity, changes) if changes.iter().any(|change| change.new.is_some()) => {
                 quota::warning(entity)

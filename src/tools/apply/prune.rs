@@ -16,6 +16,9 @@ pub struct Prune {
     /// Lets --prune delete only what has a name that matches one of these patterns, such as 'billing-*'.
     #[arg(long, value_name = "PATTERN,...", value_delimiter = ',', requires = "prune", value_parser = crate::patterns::compile)]
     scope: Vec<Regex>,
+    /// Keeps --prune from deleting the changelog and repartition topics that Kafka Streams creates by itself.
+    #[arg(long, requires = "prune")]
+    keep_streams_topics: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -43,7 +46,8 @@ impl Prune {
     }
 
     pub fn covers_topic(&self, name: &str) -> bool {
-        !name.starts_with('_') && self.covers(Kind::Topics, Some(name))
+        let is_kept = name.starts_with('_') || (self.keep_streams_topics && is_of_streams(name));
+        !is_kept && self.covers(Kind::Topics, Some(name))
     }
 
     pub fn covers_configs(&self, resource: &Resource) -> bool {
@@ -73,4 +77,8 @@ impl Prune {
     pub fn covers_quota(&self, entity: &Entity) -> bool {
         self.covers(Kind::Quotas, entity.first().and_then(|part| part.name.as_deref()))
     }
+}
+
+pub fn is_of_streams(topic: &str) -> bool {
+    topic.ends_with("-changelog") || config::topic_rule::is_repartition_topic(topic)
 }

@@ -4,15 +4,18 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use client::cluster::Cluster;
-use config::topic_rule::{TopicRule, check_rule_name};
+use config::NodeConfig;
+use config::topic_rule::{TopicRule, TopicState, check_rule_name};
 use serde::Serialize;
 use sorting::Collect as _;
 
-use super::file::File;
+use super::current;
+use super::file::{Declared, File};
 use super::plan::{Planned, refuse_to_delete_all};
 use super::prune::{Kind, Prune};
 use super::step::Step;
 use super::yaml::{Invalid, Node};
+use crate::configs::{self, Resource, ResourceType};
 use crate::error::ToolError;
 use crate::report::note;
 use crate::rule;
@@ -82,6 +85,63 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
     }
     steps.extend(others.into_iter().map(|(name, old)| (Step::SetRule { name, old: Some(old), new: None }, None)));
     Ok(steps)
+}
+
+/// Refuses a plan that deletes a topic which the file's rules protect. The cluster would do so only half way.
+pub fn check_deletions(file: &File, steps: &[Planned]) -> Result<(), ToolError> {
+    for (step, _) in steps {
+        let Step::SetRule { name, new: Some(rule), .. } = step else { continue };
+        for (step, _) in steps {
+            if let Step::DeleteTopic(topic) = step
+                && rule.protects(topic)
+            {
+                return file.rules[name]
+                    .0
+                    .refuse(format!("the rule {name} protects the topic {topic}, which --prune would delete"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Says how the file's topics break the rules that it sets. The cluster cannot tell, since rules are set last.
+pub async fn breaches(
+    cluster: &mut Cluster,
+    file: &File,
+    rules: &[(&String, &TopicRule)],
+) -> Result<Vec<String>, ToolError> {
+    let mut warnings = Vec::new();
+    let Some(broker) = cluster.broker_ids().await?.first().copied() else { return Ok(warnings) };
+    let declared_configs =
+        |it: &Declared| Vec::from_iter(it.configs.iter().map(|(key, (_, value))| (key.clone(), value.clone())));
+    let mut defaults =
+        configs::values(configs::describe_all(cluster, &[Resource::broker(broker)], None).await?.concat());
+    defaults.extend(file.resources.get(&Resource::broker_defaults()).into_iter().flat_map(declared_configs));
+    let default_count = |key: &str| defaults.get(key).and_then(|value| value.parse().ok()).unwrap_or(1);
+    let mut settings = config::preset::single_node();
+    for (name, _) in config::keys(config::Scope::Topic).flat_map(|key| config::topic_synonyms(key.name)) {
+        settings.extend(defaults.get_key_value(*name).map(|(name, value)| (name.clone(), value.clone())));
+    }
+    let node = NodeConfig::from_settings(settings).map_err(|error| ToolError::Usage(error.plain()))?;
+
+    let existing = current::topics(cluster).await?;
+    let topics = || file.resources.iter().filter(|(resource, _)| resource.kind == ResourceType::Topic);
+    let described = topics().map(|(topic, _)| topic.clone()).filter(|topic| existing.contains_key(&topic.name));
+    let mut own = current::configs(cluster, described.collect()).await?;
+    for (topic, declared) in topics() {
+        let set = own.remove(topic).into_iter().flatten().filter_map(|(key, value)| Some((key, value?)));
+        let Ok(state) = TopicState::new(&node, &set.chain(declared_configs(declared)).collect_map()) else { continue };
+        let (partitions, replicas) = match existing.get(&topic.name) {
+            Some(it) => (it.partitions, it.replication_factors.first().copied().unwrap_or(1)),
+            None => (default_count("num.partitions"), default_count("default.replication.factor")),
+        };
+        let partitions = declared.partitions.map_or(partitions, |count| count as usize);
+        let state = state.with_size(partitions, declared.replication_factor.map_or(replicas, |count| count as usize));
+        for (name, rule) in rules.iter().filter(|(_, rule)| rule.covers(&topic.name)) {
+            warnings.extend(rule.breaches(&state).iter().map(|it| format!("{topic} breaks the rule {name}: {it}")));
+        }
+    }
+    Ok(warnings)
 }
 
 /// A rule for topics.
