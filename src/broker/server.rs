@@ -321,6 +321,12 @@ impl Running {
         Arc::new(move || mirroring::Definition::names(&metadata.published().image).next().is_some())
     }
 
+    /// Returns true if some node has applied a file with OTTLA_APPLY.
+    pub fn has_applied_file(&self) -> bool {
+        let Some(broker) = &self.broker else { return false };
+        broker.node.config().layers().cluster.keys().any(|key| key.starts_with(config::APPLIED_PREFIX))
+    }
+
     /// Returns a function that tells whether this node knows of an active controller.
     pub fn has_controller(&self) -> Arc<dyn Fn() -> bool + Send + Sync> {
         let (_, status) = self.metadata.watch();

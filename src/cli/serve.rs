@@ -68,7 +68,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
         }
         let serving = async {
             if let Some(apply) = apply {
-                apply.run(node.addresses()).await?;
+                apply.run(&node).await?;
             }
             announce(&node, started.elapsed_ms());
             on_ready();

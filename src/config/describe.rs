@@ -263,7 +263,9 @@ fn broker_config_type(name: &str) -> Option<ConfigType> {
 
 /// Returns true if the value of a broker config is not to be shown: a password, or that of an unknown key.
 pub fn is_secret_broker_config(name: &str) -> bool {
-    !name.starts_with(RULE_PREFIX) && broker_config_type(name).is_none_or(|kind| kind == ConfigType::Password)
+    !name.starts_with(RULE_PREFIX)
+        && !name.starts_with(crate::APPLIED_PREFIX)
+        && broker_config_type(name).is_none_or(|kind| kind == ConfigType::Password)
 }
 
 /// Describes one broker config. If `all` is true, lists the synonyms from every source; otherwise only the cluster-wide

@@ -225,7 +225,7 @@ pub fn check_logins_unchanged(old: &config::Settings, new: &config::Settings) ->
 
 /// Returns true for a config that AlterConfigs does not remove by leaving it out.
 fn is_shielded(key: &str) -> bool {
-    is_state_key(key) || key.starts_with(config::topic_rule::RULE_PREFIX)
+    is_state_key(key) || key.starts_with(config::APPLIED_PREFIX) || key.starts_with(config::topic_rule::RULE_PREFIX)
 }
 
 /// Lets the rules judge the next resource of a request together with this one. Without rules, each is judged alone, as

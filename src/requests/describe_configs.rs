@@ -54,7 +54,10 @@ pub async fn describe(
                 Ok(configs) => {
                     let keys = resource.configuration_keys.iter().flatten();
                     let keys: BTreeSet<&str> = keys.map(|key| key.as_str()).collect_set();
-                    let is_requested = |config: &DescribedConfig| keys.is_empty() || keys.contains(&*config.name);
+                    // The state of `ottla apply` is long and unreadable, and other tools would prune it.
+                    let is_listed = |name: &str| keys.is_empty() && !name.starts_with(config::APPLIED_PREFIX);
+                    let is_requested =
+                        |config: &DescribedConfig| is_listed(&config.name) || keys.contains(&*config.name);
                     let configs = configs.into_iter().filter(is_requested);
                     result.with_configs(configs.map(|config| to_response(config, &request)).collect())
                 }

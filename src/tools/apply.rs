@@ -34,7 +34,7 @@ use file::File;
 use outcome::{Outcome, Summary};
 use preview::Preview;
 use prune::Prune;
-use state::State;
+use state::store::Store;
 
 /// How long to wait for the brokers to show the changes.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,6 +57,9 @@ pub struct ApplyArgs {
     /// Remembers in this file what is applied. Later runs apply only edits, and keep what was changed by other means.
     #[arg(long, value_name = "FILE", conflicts_with = "prune")]
     state: Option<PathBuf>,
+    /// With --state: also remembers in the cluster what is applied, so that several machines apply an edit only once.
+    #[arg(long, requires = "state")]
+    shared_state: bool,
 }
 
 impl Run for ApplyArgs {
@@ -71,25 +74,16 @@ impl Run for ApplyArgs {
             summary.warnings.extend(fit::fit(&mut cluster, &mut file).await?);
         }
         check_cluster_id(&mut cluster, &file).await?;
-        let mut states = None;
+        let mut store = None;
         if let Some(path) = &self.state {
-            let mut state = State::of(&file, crate::cluster::read_id(&mut cluster).await?);
-            state.read_topic_ids(&mut cluster).await?;
-            let mut previous = state.previous(path);
-            if let Some(previous) = &mut previous {
-                previous.forget_recreated(&state);
-            }
-            summary.warnings.extend(state::keep_only_edits(&mut cluster, &mut file, previous.as_ref()).await?);
-            states = Some((state, previous, path));
+            let read = Store::read(&mut cluster, &file, path, self.shared_state).await?;
+            summary.warnings.extend(read.keep_only_edits(&mut cluster, &mut file).await?);
+            store = Some(read);
         }
         let outcomes = self.apply(&mut cluster, &file, &mut summary).await?;
         if !self.dry_run && outcomes.iter().all(Outcome::is_done) {
-            if let Some((mut state, previous, path)) = states {
-                // The ids of new topics. If they cannot be read, the next run notes them.
-                let _ = state.read_topic_ids(&mut cluster).await;
-                if previous.as_ref() != Some(&state) {
-                    state.write(path);
-                }
+            if let Some(store) = store {
+                store.write(&mut cluster).await;
             }
             let limit = SETTLE_TIMEOUT.min(cluster.patience.timeout());
             if !outcomes.is_empty() && host::task::timeout(limit, self.settle(&mut cluster, &file)).await.is_err() {

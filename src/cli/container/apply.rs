@@ -1,14 +1,15 @@
-//! OTTLA_APPLY: runs `ottla apply` against a node that has just started. With `--state`, a restart applies only
-//! the edits of the file, and undoes nothing that an operator has changed since.
+//! OTTLA_APPLY: runs `ottla apply` against a node that has just started. A restart applies only the edits of the
+//! file that no node has applied yet, and undoes nothing that an operator has changed since.
 
 use std::env;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use config::NodeConfig;
+use host::troubles::Trouble;
 
 const FILE: &str = "OTTLA_APPLY";
 const CLIENT_FILE: &str = "OTTLA_APPLY_CONFIG";
@@ -54,12 +55,12 @@ impl Apply {
         Ok(Some(Self { file, state, client_file, listener, certified }))
     }
 
-    /// Applies the file. `addresses` are those that the broker's listeners are bound to.
+    /// Applies the file. Once one has been applied to the cluster, a failure only shows in health.
     ///
     /// # Errors
-    /// The file is invalid, or the cluster keeps refusing it.
-    pub async fn run(&self, addresses: &[SocketAddr]) -> Result<()> {
-        let mut address = *addresses.get(self.listener).context("the inter-broker listener is not bound")?;
+    /// The first file is invalid, or the cluster keeps refusing it.
+    pub async fn run(self, node: &broker::Running) -> Result<()> {
+        let mut address = *node.addresses().get(self.listener).context("the inter-broker listener is not bound")?;
         if address.ip().is_unspecified() {
             address.set_ip(Ipv4Addr::LOCALHOST.into());
         }
@@ -72,8 +73,12 @@ impl Apply {
         };
         let started = host::clock::monotonic();
         loop {
-            let status = self.attempt(&address).await.context("`ottla apply` cannot be run")?;
+            let status = self.attempt(&address, &[]).await.context("`ottla apply` cannot be run")?;
             if status.success() {
+                return Ok(());
+            }
+            if host::fs::exists(&self.state) || node.has_applied_file() {
+                host::task::spawn(self.report_refusal(address));
                 return Ok(());
             }
             let may_pass = status.code() == Some(crate::FAILED.into()) && started.elapsed_ms() < PATIENCE_MS;
@@ -83,10 +88,25 @@ impl Apply {
         }
     }
 
-    async fn attempt(&self, address: &str) -> std::io::Result<ExitStatus> {
+    /// Tries again for a while, and then only checks. A refused edit must not take effect when a rule is lifted days later.
+    async fn report_refusal(self, address: String) {
+        tracing::warn!("{FILE}: {} cannot be applied; the node goes on without its edits", self.file.display());
+        let _trouble = Trouble::Apply.hold(self.file.display(), "the file is invalid, or the cluster refuses an edit");
+        let started = host::clock::monotonic();
+        loop {
+            let is_early = started.elapsed_ms() < PATIENCE_MS;
+            host::task::sleep(Duration::from_secs(if is_early { 3 } else { 60 })).await;
+            let options: &[&str] = if is_early { &[] } else { &["--dry-run"] };
+            if self.attempt(&address, options).await.is_ok_and(|status| status.success()) {
+                return;
+            }
+        }
+    }
+
+    async fn attempt(&self, address: &str, options: &[&str]) -> std::io::Result<ExitStatus> {
         let mut command = Command::new(env::current_exe()?);
         command.args(["apply", "--bootstrap-server", address]).env_remove("OTTLA_PROFILE");
-        command.arg("--state").arg(&self.state);
+        command.arg("--state").arg(&self.state).arg("--shared-state").args(options);
         if let Some(file) = &self.client_file {
             command.arg("--command-config").arg(file);
         }

@@ -52,7 +52,10 @@ pub async fn configs(
     for (resource, result) in resources.into_iter().zip(described) {
         let mut own = OwnConfigs::new();
         for config in result.map_err(|error| error.context(format!("the configuration of {resource}")))? {
-            let is_config = !mirroring::is_state_key(&config.name) && !config.name.starts_with(RULE_PREFIX);
+            let is_state = [RULE_PREFIX, config::APPLIED_PREFIX, config::MIN_FREE_CONFIRMED]
+                .iter()
+                .any(|it| config.name.starts_with(it));
+            let is_config = !is_state && !mirroring::is_state_key(&config.name);
             if is_config && configs::is_set_on(&resource, &config) {
                 let is_secret = config.is_sensitive || keys::is_secret(&resource, &config.name);
                 own.insert(config.name.to_string(), config.value.filter(|_| !is_secret).map(|value| value.to_string()));

@@ -6,10 +6,13 @@
 //! |---|---|---|
 //! | the file's value | only the cluster has changed | it stays, with a warning |
 //! | the cluster's value | only the file has changed | the file wins |
-//! | neither | both have changed | the file wins with one broker. With several, another may have applied this edit long ago: see the next row |
+//! | neither | both have changed | the file wins with one broker or a [`shared`] state. Otherwise another node may have applied this edit long ago: see the next row |
 //! | nothing, as on a new disk | either may be newer | the file wins, unless that deletes records, or weakens what somebody has set: a retention, a minimum ISR, a rule |
 //!
 //! A missing topic is always created, and one that was created again gets the file's configs. What cannot be done, such as removing partitions, gets a warning.
+
+mod shared;
+pub mod store;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -37,7 +40,7 @@ const MAY_WEAKEN: &str = "the file may be out of date: check it with `ottla appl
 const MAY_DELETE: &str = "the file may be out of date, and could delete records: check it with `ottla apply --dry-run`";
 
 /// What a file said when it was applied to a cluster.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct State {
     cluster_id: String,
     /// The values of each entry, by the name that the output has for it.
@@ -45,6 +48,9 @@ pub struct State {
     /// The ids of the file's topics, by the names of their entries.
     #[serde(default)]
     topic_ids: BTreeMap<String, String>,
+    /// True if it has what any node has applied, so that a difference is a new edit.
+    #[serde(skip)]
+    is_shared: bool,
 }
 
 impl State {
@@ -62,7 +68,7 @@ impl State {
         for (name, (_, rule)) in &file.rules {
             entries.insert(format!("rule {name}"), [(RULE.to_owned(), rule.to_string())].collect_map());
         }
-        Self { cluster_id, entries, topic_ids: BTreeMap::new() }
+        Self { cluster_id, entries, ..Self::default() }
     }
 
     /// Notes the ids that the file's topics have now.
@@ -204,7 +210,8 @@ async fn held_back(
             (Some(present), Some(last)) => is_same(present, last),
             (present, last) => present == last,
         };
-        let is_sure = previous.is_some() && (is_untouched || cluster.broker_ids().await?.len() == 1);
+        let is_shared = previous.is_some_and(|previous| previous.is_shared);
+        let is_sure = previous.is_some() && (is_untouched || is_shared || cluster.broker_ids().await?.len() == 1);
         if !is_sure && keys::decides_retention(key) {
             doubtful.push(key.clone());
         }
@@ -286,7 +293,7 @@ async fn rules(cluster: &mut Cluster, file: &mut File, previous: Option<&State>)
         let is_untouched = stored.is_none_or(|stored| Some(stored.as_str()) == last);
         let reason = if last == Some(&rule.to_string()) {
             CHANGED_SINCE
-        } else if is_untouched || (previous.is_some() && is_alone) {
+        } else if is_untouched || previous.is_some_and(|previous| is_alone || previous.is_shared) {
             return true;
         } else {
             MAY_WEAKEN
