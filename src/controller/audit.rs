@@ -33,6 +33,41 @@ impl Controller {
 }
 
 impl Event {
+    /// Names what the request is about, for the lines of one whose outcome is unknown.
+    pub fn resources(&self) -> Vec<String> {
+        /// A request may have far more entries than the log would take.
+        const MAX: usize = 1_000;
+        let topic = |name: &str| format!("topic {name}");
+        let names: &mut dyn Iterator<Item = String> = match self {
+            Self::Limited(_, event) => return event.resources(),
+            Self::CreateTopics(request) => &mut request.topics.iter().map(|it| topic(&it.name)),
+            Self::CreatePartitions(request) => &mut request.topics.iter().map(|it| topic(&it.topic)),
+            Self::DeleteTopics(request) => {
+                &mut request.topics.iter().map(|it| topic(&it.name.clone().unwrap_or_else(|| it.id.to_string())))
+            }
+            Self::IncrementalAlterConfigs(request) => &mut request.resources.iter().map(|(it, _)| audited_name(it)),
+            Self::AlterConfigs(request) => &mut request.resources.iter().map(|(it, _)| audited_name(it)),
+            Self::AlterReassignments(request) => &mut request.topics.iter().map(|(name, _)| topic(name)),
+            Self::ElectLeaders(crate::ElectLeaders { partitions: Some(topics), .. }) => {
+                &mut topics.iter().map(|(name, _)| topic(name))
+            }
+            Self::AlterClientQuotas(request) => &mut request.alterations.iter().map(|it| quota_name(&it.entity)),
+            Self::AlterScramCredentials(request) => {
+                let deleted = request.deletions.iter().map(|it| &it.user);
+                &mut deleted.chain(request.upsertions.iter().map(|it| &it.user)).map(|user| format!("user {user}"))
+            }
+            Self::CreateAcls(acls) => &mut acls.iter().map(|(_, acl)| format!("acl on {}", acl.resource_name)),
+            Self::DeleteAcls(_) => return vec!["acl".to_owned()],
+            Self::UnregisterBroker(id) => return vec![format!("broker {id}")],
+            Self::UnregisterController(id) => return vec![format!("controller {id}")],
+            Self::CreateDelegationToken(_) | Self::RenewDelegationToken(_) | Self::ExpireDelegationToken(_) => {
+                return vec!["token".to_owned()];
+            }
+            _ => return vec!["cluster".to_owned()],
+        };
+        names.take(MAX).collect()
+    }
+
     /// Returns true if the request only asks whether a change would be accepted.
     pub fn is_validate_only(&self) -> bool {
         match self {

@@ -103,7 +103,7 @@ impl Caller {
         let bytes = LINE_BYTES + texts.map(|text| escaped_len(text)).sum::<usize>();
         let is_within_budget = BUDGETS.get().lock().take(&self.source(kind), bytes, host::clock::uptime());
         if !is_within_budget {
-            return self.count(kind);
+            return self.count(kind, &resource);
         }
         info!(
             target: LOGGER,
@@ -121,12 +121,12 @@ impl Caller {
     }
 
     /// Counts a change of a kind that clients make all the time.
-    pub fn sum_up(&self) {
-        self.count(Kind::Routine);
+    pub fn sum_up(&self, resource: &str) {
+        self.count(Kind::Routine, &cut(resource, MAX_NAME_BYTES));
     }
 
-    fn count(&self, kind: Kind) {
-        let is_first = BUDGETS.get().lock().count(self.source(kind), &self.client_id);
+    fn count(&self, kind: Kind, resource: &str) {
+        let is_first = BUDGETS.get().lock().count(self.source(kind), &self.client_id, resource);
         if is_first {
             host::task::spawn(async {
                 host::task::sleep(SUMMARY_INTERVAL).await;
@@ -154,6 +154,7 @@ pub fn write_summaries() {
             client_id = count.last_client_id.as_str(),
             count = count.changes,
             reason = if source.kind == Kind::Routine { "routine" } else { "too many lines" },
+            resource = count.last_resource.as_str(),
             "audit summary"
         );
     }

@@ -3,6 +3,7 @@
 pub(super) mod mirrors;
 pub(super) mod offsets;
 pub(super) mod streaks;
+pub(super) mod transactions;
 
 use model::{ApiError, ErrorCode};
 use requests::audit::{Caller, Outcome};

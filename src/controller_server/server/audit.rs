@@ -15,6 +15,7 @@ impl ControllerNode {
             return self.submit(event).await;
         }
         let caller = Caller::of(context);
+        let resources = event.resources();
         let was_active = self.is_active();
         // In a task of its own, so that a client cannot avoid the lines by closing its connection.
         let audited = host::task::spawn(async move {
@@ -28,7 +29,7 @@ impl ControllerNode {
                     return Ok(*reply);
                 }
                 Err(SubmitError::TooLarge) => caller.refused("cluster", &controller::batch_too_large()),
-                Err(_) if was_active => caller.log(Outcome::Unknown, "cluster", "", ""),
+                Err(_) if was_active => resources.iter().for_each(|it| caller.log(Outcome::Unknown, it, "", "")),
                 _ => {}
             }
             result

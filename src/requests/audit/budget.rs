@@ -43,6 +43,7 @@ pub(super) struct Source {
 pub(super) struct Count {
     pub(super) changes: u64,
     pub(super) last_client_id: String,
+    pub(super) last_resource: String,
 }
 
 #[derive(Default)]
@@ -71,11 +72,12 @@ impl Budgets {
     }
 
     /// Counts a change without a line. Returns true if it is the first since [`Budgets::take_counts`].
-    pub(super) fn count(&mut self, source: Source, client_id: &str) -> bool {
+    pub(super) fn count(&mut self, source: Source, client_id: &str, resource: &str) -> bool {
         let is_first = self.counts.is_empty();
         let count = self.counts.entry(place_in(&self.counts, source)).or_default();
         count.changes += 1;
         client_id.clone_into(&mut count.last_client_id);
+        resource.clone_into(&mut count.last_resource);
         is_first
     }
 
@@ -118,11 +120,11 @@ mod tests {
         let mut budgets = Budgets::default();
         for user in 0..MAX_SOURCES {
             assert!(budgets.take(&source("a", user), 200, Timestamp(0)));
-            assert_eq!(budgets.count(source("a", user), ""), user == 0);
+            assert_eq!(budgets.count(source("a", user), "", ""), user == 0);
         }
         assert_eq!(lines(&mut budgets, &source("a", MAX_SOURCES), 0), 64);
         assert_eq!(lines(&mut budgets, &source("a", MAX_SOURCES + 1), 0), 0);
-        (MAX_SOURCES..2 * MAX_SOURCES).for_each(|user| _ = budgets.count(source("a", user), ""));
+        (MAX_SOURCES..2 * MAX_SOURCES).for_each(|user| _ = budgets.count(source("a", user), "", ""));
         let counts = budgets.take_counts();
         assert_eq!(counts[&Source { client: None, ..source("a", 0) }].changes, MAX_SOURCES as u64);
     }

@@ -120,7 +120,7 @@ impl OutsideCommit {
         } else if !self.is_routine {
             log_moves(&self.caller.perhaps_routine(), code, &self.group, &old, &new);
         } else if code == ErrorCode::None {
-            self.caller.sum_up();
+            self.caller.sum_up(&format!("group {}", self.group));
         }
     }
 }

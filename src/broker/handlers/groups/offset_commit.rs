@@ -22,6 +22,17 @@ use crate::handlers::audit::offsets::OutsideCommit;
 use crate::handlers::audit::streaks::continues_streak;
 use crate::node::Node;
 
+/// Returns true if a commit from outside the group looks like a consumer's: the connection has just made one for the
+/// same partitions, and is no admin client.
+fn is_progress(context: &Context, commit: &groups::OffsetCommit) -> bool {
+    let mut is_repeated = !context.client_id().starts_with("adminclient");
+    for topic in &commit.topics {
+        let first = topic.partitions.iter().map(|partition| partition.index.0).min().unwrap_or(0);
+        is_repeated &= continues_streak(context.session(), &format!("{first} {} {}", topic.name, commit.group));
+    }
+    is_repeated
+}
+
 impl Handle<OffsetCommit> for Node {
     async fn handle(
         &self,
@@ -81,7 +92,7 @@ impl Handle<OffsetCommit> for Node {
         {
             return respond(Err(error)).into();
         }
-        let is_routine = is_of_mirror || is_streak;
+        let is_routine = is_of_mirror || is_progress(context, &commit);
         let audited = OutsideCommit::begin(self, Caller::of(context), &commit, is_routine);
         let pending = self.groups.send(&request.group_id, commit);
         if let Err(error) = &pending {

@@ -103,7 +103,7 @@ impl Node {
         let resource = format!("partition {topic}-{index}");
         match (old, &deleted) {
             (Ok(old), Ok((_, new))) if *new <= old => {}
-            (_, Ok(_)) if is_routine => caller.sum_up(),
+            (_, Ok(_)) if is_routine => caller.sum_up(&resource),
             (old, Ok((_, new))) => {
                 let old = old.map(|old| format!("start={old}")).unwrap_or_default();
                 caller.changed(&resource, &old, &format!("start={new}"));

@@ -77,7 +77,7 @@ impl Handle<AlterShareGroupOffsetsRequest> for Node {
             if !is_routine && !new.is_empty() {
                 log_moves(&caller, code, &group, &old, &new);
             } else if is_routine && code == ErrorCode::None {
-                caller.sum_up();
+                caller.sum_up(&format!("group {group}"));
             }
             match result {
                 Ok(errors) => {

@@ -1,14 +1,17 @@
 //! InitProducerId v0 to v5: allocates producer ids for idempotent producers, and initializes transactional producers
 //! (KIP-98, KIP-360).
 
-use coordinator_runtime::coordinator_response;
+use coordinator_runtime::coordinator_result;
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use model::acl::AclOperation;
 use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch};
 use requests::FileSlice;
-use transactions::InitProducerId;
+use requests::audit::Caller;
+use transactions::{Describe, InitProducerId};
 use wire::{Context, Handle, HandlerResponse};
 
+use crate::handlers::audit;
+use crate::handlers::audit::transactions::log_fencing;
 use crate::node::Node;
 use crate::transactions::client_error;
 
@@ -54,14 +57,21 @@ impl Handle<InitProducerIdRequest> for Node {
         };
         let context = context.clone();
         let storms = self.storms.clone();
-        coordinator_response(self.transactions.send(&id, init), move |result| {
+        let is_new_instance = init.expected.is_none();
+        let before = self.transactions.send(&id, Describe(id.as_str().into()));
+        let pending = self.transactions.send(&id, init);
+        audit::to_the_end(async move {
+            let result = coordinator_result(pending).await;
+            if let Ok(Some(open)) = coordinator_result(before).await
+                && open.state.name() == "Ongoing"
+                && is_new_instance
+            {
+                log_fencing(Caller::of(&context), &id, &open, result.flatten().err().unwrap_or(ErrorCode::None));
+            }
             if let Ok(Ok(producer)) = &result {
                 storms.count_producer(&context, producer.id);
             }
-            respond(match result {
-                Ok(result) => result.map_err(|error| client_error(&context, error)),
-                Err(error) => Err(error),
-            })
+            respond(result.and_then(|result| result.map_err(|error| client_error(&context, error))))
         })
     }
 }

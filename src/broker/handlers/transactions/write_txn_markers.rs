@@ -18,6 +18,7 @@ use replicas::{LeaderAppendError, Partition};
 use replication::AppendOrigin;
 use replication::validate::{BatchInfo, Validated};
 use requests::FileSlice;
+use requests::audit::{Caller, denial};
 use storage::log::AppendError;
 use wire::txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -27,6 +28,8 @@ use wire::{Context, Handle, HandlerResponse};
 
 use crate::groups::GroupShard;
 use crate::groups::PendingGroupReply;
+use crate::handlers::audit;
+use crate::handlers::audit::transactions::{forcing_caller, log_markers};
 use crate::node::Node;
 
 /// The position of a partition in the response: the array indexes of its marker, topic and partition.
@@ -47,22 +50,31 @@ impl Handle<WriteTxnMarkersRequest> for Node {
     ) -> HandlerResponse<WriteTxnMarkersResponse, FileSlice> {
         let rights = self.authorization(context);
         if !rights.cluster_or_resource(AclOperation::Alter) && !rights.cluster(AclOperation::ClusterAction) {
+            Caller::of(context).refused("cluster", &denial(model::acl::ResourceType::Cluster));
             return reject(&request, ErrorCode::ClusterAuthorizationFailed).into();
         }
         let (mut pending, mut results) = (PendingMarkers::default(), Vec::with_capacity(request.markers.len()));
-        for marker in request.markers {
-            results.push(self.write_marker(results.len(), &marker, &mut pending).await);
+        for marker in &request.markers {
+            results.push(self.write_marker(results.len(), marker, &mut pending).await);
         }
         let mut response = WriteTxnMarkersResponse { markers: results, ..Default::default() };
         let timeout = Duration::from_millis(u64::try_from(self.config().server.request_timeout_ms).unwrap_or(0));
-        HandlerResponse::from_future(async move {
+        let written = async move {
             wait_for_isr(pending.appended, timeout, |at, error| set_error(&mut response, *at, error)).await;
             for (at, reply) in pending.sent_to_groups {
                 set_error(&mut response, at, group_error(reply).await);
             }
-            response.into()
+            response
+        };
+        let Some(caller) = forcing_caller(self, context) else {
+            return HandlerResponse::from_future(async { written.await.into() }).await;
+        };
+        let commits = Vec::from_iter(request.markers.iter().map(|marker| marker.transaction_result));
+        audit::to_the_end(async move {
+            let response = written.await;
+            log_markers(&caller, &commits, &response);
+            response
         })
-        .await
     }
 }
 
