@@ -8,6 +8,7 @@
 //! - [`Controllers::until_applied`] and [`Controllers::until_published`] wait for metadata on this node.
 
 mod addresses;
+mod audit;
 mod metadata_fetcher;
 mod voter_transport;
 

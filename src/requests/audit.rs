@@ -3,6 +3,7 @@
 //! Each value is a field of its own, which the logger quotes, so no text of a client can pass for another field or line.
 
 mod budget;
+mod recent;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -12,9 +13,12 @@ use model::acl::ResourceType;
 use model::{ApiError, ErrorCode};
 use parking_lot::Mutex;
 use tracing::info;
+use wire::own_fields::AuditLine;
 use wire::{ApiKey, Context, Session};
 
 use budget::{Budgets, Kind, Source};
+
+pub use self::recent::recent;
 
 /// The name of the logger.
 pub const LOGGER: &str = "audit";
@@ -118,6 +122,20 @@ impl Caller {
             reason = reason.as_deref(),
             "audit"
         );
+        let line = AuditLine {
+            timestamp: host::clock::now(),
+            action: self.action.clone(),
+            resource,
+            outcome: outcome.to_owned(),
+            address: self.address.to_string(),
+            principal: self.principal.clone(),
+            client_id: self.client_id.clone(),
+            old,
+            new,
+            reason: reason.unwrap_or_default(),
+            ..Default::default()
+        };
+        recent::keep(kind, line, bytes);
     }
 
     /// Counts a change of a kind that clients make all the time.

@@ -43,6 +43,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("acl remove", schema::<Changes>),
     ("acl why", schema::<acl::why::Decision>),
     ("apply", schema::<crate::apply::outcome::Applied>),
+    ("audit", schema::<crate::audit::Audit>),
     ("broker can-stop", schema::<broker::can_stop::StopCheck>),
     ("broker drain", schema::<partition::outcome::Moves>),
     ("broker list", schema::<broker::BrokerList>),

@@ -11,6 +11,7 @@
 mod acl;
 mod apply;
 mod arguments;
+mod audit;
 mod broker;
 mod changes;
 mod check_config;
@@ -107,6 +108,8 @@ pub enum Tool {
     Quota(WithOptions<quota::Command>),
     /// Lists, sets and deletes the rules that topics must follow.
     Rule(WithOptions<rule::Command>),
+    /// Lists the recent changes to the cluster, and who has made them.
+    Audit(Single<audit::AuditArgs>),
     /// Creates, lists, renews and expires delegation tokens.
     Token(WithOptions<token::Command>),
     /// Checks whether a Kafka cluster can move to Ottla.
@@ -139,6 +142,7 @@ impl Tool {
             Self::User(user) => user.run(),
             Self::Acl(acl) => acl.run(),
             Self::Quota(quota) => quota.run(),
+            Self::Audit(audit) => audit.run(),
             Self::Rule(rule) => rule.run(),
             Self::Token(token) => token.run(),
             Self::Migrate(migrate) => migrate.run_as(|command| migrate::Migrate(command, startup_check)),

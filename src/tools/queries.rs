@@ -3,6 +3,7 @@
 //! are in trouble, call [`Cluster::accept_partial_results`], and show what [`Cluster::missing`] has afterwards.
 
 pub use crate::acl::{ListedAcl, acls};
+pub use crate::audit::{Audit, AuditedChange, read as audit};
 pub use crate::broker::{ListedBroker, brokers};
 pub use crate::cluster::health::controllers::problems as quorum_problems;
 pub use crate::cluster::health::{BusyClient, GroupWarning, busiest_clients, group_warnings, refusals};

@@ -34,7 +34,7 @@ schema! {
         node: NodeId, 0+;
         /// No line after this time is missing; -1 if the node has not told any.
         since: Timestamp, 0+;
-        /// The oldest first.
+        /// In no particular order.
         lines: Vec<AuditLine>, 0+;
     }
 
@@ -64,7 +64,7 @@ schema! {
         old: String, 0+;
         /// The values after.
         new: String, 0+;
-        /// Why it was refused, or why it stands for several changes.
+        /// Why a rule has refused it.
         reason: String, 0+;
     }
 }

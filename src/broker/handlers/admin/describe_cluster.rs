@@ -110,6 +110,13 @@ impl Node {
         {
             own_fields::insert(response, &requests::refusals::latest());
         }
+        let may_audit = || self.authorization(context).cluster(AclOperation::Alter);
+        if own_fields::is_requested::<own_fields::RecentAudit>(request) && may_audit() {
+            own_fields::insert(response, &requests::audit::recent(self.id()));
+        }
+        if own_fields::is_requested::<own_fields::ControllersAudit>(request) && may_audit() {
+            own_fields::insert(response, &Box::pin(self.controllers.recent_audit()).await);
+        }
         if own_fields::is_requested::<UnreadQuery>(request)
             && self.authorization(context).cluster(AclOperation::ClusterAction)
             && let Some(query) = own_fields::get(request)

@@ -50,6 +50,7 @@ partition elect --topic orders
 partition verify
 partition skip --topic orders
 broker list
+audit
 broker can-stop 1
 rule set x --topics x --protected
 rule list

@@ -31,6 +31,12 @@ impl Handle<DescribeQuorumRequest> for ControllerNode {
     ) -> HandlerResponse<DescribeQuorumResponse, FileSlice> {
         let has_v2_fields = context.has_quorum_nodes();
         let response = DescribeQuorumResponse::default();
+        if own_fields::is_requested::<own_fields::RecentAudit>(&request.unknown_tagged_fields)
+            && self.authorization(context).cluster(AclOperation::ClusterAction)
+        {
+            let lines = own_fields::with(&requests::audit::recent(self.config.node_id));
+            return response.with_unknown_tagged_fields(lines).into();
+        }
         if !self.authorization(context).cluster(AclOperation::Describe) {
             let response = response.with_error_code(ErrorCode::ClusterAuthorizationFailed.code());
             return if has_v2_fields { response.with_error_message(Some(text(DENIED))) } else { response }.into();
