@@ -45,6 +45,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
     if let Some(list) = config::without_effect(settings) {
         tracing::info!("settings without effect: {list}");
     }
+    let name = config.layers().file.get("ottla.console.cluster.name").filter(|name| !name.is_empty()).cloned();
     let (has_console, schema_registry) = (config.console_enable, config.schema_registry_url.clone());
     let node_id = config.node_id.0;
     let runtime = host::task::NodeRuntime::new(config.log_dirs.len()).context("the runtime cannot be started")?;
@@ -56,7 +57,7 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
                 Ok(listener) => {
                     let history = node.history();
                     let console = Console::new(listener, node_id, node.cluster_id(), schema_registry)
-                        .with_activity(node.record_activity())
+                        .with_name(name).with_activity(node.record_activity())
                         .with_clients(node.clients())
                         .with_mirrors(node.has_mirrors())
                         .with_controller(node.has_controller())

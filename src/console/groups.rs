@@ -103,7 +103,19 @@ fn warning_badge(kind: &str) -> Markup {
 
 fn warning_notice(warning: &GroupWarning) -> Markup {
     let tone = if warning.kind == "lost" { Tone::Bad } else { Tone::Warn };
-    layout::notice(tone, html! { strong { "The group " (warning.message) } p.quiet { (warning.advice) } })
+    let text =
+        html! { strong { "The group " (warning.message) } " " (record_link(warning)) p.quiet { (warning.advice) } };
+    layout::notice(tone, text)
+}
+
+/// Links to the record at which a group stands, unless that is gone.
+fn record_link(warning: &GroupWarning) -> Markup {
+    let (Some(topic), Some(partition), Some(offset)) = (&warning.topic, warning.partition, warning.offset) else {
+        return html! {};
+    };
+    let address =
+        link("/record", &[("topic", topic), ("partition", &partition.to_string()), ("offset", &offset.to_string())]);
+    html! { @if warning.kind != "lost" { a href=(address) { "Show the record" } } }
 }
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {

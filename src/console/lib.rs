@@ -10,6 +10,7 @@
 mod access;
 mod actions;
 mod activity;
+mod audit;
 mod changes;
 mod charts;
 mod client_properties;
@@ -28,6 +29,7 @@ mod quotas;
 mod records;
 mod replication;
 mod routes;
+mod rules;
 mod schemas;
 #[cfg(test)]
 mod tests;
@@ -77,6 +79,7 @@ pub struct Console {
     listener: UserListener,
     node_id: i32,
     cluster_id: String,
+    name: Option<String>,
     /// The registry of `ottla.schema.registry.url`, which all users share.
     registry: Option<RegistryClient>,
     clients: Option<Clients>,
@@ -103,6 +106,7 @@ impl Console {
             listener,
             node_id,
             cluster_id: cluster_id.to_owned(),
+            name: None,
             registry: schema_registry.map(|url| RegistryClient::at(&url, TIMEOUT)),
             clients: None,
             changes: None,
@@ -115,6 +119,12 @@ impl Console {
             pages: Semaphore::new(MAX_PAGES),
             searches: Semaphore::new(MAX_SEARCHES),
         }
+    }
+
+    /// Gives the cluster a name, which every page shows.
+    #[must_use]
+    pub fn with_name(self, name: Option<String>) -> Self {
+        Self { name, ..self }
     }
 
     /// Sets the source of the metrics that clients push to this broker.

@@ -104,7 +104,7 @@ fn findings(visit: &Visit<'_>, tone: Tone, heading: &str, problems: &[&Problem])
         html! {
             ul.problems {
                 @for problem in problems {
-                    li { strong { (problem.subject) } ": " (problem.message) p.quiet { (problem.advice) } }
+                    li { strong { (subject(problem)) } ": " (problem.message) p.quiet { (problem.advice) } }
                 }
             }
         }
@@ -117,6 +117,16 @@ fn findings(visit: &Visit<'_>, tone: Tone, heading: &str, problems: &[&Problem])
         @if problems.iter().any(|problem| problem.advice.contains("ottla ")) { (client_properties::details(visit)) }
     };
     layout::notice(tone, text)
+}
+
+/// Links to the group or the topic that a finding is about.
+fn subject(problem: &Problem) -> Markup {
+    let address = match problem.subject.split_once(' ') {
+        Some(("group", name)) => layout::link("/group", &[("name", name)]),
+        Some(("topic", name)) => layout::link("/topic", &[("name", name)]),
+        _ => return html! { (problem.subject) },
+    };
+    html! { a href=(address) { (problem.subject) } }
 }
 
 fn own_verdict(partitions: &[PartitionState]) -> Markup {

@@ -6,8 +6,8 @@ use crate::failure::Failure;
 use crate::layout::View;
 use crate::visit::Visit;
 use crate::{
-    access, actions, changes, clients, configs, controllers, groups, mirrors, overview, quotas, records, replication,
-    schemas, topic, topics, transactions, users,
+    access, actions, audit, changes, clients, configs, controllers, groups, mirrors, overview, quotas, records,
+    replication, rules, schemas, topic, topics, transactions, users,
 };
 
 /// What a path returns.
@@ -45,6 +45,8 @@ pub async fn content(visit: &mut Visit<'_>) -> Option<Result<Content, Failure>> 
         "/configs" => configs::page(visit).await,
         "/access" => access::page(visit).await,
         "/users" => users::list(visit).await,
+        "/rules" => rules::list(visit).await,
+        "/audit" => audit::list(visit).await,
         "/quotas" => quotas::list(visit).await,
         _ => Box::pin(actions::page(visit)).await?,
     };

@@ -76,6 +76,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         figures
             .insert(1, ("Size of one replica", format::known(extents.iter().map(|it| it.bytes).sum(), format::bytes)));
     }
+    let retention = queries::retentions(&mut visit.cluster, &[name]).await.pop().flatten();
     let mut partitions = partitions(name, outline.rights.allow(AclOperation::Read), shows_sizes);
     if extents.iter().any(|extent| extent.remote.is_some()) {
         let remote_bytes = extents.iter().map(Extent::remote_bytes).sum();
@@ -87,8 +88,11 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
             .wide();
     }
     let partitions = partitions.paged(visit.request, topic.partitions.iter().zip(extents).collect());
+    let retention = retention
+        .map(|it| [("Retention", it.limits()), ("Protected", it.protection()), ("Cleanup policy", it.cleanup_policy)]);
     let content = html! {
         (layout::figures(&figures))
+        @if let Some(figures) = &retention { (layout::figures(figures)) }
         (charts::of_topic(&visit.console.activity.lock(), name, shows_sizes))
         (layout::card("Groups that read this topic", readers))
         (producers)

@@ -11,6 +11,8 @@ keys! {
         "The scheme of the metrics' names: strimzi, confluent, bitnami or strimzi-reporter.";
     "ottla.console.enable" Boolean "false" any(), Medium ReadOnly,
         "Whether the web console is served, on the address of the metrics.";
+    "ottla.console.cluster.name" String null any(), Low ReadOnly,
+        "The name that the console shows on every page and in the browser's tab, in place of the cluster id.";
     "ottla.schema.registry.url" String null any(), Low ReadOnly,
         "The schema registry with which the console decodes records.";
     "ottla.schema.registry.listener" String null any(), Medium ReadOnly,

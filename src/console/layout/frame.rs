@@ -19,19 +19,23 @@ const DATA: [Section; 6] = [
     ("Replication", "/replication", "M9 9h11v11H9zM15 5V4H4v11h1"),
 ];
 /// The sections for users who may describe the cluster.
-const CLUSTER: [Section; 6] = [
+const CLUSTER: [Section; 8] = [
     ("Balance", "/balance", "M5 20V10M12 20V4M19 20v-7"),
     ("Controllers", "/controllers", "M7 7h10v10H7zM10 3v4M14 3v4M10 17v4M14 17v4M3 10h4M3 14h4M17 10h4M17 14h4"),
     ("Clients", "/clients", "M3 5h18v11H3zM8 20h8M12 16v4"),
     ("Access", "/access", "M12 3l8 3v6c0 4-3 7.5-8 9-5-1.5-8-5-8-9V6zM9 12l2 2 4-4"),
     ("Users", "/users", "M12 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8M4 20c1-3 4-4.5 8-4.5s7 1.5 8 4.5"),
     ("Quotas", "/quotas", "M5 19a9 9 0 1 1 14 0M12 14l4-5"),
+    ("Rules", "/rules", "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3"),
+    ("Audit", "/audit", "M6 3h12v18H6zM9 8h6M9 12h6M9 16h3"),
 ];
 const MIRRORS: Section = ("Mirrors", "/mirrors", "M12 3v18M8 7l-5 5 5 5zM16 7l5 5-5 5z");
 
 /// What the frame says about the cluster and the user.
 pub struct Header<'a> {
     pub cluster_id: &'a str,
+    /// `ottla.console.cluster.name`.
+    pub name: Option<&'a str>,
     pub node_id: i32,
     /// `None` if the console needs no login.
     pub user: Option<&'a str>,
@@ -52,6 +56,7 @@ impl<'a> Header<'a> {
         let is_stale = !(console.has_controller)();
         Self {
             cluster_id,
+            name: console.name.as_deref(),
             node_id,
             user: None,
             has_session: false,
@@ -97,14 +102,15 @@ pub fn page(header: &Header<'_>, view: &View) -> Page {
             }
         }
     };
-    document(view.status, &view.title, &body)
+    let title = header.name.map_or_else(|| view.title.clone(), |name| format!("{} · {name}", view.title));
+    document(view.status, &title, &body)
 }
 
 fn top(header: &Header<'_>) -> Markup {
     html! {
         header.top {
             dl {
-                div { dt { "Cluster" } dd { (header.cluster_id) } }
+                div { dt { "Cluster" } dd title=(header.cluster_id) { (header.name.unwrap_or(header.cluster_id)) } }
                 div { dt { "Node" } dd { (header.node_id) } }
                 div { dt { "Version" } dd { (env!("CARGO_PKG_VERSION")) } }
                 div.wide { dt { "Times" } dd { "UTC" } }
