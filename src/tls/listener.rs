@@ -96,6 +96,22 @@ impl ListenerTls {
         troubles
     }
 
+    /// Judges the stores as a running node would judge a renewal. Returns a warning if that depends on its old stores.
+    ///
+    /// # Errors
+    /// The certificate cannot work in one of the node's roles, whatever its peers trust.
+    pub fn check_as_renewal(&self) -> Result<Option<&'static str>, String> {
+        let stores = &self.0.current.load_full().loaded.stores;
+        if stores.keys.is_none() {
+            return Ok(None);
+        }
+        match trial::failures(stores, false).pop_first() {
+            Some((check, reason)) if check <= trial::Check::Serving => Err(reason),
+            None if stores.roles.serves && trial::lacks_chain(stores, stores) => Ok(Some(trial::NO_CHAIN)),
+            _ => Ok(None),
+        }
+    }
+
     fn dates(&self) -> Vec<Validity> {
         let stores = &self.0.current.load_full().loaded.stores;
         let is_presented = stores.roles.serves || trial::logs_in(stores, self.0.was_asked.load(Relaxed));

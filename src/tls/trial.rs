@@ -18,6 +18,9 @@ use crate::{client, expiry, server, verifier};
 /// More round trips than any handshake takes.
 const MAX_ROUND_TRIPS: usize = 8;
 
+pub(crate) const NO_CHAIN: &str = "the certificate comes without its chain, and no CA of the trust store or the system has \
+                                   signed it: add the certificate of its issuer to the key store";
+
 type Outcome = Result<(), Box<dyn Error>>;
 
 /// What is tried. A failure of one often explains those of the later ones.
@@ -90,7 +93,8 @@ pub(crate) fn check_no_worse(old: &Stores, new: &Stores, was_asked: bool) -> Res
         check_trusts_controllers(old, new)?;
     }
     let after = failures(new, was_asked);
-    if after.is_empty() {
+    let has_lost_chain = new.roles.serves && lacks_chain(new, old) && !lacks_chain(old, old);
+    if after.is_empty() && !has_lost_chain {
         return Ok(());
     }
     let before = failures(old, was_asked);
@@ -100,8 +104,24 @@ pub(crate) fn check_no_worse(old: &Stores, new: &Stores, was_asked: bool) -> Res
     }
     match after.into_iter().find(|(check, _)| !before.contains_key(check)) {
         Some((_, reason)) => Err(reason),
+        None if has_lost_chain => Err(NO_CHAIN.to_owned()),
         None => Ok(()),
     }
+}
+
+/// Returns true if a certificate stands alone, and no known root has signed it. It may lack an intermediate, which
+/// clients do not have. The roots in the chains of `known` count too.
+pub(crate) fn lacks_chain(stores: &Stores, known: &Stores) -> bool {
+    let mut chains = stores.keys.iter().flat_map(|keys| keys.chains());
+    if !chains.any(|chain| matches!(chain, [leaf] if !expiry::is_self_issued(leaf))) || check_dates(stores).is_err() {
+        return false;
+    }
+    let is_signed_by = |trusted| try_server(stores, &Stores { trusted, ..stores.clone() }, None).is_ok();
+    let mut roots = crate::stores::trusted(&stores.settings()).ok().flatten().unwrap_or_default();
+    roots.extend(stores.trusted.iter().cloned());
+    let in_chains = known.keys.iter().flat_map(|keys| keys.chains()).flatten();
+    roots.extend(in_chains.filter(|certificate| expiry::is_self_issued(certificate)).cloned());
+    !is_signed_by(roots) && !is_signed_by(rustls_native_certs::load_native_certs().certs)
 }
 
 /// A broker's own certificate stands in for those of its controllers, if it has trusted that so far.

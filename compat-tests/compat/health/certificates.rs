@@ -29,7 +29,7 @@ pub fn expiry(harness: &Harness, name: &str) -> Result<String> {
     let broker = Broker::start(Kind::Ottla, &dir, layout)?;
     let operator = Operator(broker.address());
     operator.hears("has an expired certificate for the listener SECURE")?;
-    config_check_warns(broker.node(), "expired at")?;
+    config_check_refuses(broker.node(), "expired at")?;
 
     let end = now + 20 * DAY;
     issue_until(end)?;
@@ -73,7 +73,7 @@ pub fn bad_renewal(harness: &Harness, name: &str) -> Result<String> {
     for node in cluster.nodes() {
         let id = node.layout().node_id;
         operator.hears(&format!("broker {id}: ignores the new TLS configuration"))?;
-        config_check_warns(node, "clientAuth")?;
+        config_check_refuses(node, "clientAuth")?;
         let setting = format!("listener.name.secure.ssl.keystore.location={}", copy.display());
         let set = programs::ottla(&["config", "set", "--broker", &id.to_string(), &setting, "-b", &operator.0], b"")?;
         ensure!(set.status != 0 && set.stdout.contains("clientAuth"), "{}{}", set.stdout, set.stderr);
@@ -98,8 +98,12 @@ fn with_tls(dir: &Path) -> Result<Layout> {
         .with("ssl.truststore.location", &dir.join("ca.pem").to_string_lossy()))
 }
 
-fn config_check_warns(node: &Node, reason: &str) -> Result<()> {
-    let text = programs::ottla(&["check-config", &node.properties().to_string_lossy()], b"")?.ok()?;
-    ensure!(text.lines().any(|line| line.starts_with("warning: ") && line.contains(reason)), "{text}");
+fn config_check_refuses(node: &Node, reason: &str) -> Result<()> {
+    let output = programs::ottla(&["check-config", &node.properties().to_string_lossy()], b"")?;
+    let text = output.stdout;
+    ensure!(
+        output.status == 1 && text.lines().any(|line| line.starts_with("invalid: ") && line.contains(reason)),
+        "{text}"
+    );
     Ok(())
 }

@@ -63,10 +63,13 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
 /// Tries a TLS handshake in each role of the node, and returns what fails or expires soon. A node starts all the same.
 ///
 /// # Errors
-/// A store cannot be read.
+/// A store cannot be read, or a running node would refuse it.
 pub fn certificate_warnings(config: NodeConfig) -> anyhow::Result<Vec<String>> {
     let mut warnings = Vec::new();
     for listener in ListenerTls::of_node(&Arc::new(ArcSwap::from_pointee(config)))? {
+        let doubt = listener.check_as_renewal().map_err(|reason| anyhow!("listener {}: {reason}", listener.name()))?;
+        warnings
+            .extend(doubt.map(|doubt| format!("listener {}: {doubt}, unless the clients trust that", listener.name())));
         for (_, cause) in listener.examine() {
             warnings.push(format!("listener {}: {cause}", listener.name()));
         }
