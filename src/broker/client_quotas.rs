@@ -9,6 +9,7 @@
 //! handled, and that of a delayed response when it completes.
 
 mod request_time;
+mod usage;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};

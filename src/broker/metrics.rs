@@ -6,7 +6,11 @@
 
 pub mod activity;
 mod clients;
+pub mod connections;
+mod errors;
+mod followers;
 mod groups;
+mod logs;
 mod metadata;
 mod process;
 mod rates;
@@ -36,6 +40,7 @@ use model::NodeId;
 use net::ConnectionCounts;
 use parking_lot::Mutex;
 use quorum::{AppliedImage, Quorum, Status};
+use replication::fetch_sessions::FetchSessions;
 use storage::manager::LogManager;
 use telemetry::clients::ClientTelemetry;
 use telemetry::{ChannelMetrics, Naming, Page, RequestMetrics};
@@ -43,6 +48,7 @@ use tokio::sync::watch;
 use web::{PageFuture, StatusCode};
 use wire::{ApiKey, Context};
 
+use crate::client_quotas::QuotaManagers;
 use crate::group_watch::GroupWatch;
 use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;
@@ -62,6 +68,8 @@ const QUANTILES_INTERVAL_MS: u64 = 60_000;
 #[derive(Default)]
 pub struct BrokerMetrics {
     pub requests: Arc<RequestMetrics>,
+    pub errors: Arc<errors::Errors>,
+    pub connections: connections::Connections,
     /// The metrics that clients push.
     pub clients: ClientTelemetry,
     /// True if this node serves its metrics (`ottla.metrics.listener` is set). Request latencies are measured only in
@@ -84,7 +92,7 @@ impl BrokerMetrics {
 /// Returns the slot in [`RequestMetrics`] that records the latencies of this request.
 pub fn request_slot(context: &Context) -> Option<usize> {
     match context.key() {
-        ApiKey::Fetch if context.claims_follower_fetch() => Some(requests::FETCH_FOLLOWER),
+        ApiKey::Fetch if context.claims_follower_fetch() => Some(RequestMetrics::FETCH_FOLLOWER),
         key => usize::try_from(key as i16).ok(),
     }
 }
@@ -95,6 +103,8 @@ pub struct BrokerSources {
     pub groups: Arc<GroupCoordinators>,
     pub group_watch: Arc<GroupWatch>,
     pub storms: Arc<Storms>,
+    pub quotas: Arc<QuotaManagers>,
+    pub fetch_sessions: Arc<FetchSessions>,
     pub share: Arc<Share>,
     pub metrics: Arc<BrokerMetrics>,
     pub lifecycle: Arc<BrokerLifecycle>,
@@ -109,6 +119,8 @@ pub struct Sources {
     pub broker: Option<(Arc<BrokerSources>, ConnectionCounts)>,
     pub node_id: NodeId,
     pub naming: Naming,
+    /// The names of all listeners.
+    pub listeners: Vec<String>,
     pub logs: Arc<LogManager>,
     pub listener_tls: Vec<tls::ListenerTls>,
     pub images: watch::Receiver<AppliedImage>,
@@ -250,12 +262,13 @@ impl NodePages {
 
     async fn collect(&self) -> String {
         let _guard = self.collecting.lock().await;
-        let Sources { broker, node_id, naming, logs, images, status, raft_channel, quorum, listener_tls } =
+        let Sources { broker, node_id, naming, logs, images, status, raft_channel, quorum, listener_tls, listeners } =
             &self.sources;
         let mut page = Page::new(*naming);
         process::write(&mut page, &self.rates, logs);
         space::write(&mut page, logs);
         process::write_troubles(&mut page);
+        connections::write_refusals(&mut page, listeners);
         process::write_certificates(&mut page, listener_tls);
         let applied = images.borrow().clone();
         let status = status.borrow().clone();
@@ -268,15 +281,22 @@ impl NodePages {
         }
         let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
         share_groups::write(&mut page, &broker.groups, &broker.share.coordinators).await;
+        groups::write_consumer_states(&mut page, &broker.groups).await;
         streams_groups::write(&mut page, &broker.groups).await;
         requests::write(&mut page, broker, connections, self.starts_interval());
-        let groups = Groups::collect(&broker.replicas, &broker.groups, pool).await;
+        let (groups, followers) = tokio::join!(
+            Groups::collect(&broker.replicas, &broker.groups, pool),
+            followers::collect(&broker.replicas, pool)
+        );
         // Write the remaining metrics on a blocking thread: thousands of partitions take milliseconds to format.
         let broker = broker.clone();
         let written = host::task::blocking(move || {
             replicas::write(&mut page, &broker.replicas);
             remote_storage::write(&mut page, &broker.replicas);
             groups.write(&mut page);
+            followers::write(&mut page, &followers);
+            logs::write(&mut page, &broker.replicas.logs);
+            broker.quotas.write_metrics(&mut page);
             clients::write(&mut page, &broker.storms, &broker.group_watch);
             broker.mirrors.write_metrics(&mut page);
             broker.registry.iter().for_each(|registry| registry.write_metrics(&mut page));

@@ -54,7 +54,7 @@ pub struct Node {
 /// What the broker keeps for clients that fetch.
 pub struct Fetches {
     /// The fetch sessions (KIP-227).
-    pub sessions: FetchSessions,
+    pub sessions: Arc<FetchSessions>,
     /// The alarms of the sessions, by session id.
     pub alarms: Sharded<Mutex<BTreeMap<i32, Arc<Alarm>>>>,
     /// The limit on fetches that are parked while they wait for records.
@@ -111,7 +111,7 @@ impl Node {
     /// Creates the components that only handlers need; no task is started.
     pub fn new(replicas: Arc<ReplicaManager>, security: Security, connector: &Connector) -> Arc<Self> {
         let (metadata, config) = (replicas.metadata.clone(), replicas.metadata.config());
-        let sessions = FetchSessions::new(usize::try_from(config.fetch.session_cache_slots).unwrap_or(0));
+        let sessions = Arc::new(FetchSessions::new(usize::try_from(config.fetch.session_cache_slots).unwrap_or(0)));
         let alarms = Sharded::new(host::task::processors(), Mutex::default);
         let security = Arc::new(security);
         let registry =

@@ -258,6 +258,7 @@ impl Running {
     pub(crate) fn metrics_sources(&self) -> anyhow::Result<metrics::Sources> {
         let (images, status) = self.metadata.watch();
         Ok(metrics::Sources {
+            listeners: self.config.listeners.all.iter().map(|listener| listener.name.clone()).collect(),
             broker: self.broker.as_ref().map(|broker| (broker.metrics_sources(), broker.server.connection_counts())),
             node_id: self.config.node_id,
             naming: metrics::naming(&self.config)?,

@@ -81,7 +81,25 @@ impl ClientQuota<'_> {
 #[derive(Debug)]
 pub struct ClientRates {
     window: Window,
-    rates: Sensors<Rate>,
+    rates: Sensors<Sensor>,
+}
+
+#[derive(Debug, Default)]
+struct Sensor {
+    usage: Rate,
+    throttles: Rate,
+    throttle_ms: Rate,
+}
+
+/// What a client has used of its quota lately.
+#[derive(Debug)]
+pub struct ClientUsage {
+    /// The client.
+    pub tags: MetricTags,
+    /// Its rate, in the unit of the quota.
+    pub rate: f64,
+    /// The mean of its throttle times; 0 if it had none.
+    pub throttle_ms: f64,
 }
 
 impl ClientRates {
@@ -93,12 +111,29 @@ impl ClientRates {
     /// Adds `usage`, if there is any, to the client's rate. Returns the throttle time in milliseconds.
     pub fn record(&mut self, quota: ClientQuota<'_>, usage: Option<f64>, now: Timestamp) -> i64 {
         let window = self.window;
-        let is_idle = |rate: &mut Rate| rate.is_new(window, now);
-        let rate = self.rates.get(quota.tags, quota.user, now, Rate::default, is_idle);
+        let is_idle = |sensor: &mut Sensor| sensor.usage.is_new(window, now);
+        let sensor = self.rates.get(quota.tags, quota.user, now, Sensor::default, is_idle);
         if let Some(value) = usage {
-            rate.record(value, window, now);
+            sensor.usage.record(value, window, now);
         }
-        rate.throttle_ms(quota.limit, window, now)
+        let throttle_ms = sensor.usage.throttle_ms(quota.limit, window, now);
+        if throttle_ms > 0 && usage > Some(0.0) {
+            sensor.throttles.record(1.0, window, now);
+            sensor.throttle_ms.record(throttle_ms as f64, window, now);
+        }
+        throttle_ms
+    }
+
+    /// Returns the usage of all clients that have a sensor.
+    pub fn usage(&mut self, now: Timestamp) -> Vec<ClientUsage> {
+        let window = self.window;
+        let mut all = Vec::new();
+        for (tags, sensor) in self.rates.iter_mut() {
+            let throttles = sensor.throttles.measure(window, now);
+            let throttle_ms = if throttles > 0.0 { sensor.throttle_ms.measure(window, now) / throttles } else { 0.0 };
+            all.push(ClientUsage { tags: tags.clone(), rate: sensor.usage.measure(window, now), throttle_ms });
+        }
+        all
     }
 }
 

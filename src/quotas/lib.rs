@@ -25,7 +25,7 @@ mod sensors;
 mod tests;
 mod token_bucket;
 
-pub use client_quotas::{ClientQuota, ClientQuotas, ClientRates, Limits};
+pub use client_quotas::{ClientQuota, ClientQuotas, ClientRates, ClientUsage, Limits};
 pub use entity::{Client, EntityPart, MetricTags, find_quota};
 pub use partition_changes::{PartitionChangeQuotas, Strictness};
 pub use rate::{Rate, Window};

@@ -65,10 +65,15 @@ impl Rate {
     /// Returns how many milliseconds it takes the rate to fall to `quota` if nothing more is recorded; 0 if the quota
     /// is not exceeded.
     pub fn throttle_ms(&mut self, quota: f64, window: Window, now: Timestamp) -> i64 {
-        self.purge(window, now);
+        let rate = self.measure(window, now);
         let elapsed_ms = self.elapsed_ms(window, now);
-        let rate = self.samples.iter().map(|sample| sample.value).sum::<f64>() / (elapsed_ms / 1_000.0);
         if rate > quota { ((rate - quota) / quota * elapsed_ms).round() as i64 } else { 0 }
+    }
+
+    /// Returns the rate per second.
+    pub(crate) fn measure(&mut self, window: Window, now: Timestamp) -> f64 {
+        self.purge(window, now);
+        self.samples.iter().map(|sample| sample.value).sum::<f64>() / (self.elapsed_ms(window, now) / 1_000.0)
     }
 
     /// Returns true if the window contains no samples, so that this rate is equivalent to a new one.

@@ -73,6 +73,10 @@ impl<S> Sensors<S> {
         sensor
     }
 
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&MetricTags, &mut S)> {
+        self.sensors.iter_mut().map(|(tags, (sensor, _))| (tags, sensor))
+    }
+
     /// Evicts the idle sensors.
     fn sweep(&mut self, now: Timestamp, is_idle: impl Fn(&mut S) -> bool) {
         self.sensors.retain(|_, (sensor, _)| !is_idle(sensor));

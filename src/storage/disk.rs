@@ -28,6 +28,8 @@ pub struct Disk {
     pub write_back: WriteBack,
     /// The file system, which other directories may share.
     pub volume: Arc<Volume>,
+    /// The flushes of the logs.
+    pub flushes: host::sync::Mutex<crate::stats::Flushes>,
     /// The producers of the logs.
     pub producers: Arc<ProducerBudget>,
     /// A log may have failed, or have files to remove or a cleaner checkpoint to write.
@@ -59,6 +61,7 @@ impl Default for Disk {
             write_back,
             volume: Arc::default(),
             producers: Arc::default(),
+            flushes: Default::default(),
             has_chores,
             has_unflushed,
             has_new_high_watermarks,

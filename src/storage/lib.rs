@@ -27,4 +27,5 @@ mod properties;
 mod read_errors;
 pub mod remains;
 pub mod space;
+pub mod stats;
 pub mod verify;

@@ -123,6 +123,7 @@ pub struct LogManager {
     intact: Mutex<intact::IntactLogs>,
     starts_version: AtomicU64,
     compaction_pauses: Mutex<BTreeMap<TopicPartition, compaction_pause::Pause>>,
+    last_cleaning: Mutex<crate::stats::LastCleaning>,
 }
 
 /// A log directory, and its runtime state.

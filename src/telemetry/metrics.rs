@@ -52,6 +52,18 @@ impl Naming {
         }
     }
 
+    /// Returns the label for a property of an MBean.
+    pub fn label(self, property: &'static str) -> &'static str {
+        match (self, property) {
+            (Self::Confluent, "clientSoftwareName") => "client_software_name",
+            (Self::Confluent, "clientSoftwareVersion") => "client_software_version",
+            (Self::Confluent, "clientId") => "clientid",
+            (Self::Confluent, "logDirectory") => "logdirectory",
+            (Self::Bitnami, "clientId") => "client_id",
+            _ => property,
+        }
+    }
+
     fn bean(self, bean: &str) -> String {
         match (self, bean) {
             (Self::Strimzi, "raft-metrics" | "raft-channel-metrics" | "broker-metadata-metrics") => {
@@ -67,6 +79,7 @@ impl Naming {
             (Self::Confluent, "RequestHandlerAvgIdlePercent") => format!("{name}_OneMinuteRate"),
             (Self::Reporter, "current-state") => format!("{name}-info"),
             (Self::Reporter, rate) if rate.ends_with("PerSec") => format!("{rate}_total"),
+            (Self::Strimzi, "connections") => "connections_software".to_owned(),
             (Self::Strimzi, _) => match (name.strip_suffix("PerSec"), name.strip_suffix("Percent")) {
                 (Some(name), _) => format!("{name}_total"),
                 (_, Some(name)) => format!("{name}_percent"),
@@ -300,6 +313,68 @@ metrics! {
         "Time that responses take to be sent, in milliseconds.";
     Summary TOTAL_TIME_MS "kafka.network:type=RequestMetrics,name=TotalTimeMs"
         "Time from a request's arrival until its response was sent, in milliseconds.";
+    Counter BYTES_REJECTED "kafka.server:type=BrokerTopicMetrics,name=BytesRejectedPerSec"
+        "Bytes of batches that exceeded max.message.bytes.";
+    Counter ERRORS "kafka.network:type=RequestMetrics,name=ErrorsPerSec"
+        "Error codes other than NONE in responses, by request and error.";
+    Counter REFUSALS "ottla_refusals_total"
+        "Connections, logins, requests and batches that were refused, by listener and kind. The log has the clients.";
+    Counter FAILED_AUTHENTICATIONS "kafka.server:type=socket-server-metrics[failed-authentication-total]"
+        "Failed logins and TLS handshakes, by listener.";
+    Counter AUTHENTICATIONS "kafka.server:type=socket-server-metrics[successful-authentication-total]"
+        "Connections to a broker's listener that have logged in, or need no login.";
+    Counter CONNECTIONS_CREATED "kafka.server:type=socket-server-metrics[connection-creation-total]"
+        "New connections to a broker's listener.";
+    Gauge CONNECTION_CREATION_RATE "kafka.server:type=socket-server-metrics[connection-creation-rate]"
+        "New connections per second, between two scrapes.";
+    Gauge CONNECTION_CLOSE_RATE "kafka.server:type=socket-server-metrics[connection-close-rate]"
+        "Closed connections per second, between two scrapes.";
+    Gauge CONNECTIONS_BY_SOFTWARE "kafka.server:type=socket-server-metrics[connections]"
+        "Open connections by the client's library and version. Beyond 100 kinds on a listener, they count as `other`.";
+    Gauge MAX_LAG "kafka.server:type=ReplicaFetcherManager,name=MaxLag"
+        "The most committed offsets that a follower on this broker lacks. NaN if only a leader that does not answer could tell.";
+    Gauge FOLLOWER_LAG "kafka.server:type=FetcherLagMetrics,name=ConsumerLag"
+        "The committed offsets that a follower lacks, by partition.";
+    Gauge PRODUCE_BYTE_RATE "kafka.server:type=Produce[byte-rate]"
+        "Bytes per second from the 100 most throttled or busiest clients with a producer_byte_rate.";
+    Gauge PRODUCE_THROTTLE_TIME "kafka.server:type=Produce[throttle-time]"
+        "Their mean throttle time in milliseconds.";
+    Gauge FETCH_BYTE_RATE "kafka.server:type=Fetch[byte-rate]"
+        "Bytes per second to the 100 most throttled or busiest clients with a consumer_byte_rate.";
+    Gauge FETCH_THROTTLE_TIME "kafka.server:type=Fetch[throttle-time]"
+        "Their mean throttle time in milliseconds.";
+    Gauge REQUEST_TIME "kafka.server:type=Request[request-time]"
+        "Percent of a thread for the 100 most throttled or busiest clients with a request_percentage.";
+    Gauge REQUEST_THROTTLE_TIME "kafka.server:type=Request[throttle-time]"
+        "Their mean throttle time in milliseconds.";
+    Gauge FETCH_SESSIONS "kafka.server:type=FetchSessionCache,name=NumIncrementalFetchSessions"
+        "Fetch sessions.";
+    Gauge FETCH_SESSION_PARTITIONS "kafka.server:type=FetchSessionCache,name=NumIncrementalFetchPartitionsCached"
+        "Partitions in fetch sessions.";
+    Counter FETCH_SESSION_EVICTIONS "kafka.server:type=FetchSessionCache,name=IncrementalFetchSessionEvictionsPerSec"
+        "Fetch sessions that were evicted.";
+    Gauge UNCLEANABLE_PARTITIONS "kafka.log:type=LogCleanerManager,name=uncleanable-partitions-count"
+        "Compacted logs that cannot be compacted because of damage, by log directory.";
+    Gauge CLEANER_IDLE_MS "kafka.log:type=LogCleanerManager,name=time-since-last-run-ms"
+        "Milliseconds since the cleaner last looked for a log to compact.";
+    Gauge CLEANER_DIRTY_PERCENT "kafka.log:type=LogCleanerManager,name=max-dirty-percent"
+        "The highest dirty ratio that it found then, in percent.";
+    Gauge CLEANER_TIME "kafka.log:type=LogCleaner,name=max-clean-time-secs"
+        "Seconds that the last compaction took.";
+    Gauge CLEANER_BUFFER_PERCENT "kafka.log:type=LogCleaner,name=max-buffer-utilization-percent"
+        "Percent of its offset map that the last compaction filled.";
+    Summary FLUSH_TIME_MS "kafka.log:type=LogFlushStats,name=LogFlushRateAndTimeMs"
+        "Milliseconds that the flushes of logs took. The quantiles are of the last 256 in each log directory.";
+    Gauge GROUPS_EMPTY "kafka.coordinator.group:type=GroupMetadataManager,name=NumGroupsEmpty"
+        "Classic groups in the state Empty.";
+    Gauge GROUPS_PREPARING_REBALANCE "kafka.coordinator.group:type=GroupMetadataManager,name=NumGroupsPreparingRebalance"
+        "Classic groups in the state PreparingRebalance.";
+    Gauge GROUPS_COMPLETING_REBALANCE "kafka.coordinator.group:type=GroupMetadataManager,name=NumGroupsCompletingRebalance"
+        "Classic groups in the state CompletingRebalance.";
+    Gauge GROUPS_STABLE "kafka.coordinator.group:type=GroupMetadataManager,name=NumGroupsStable"
+        "Classic groups in the state Stable.";
+    Gauge CONSUMER_GROUPS "kafka.server:type=group-coordinator-metrics[consumer-group-count]"
+        "Groups of the consumer protocol (KIP-848), by state.";
     Gauge CONNECTION_COUNT "kafka.server:type=socket-server-metrics[connection-count]"
         "Open connections, by listener.";
     Gauge REQUEST_HANDLER_IDLE "kafka.server:type=KafkaRequestHandlerPool,name=RequestHandlerAvgIdlePercent"

@@ -31,6 +31,11 @@ impl Page {
         Self { naming, text: String::new() }
     }
 
+    /// See [`Naming::label`].
+    pub fn label(&self, property: &'static str) -> &'static str {
+        self.naming.label(property)
+    }
+
     /// Starts a metric family.
     pub fn family(&mut self, metric: &Metric) -> Family<'_> {
         let name = metric.name(self.naming);

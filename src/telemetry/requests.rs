@@ -63,6 +63,12 @@ impl From<RequestTimes> for Sample {
 impl RequestMetrics {
     /// The number of slots. A slot is the index under which the latencies of one API are recorded.
     pub const SLOTS: usize = 128;
+    /// The slot of the Fetch requests of consumers, which is their API key.
+    pub const FETCH_CONSUMER: usize = 1;
+    /// The slot of those of followers.
+    pub const FETCH_FOLLOWER: usize = Self::SLOTS - 1;
+    /// The slot in which both are recorded once more, as in Kafka.
+    pub const FETCH: usize = Self::SLOTS - 2;
 
     /// Records the latencies of completed requests. `connection` identifies the connection that they arrived on. It
     /// determines which buffer is used.
@@ -97,8 +103,11 @@ impl RequestMetrics {
     fn flush(&self, samples: &mut Vec<Sample>) {
         let mut histograms = self.histograms.lock();
         for sample in samples.drain(..) {
-            for (histogram, micros) in histograms.entry(sample.slot).or_default().iter_mut().zip(sample.micros) {
-                histogram.record(Duration::from_micros(micros.into()));
+            let is_fetch = matches!(sample.slot, Self::FETCH_CONSUMER | Self::FETCH_FOLLOWER);
+            for slot in [sample.slot].into_iter().chain(is_fetch.then_some(Self::FETCH)) {
+                for (histogram, micros) in histograms.entry(slot).or_default().iter_mut().zip(sample.micros) {
+                    histogram.record(Duration::from_micros(micros.into()));
+                }
             }
         }
     }

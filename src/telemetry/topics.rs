@@ -24,6 +24,8 @@ pub struct TopicMetrics {
     pub fetch_requests: Counter,
     /// Reads that failed.
     pub failed_fetch_requests: Counter,
+    /// Bytes of batches that were too large.
+    pub bytes_rejected: Counter,
     /// The clients that write to the topic.
     pub producers: TopicProducers,
     /// The traffic with remote storage.
@@ -49,7 +51,7 @@ struct Topics {
 
 impl TopicMetrics {
     /// Returns the counters, in the order of the fields, without those of `remote`.
-    pub fn counters(&self) -> [&Counter; 7] {
+    pub fn counters(&self) -> [&Counter; 8] {
         [
             &self.messages_in,
             &self.bytes_in,
@@ -58,6 +60,7 @@ impl TopicMetrics {
             &self.failed_produce_requests,
             &self.fetch_requests,
             &self.failed_fetch_requests,
+            &self.bytes_rejected,
         ]
     }
 

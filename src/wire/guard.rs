@@ -60,6 +60,11 @@ pub struct Field {
     pub(crate) to: i16,
     pub(crate) tag: Option<u32>,
     pub(crate) kind: Kind,
+    pub(crate) is_error_code: bool,
+}
+
+pub(crate) const fn is_error_code(name: &str) -> bool {
+    matches!(name.as_bytes(), b"error_code" | b"partition_error_code" | b"acknowledge_error_code")
 }
 
 /// The type of a field. It has only the detail that is needed to skip over the field.
@@ -97,10 +102,10 @@ macro_rules! fields {
     ([$($done:tt)*]) => { &[$($done)*] };
     // Parse a field's name, versions (`3+` or `3-12`) and optional tag. The `@kind` rules then parse its type.
     ([$($done:tt)*] $name:tt $from:literal + $(tag $tag:literal)? : $($rest:tt)*) => {
-        $crate::guard::fields!(@kind [$($done)*] ($from, i16::MAX, [$($tag)?]) $($rest)*)
+        $crate::guard::fields!(@kind [$($done)*] ($name, $from, i16::MAX, [$($tag)?]) $($rest)*)
     };
     ([$($done:tt)*] $name:tt $from:literal - $to:literal $(tag $tag:literal)? : $($rest:tt)*) => {
-        $crate::guard::fields!(@kind [$($done)*] ($from, $to, [$($tag)?]) $($rest)*)
+        $crate::guard::fields!(@kind [$($done)*] ($name, $from, $to, [$($tag)?]) $($rest)*)
     };
     (@kind [$($done:tt)*] $v:tt array { $($sub:tt)* } $($rest:tt)*) => {
         $crate::guard::fields!([$($done)* $crate::guard::field!($v $crate::guard::Kind::ArrayOf(&$crate::guard::Kind::Group($crate::guard::fields!([] $($sub)*)))),] $($rest)*)
@@ -120,11 +125,14 @@ macro_rules! fields {
 }
 
 macro_rules! field {
-    (($from:expr, $to:expr, []) $($kind:tt)*) => {
-        $crate::guard::Field { from: $from, to: $to, tag: None, kind: $($kind)* }
-    };
-    (($from:expr, $to:expr, [$tag:literal]) $($kind:tt)*) => {
-        $crate::guard::Field { from: $from, to: $to, tag: Some($tag), kind: $($kind)* }
+    (($name:tt, $from:expr, $to:expr, [$($tag:literal)?]) $($kind:tt)*) => {
+        $crate::guard::Field {
+            from: $from,
+            to: $to,
+            tag: [$(Some($tag),)? None][0],
+            kind: $($kind)*,
+            is_error_code: $crate::guard::is_error_code(stringify!($name)),
+        }
     };
 }
 

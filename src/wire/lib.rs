@@ -21,6 +21,7 @@ pub mod client;
 pub mod committed_offsets;
 mod context;
 pub mod control_shapes;
+mod error_codes;
 pub mod fetch;
 pub mod guard;
 mod listing;
@@ -44,6 +45,7 @@ pub mod voter_rpc;
 
 pub use api_key::ApiKey;
 pub use context::{Context, MetadataNull};
+pub use error_codes::ResponseLayout;
 pub use guard::Malformed;
 pub use listing::Listing;
 pub use messages::{broker_heartbeat, write_txn_markers as txn_markers};

@@ -167,14 +167,34 @@ pub(super) async fn write_states(
     kind: &str,
     states: &[&str],
 ) {
-    let mut listed = Vec::new();
-    for pending in coordinators.send_to_all(&ListGroups::new(&[], &[kind])) {
-        listed.extend(coordinator_result(pending).await.unwrap_or_default());
-    }
+    let listed = list(coordinators, kind).await;
     let mut family = page.family(metric);
     for state in states {
         family.add(&[("state", state)], listed.iter().filter(|group| group.state == *state).count() as f64);
     }
+}
+
+/// Writes how many groups of consumers are in each state. Kafka has one metric for each state of the classic protocol.
+pub(super) async fn write_consumer_states(page: &mut Page, coordinators: &GroupCoordinators) {
+    let classic = list(coordinators, "classic").await;
+    for (metric, state) in [
+        (&metrics::GROUPS_EMPTY, "Empty"),
+        (&metrics::GROUPS_PREPARING_REBALANCE, "PreparingRebalance"),
+        (&metrics::GROUPS_COMPLETING_REBALANCE, "CompletingRebalance"),
+        (&metrics::GROUPS_STABLE, "Stable"),
+    ] {
+        page.value(metric, classic.iter().filter(|group| group.state == state).count() as f64);
+    }
+    let states = ["Empty", "Assigning", "Reconciling", "Stable"];
+    write_states(page, &metrics::CONSUMER_GROUPS, coordinators, "consumer", &states).await;
+}
+
+async fn list(coordinators: &GroupCoordinators, kind: &str) -> Vec<ListedGroup> {
+    let mut listed = Vec::new();
+    for pending in coordinators.send_to_all(&ListGroups::new(&[], &[kind])) {
+        listed.extend(coordinator_result(pending).await.unwrap_or_default());
+    }
+    listed
 }
 
 /// Returns the number of members of a group; `None` if its coordinator cannot describe it.

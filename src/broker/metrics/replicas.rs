@@ -10,7 +10,7 @@ use storage::log::Log;
 use telemetry::{Counter, Metric, Page, TopicMetrics, metrics};
 
 /// The metrics of a topic's traffic, in the order of [`TopicMetrics::counters`].
-const TRAFFIC: [&Metric; 7] = [
+const TRAFFIC: [&Metric; 8] = [
     &metrics::MESSAGES_IN,
     &metrics::BYTES_IN,
     &metrics::BYTES_OUT,
@@ -18,6 +18,7 @@ const TRAFFIC: [&Metric; 7] = [
     &metrics::FAILED_PRODUCE_REQUESTS,
     &metrics::FETCH_REQUESTS,
     &metrics::FAILED_FETCH_REQUESTS,
+    &metrics::BYTES_REJECTED,
 ];
 
 /// A partition that this broker leads.

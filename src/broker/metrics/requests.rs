@@ -1,14 +1,10 @@
 //! The metrics of requests and connections (`RequestMetrics`, `SocketServer`).
 
 use net::ConnectionCounts;
-use telemetry::{Page, metrics};
+use telemetry::{Page, RequestMetrics, metrics};
 use wire::ApiKey;
 
 use super::BrokerSources;
-
-/// The slot in which the request metrics record Fetch requests from followers. For all other requests, the slot is the
-/// API key.
-pub const FETCH_FOLLOWER: usize = telemetry::RequestMetrics::SLOTS - 1;
 
 /// Values of the `BrokerState` metric. The startup states are omitted, because metrics are served only once the broker
 /// is running.
@@ -34,6 +30,12 @@ pub fn write(page: &mut Page, broker: &BrokerSources, connections: &ConnectionCo
         let mut family = page.family(metric);
         requests.iter().for_each(|(slot, times)| family.add_summary(&[("request", &name(*slot))], &times[at]));
     }
+    broker.metrics.errors.write(page);
+    broker.metrics.connections.write(page);
+    let sessions = &broker.fetch_sessions;
+    page.value(&metrics::FETCH_SESSIONS, sessions.len() as f64);
+    page.value(&metrics::FETCH_SESSION_PARTITIONS, sessions.partitions() as f64);
+    page.value(&metrics::FETCH_SESSION_EVICTIONS, sessions.evictions() as f64);
     write_broker(page, broker);
     let mut family = page.family(&metrics::CONNECTION_COUNT);
     for (listener, count) in connections.by_listener() {
@@ -54,10 +56,11 @@ fn write_broker(page: &mut Page, broker: &BrokerSources) {
     }
 }
 
-/// Returns the value of the `request` label. `slot` is an API key or `FETCH_FOLLOWER`.
+/// Returns the value of the `request` label.
 fn name(slot: usize) -> String {
     match i16::try_from(slot).ok().and_then(|key| ApiKey::try_from(key).ok()) {
-        _ if slot == FETCH_FOLLOWER => "FetchFollower".to_owned(),
+        _ if slot == RequestMetrics::FETCH => "Fetch".to_owned(),
+        _ if slot == RequestMetrics::FETCH_FOLLOWER => "FetchFollower".to_owned(),
         Some(ApiKey::Fetch) => "FetchConsumer".to_owned(),
         Some(api) => format!("{api:?}"),
         None => slot.to_string(),

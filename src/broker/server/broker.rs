@@ -165,6 +165,8 @@ impl RunningBroker {
             groups: self.node.groups.clone(),
             group_watch: self.node.group_watch.clone(),
             storms: self.node.storms.clone(),
+            quotas: self.node.quotas.clone(),
+            fetch_sessions: self.node.fetches.sessions.clone(),
             share: self.node.share.clone(),
             metrics: self.node.metrics.clone(),
             lifecycle: self.lifecycle.clone(),

@@ -5,7 +5,6 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use controller_server::LIVENESS_CLIENT_ID;
-use model::NodeId;
 use net::{Caller, Callers, Frame, PeerInfo};
 use requests::Connection;
 use requests::client_ids::{broker_named_in, client_id};
@@ -13,6 +12,7 @@ use telemetry::{ProducerClient, RequestMetrics};
 
 use crate::apis::{APIS, dispatch};
 use crate::client_quotas::RequestTimer;
+use crate::metrics::connections::Counted;
 use crate::node::Node;
 use crate::storms::{Created, Storms};
 
@@ -22,6 +22,7 @@ pub struct Service(pub Arc<Node>);
 /// A connection, which is counted at its first request after the login. Only that tells who the client is.
 pub struct Served {
     connection: Connection,
+    counted: Counted,
     /// `None` once it has been counted.
     uncounted: Option<Arc<Storms>>,
 }
@@ -41,7 +42,8 @@ impl net::Service for Service {
 
     fn connected(&self, peer: PeerInfo) -> Served {
         let connection = Connection::new(peer, &self.0.config(), &self.0.security.logins, || self.0.security.clone());
-        Served { connection, uncounted: Some(self.0.storms.clone()) }
+        let counted = self.0.metrics.connections.open(&connection.peer.listener);
+        Served { connection, counted, uncounted: Some(self.0.storms.clone()) }
     }
 
     fn request_max_bytes(&self, Served { connection, .. }: &Served) -> Option<i32> {
@@ -90,10 +92,11 @@ impl net::Service for Service {
     }
 
     async fn request(&self, served: &mut Served, frame: Frame) -> net::RequestOutcome {
-        let Served { connection, uncounted } = served;
+        let Served { connection, counted, uncounted } = served;
         connection.metrics_slot = None;
         let Frame { mut bytes, permit } = frame;
         if let Some(outcome) = connection.authenticate(&bytes).await {
+            counted.update(connection.session(), || connection.request_max_bytes().is_none());
             return outcome;
         }
         let Some(context) = connection.decode_header(APIS, &mut bytes) else { return net::RequestOutcome::Close };
@@ -102,12 +105,18 @@ impl net::Service for Service {
         }
         connection.metrics_slot = crate::metrics::request_slot(&context);
         let key = context.key();
+        let layout = if self.0.metrics.are_served() { wire::ResponseLayout::of(&context) } else { None };
         connection.writes.wait_for_turn(key).await;
         let mut timer = RequestTimer::start(&self.0.quotas, &context);
         let limited = self.0.quotas.are_enabled().then(|| context.clone());
         let mut dispatched = pin!(dispatch(&self.0, context, bytes));
         let outcome = poll_fn(|cx| RequestTimer::poll(&mut timer, || dispatched.as_mut().poll(cx))).await;
         drop(permit);
+        counted.update(connection.session(), || connection.request_max_bytes().is_none());
+        let outcome = match layout {
+            Some(layout) => outcome.map(|response| self.0.metrics.errors.count(layout, response)),
+            None => outcome,
+        };
         let outcome = connection.finish(RequestTimer::finish(timer, outcome));
         let is_pending = matches!(outcome, net::RequestOutcome::Later(_));
         connection.expects_throttle = is_pending && limited.is_some_and(|it| self.0.quotas.expects_throttle(&it));

@@ -126,7 +126,9 @@ impl Log {
         let snapshots: Vec<_> = writer.snapshots.between(from.plus(-1), upto).collect();
         let truncations = self.truncations();
         drop(writer);
+        let began = host::clock::monotonic();
         let synced = self.sync(&unsynced, &segments, log_end.base, &snapshots);
+        self.disk.flushes.lock().add(host::clock::monotonic().duration_since(began));
         let writer = self.writer.lock();
         if let Err(error) = synced {
             // If the log was closed meanwhile, do not report a disk failure: its files may have been deleted.

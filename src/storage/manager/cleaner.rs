@@ -13,6 +13,7 @@ use crate::checkpoints;
 use crate::dirs::LogDir;
 use crate::log::{CleanError, CleanStep, CleanableRange, CleanerConfig, Cleaning, Log};
 use crate::space::NoRoom;
+use crate::stats::LastCleaning;
 
 /// The compaction of one log. Call [`LogManager::clean_step`] until it returns `None`. Dropping the job aborts it.
 pub struct CleaningJob {
@@ -102,6 +103,7 @@ impl LogManager {
     }
 
     fn filthiest(&self, now: Timestamp) -> Option<(TopicPartition, Hosted, CleanableRange)> {
+        let mut max_dirty_ratio = 0.0;
         let mut filthiest: Option<(TopicPartition, Hosted, CleanableRange)> = None;
         for (at, hosted) in self.compacted_unless(|log| log.compaction().is_blocked()) {
             let allowed = self.compaction_pauses.lock().get(&at).map_or(Allowed::Any, Pause::allowed);
@@ -116,6 +118,7 @@ impl LogManager {
                     continue;
                 }
             };
+            max_dirty_ratio = range.ratio().max(max_dirty_ratio);
             let is_worse = filthiest.as_ref().is_none_or(|(.., worst)| range.ratio() > worst.ratio());
             let is_for_space = allowed == Allowed::Any && hosted.log.disk().volume.is_short();
             let min_ratio = if is_for_space { 0.0 } else { hosted.log.config().min_cleanable_ratio };
@@ -123,7 +126,21 @@ impl LogManager {
                 filthiest = Some((at, hosted, range));
             }
         }
+        let mut last = self.last_cleaning.lock();
+        *last = LastCleaning { looked_at: Some(host::clock::monotonic()), max_dirty_ratio, ..*last };
         filthiest
+    }
+
+    /// Returns the last work of the cleaner.
+    pub fn last_cleaning(&self) -> LastCleaning {
+        *self.last_cleaning.lock()
+    }
+
+    /// Returns the number of compacted logs in a directory that damage keeps from being compacted.
+    pub fn uncleanable_in(&self, dir: &Arc<LogDir>) -> usize {
+        let uncleanable =
+            self.compacted_unless(|log| !log.compaction().is_blocked() || log.compaction().is_being_copied());
+        uncleanable.iter().filter(|(_, hosted)| Arc::ptr_eq(&hosted.dir, dir)).count()
     }
 
     /// Returns the logs whose compaction waits, except those that report a trouble of their own. Blocks on the disk.
@@ -150,6 +167,8 @@ impl LogManager {
             Ok(CleanStep::More(bytes)) => return Some(bytes),
             Ok(CleanStep::Done(upto)) => {
                 let stats = job.cleaning.stats();
+                self.last_cleaning.lock().took_ms = job.started.elapsed_ms();
+                self.last_cleaning.lock().map_utilization = stats.map_utilization;
                 tracing::info!(
                     partition = %at,
                     from = %job.cleaning.range().first_dirty,

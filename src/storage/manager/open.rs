@@ -111,6 +111,7 @@ impl LogManager {
             losses: Mutex::default(),
             intact: Mutex::default(),
             starts_version: 0.into(),
+            last_cleaning: Mutex::default(),
             compaction_pauses: Mutex::default(),
         })
     }

@@ -126,6 +126,9 @@ impl Handle<ProduceRequest> for Node {
                         failed = true;
                         let name = resolved.as_ref().map_or(topic.name.as_str(), |(name, _)| name);
                         note_refusal(context, name, index, &error);
+                        if error.error == ErrorCode::MessageTooLarge {
+                            self.replicas.metrics.topics.of(name).bytes_rejected.add(bytes as u64);
+                        }
                         self.error_response(context, error)
                     }
                 };
