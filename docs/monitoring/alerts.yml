@@ -207,7 +207,7 @@ groups:
           summary: "{{ $labels.consumergroup }} loses members or keeps rebalancing {{ $labels.host }}"
           description: "`ottla group describe --events` gives the reasons."
       - alert: UnreadRecordsExpireSoon
-        expr: max by (consumergroup, topic) (ottla_consumergroup_warning{kind="retention"}) > 0
+        expr: max by (consumergroup, topic) (ottla_consumergroup_warning{kind="retention", abandoned!="true"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -215,12 +215,26 @@ groups:
           summary: "{{ $labels.consumergroup }} is about to lose unread records of {{ $labels.topic }} to retention"
           description: Raise the retention, and start or speed up the consumers.
       - alert: UnreadRecordsLost
-        expr: max by (consumergroup, topic, partition) (ottla_consumergroup_warning{kind="lost"}) > 0
+        expr: max by (consumergroup, topic, partition) (ottla_consumergroup_warning{kind="lost", abandoned!="true"}) > 0
         labels: {severity: critical}
         annotations:
           runbook: docs/monitoring/runbooks.md#unreadrecordslost
           summary: "{{ $labels.consumergroup }} has lost unread records of {{ $labels.topic }}-{{ $labels.partition }}"
           description: "`ottla cluster health` gives the offsets."
+      - alert: IdleGroupsLoseRecords
+        expr: count(max by (consumergroup) (ottla_consumergroup_warning{abandoned="true"})) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/monitoring/runbooks.md#idlegroupsloserecords
+          summary: "{{ $value }} groups that look abandoned lose unread records to retention"
+      - alert: ClientsAreRefused
+        expr: sum by (instance, listener, kind) (rate(ottla_refusals_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/monitoring/runbooks.md#clientsarerefused
+          summary: "{{ $labels.instance }} keeps refusing clients on {{ $labels.listener }}: {{ $labels.kind }}"
       - alert: ClientStorm
         expr: >
           ottla_created_by_client{kind=~"producer_ids|groups"} >= 1000
