@@ -30,6 +30,7 @@ mod quorums;
 mod random;
 mod recording;
 mod records;
+mod removed_versions;
 pub mod requests;
 mod restart;
 mod rights;

@@ -47,13 +47,14 @@ fn is_current(_: &Harness, _: &str) -> Result<String> {
 pub type Versions = BTreeMap<i16, (i16, i16)>;
 
 /// Checks that each advertised API has the same version range as in Apache Kafka, so that clients negotiate the same
-/// version with both.
+/// version with both. Ottla also has versions that Kafka 4 has removed.
 fn run(harness: &Harness, name: &str) -> Result<String> {
     let (ours, theirs) = (advertised(harness.judged()?)?, advertised(harness.reference()?)?);
     let mut mismatches = Vec::new();
     for (key, range) in &ours {
         match theirs.get(key) {
             Some(expected) if expected == range => {}
+            Some((_, high)) if wire::RemovedVersion::exists_for(*key) && *range == (0, *high) => {}
             other => mismatches.push(format!("API {key}: {range:?}, Apache Kafka has {other:?}")),
         }
     }
@@ -94,6 +95,8 @@ fn versions_command(harness: &Harness, _: &str) -> Result<String> {
     let lines = |target: &Target| -> Result<Vec<String>> {
         let main = "org.apache.kafka.tools.BrokerApiVersionsCommand";
         let text = harness.tools.run(main, &["--bootstrap-server", &target.address])?.ok()?;
+        // `run` compares the oldest versions.
+        let text = regex::Regex::new(r": \d+ to ")?.replace_all(&text, ": up to ");
         Ok(text.lines().map(|line| line.trim().trim_end_matches(',').to_owned()).collect())
     };
     let (ours, theirs) = (lines(harness.judged()?)?, lines(harness.reference()?)?);

@@ -92,6 +92,10 @@ pub fn coverage(steps: &[Step], advertised: &[(i16, i16, i16)]) -> Result<()> {
     let all = advertised.iter().flat_map(|(key, low, high)| (*low..=*high).map(|version| (*key, version)));
     // Skip Produce (API key 0) v0 to v2, which are advertised but not served (KIP-896).
     let served = all.filter(|(key, version)| *key != 0 || *version >= 3);
+    // The other removed versions have a script of their own.
+    let served = served.filter(|(key, version)| {
+        wire::RemovedVersion::of(&[key.to_be_bytes(), version.to_be_bytes()].concat()).is_none()
+    });
     let missing: Vec<_> = served.filter(|it| !sent.contains(it)).collect();
     ensure!(missing.is_empty(), "the script never sends these supported versions (API key, version): {missing:?}");
     Ok(())

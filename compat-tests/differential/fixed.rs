@@ -31,6 +31,7 @@ pub const SCRIPTS: &[Script] = &[
         name: "share fetches",
         run: |kind, dir| share_fetches::run(Broker::start(kind, dir, share_fetches::layout(layout()))?),
     },
+    Script { name: "removed versions", run: |kind, dir| removed_versions::run(kind, dir, layout()) },
     Script { name: "bytes", run: unusual_bytes },
     Script { name: "cluster", run: |kind, dir| three_nodes::run(Cluster::start(kind, dir, &layout())?) },
     Script {

@@ -29,6 +29,7 @@ pub mod log_dirs;
 pub mod messages;
 pub mod own_fields;
 mod rejected_batches;
+mod removed_versions;
 pub mod request_shapes;
 mod response_encoder;
 pub mod response_shapes;
@@ -50,6 +51,7 @@ pub use guard::Malformed;
 pub use listing::Listing;
 pub use messages::{broker_heartbeat, write_txn_markers as txn_markers};
 pub use rejected_batches::{RejectedBatches, SequenceRange};
+pub use removed_versions::{RemovedVersion, Rewritten};
 pub use serve::{
     ApiRequestHandler, Chunk, EncodedResponse, Handle, HandlerResponse, InvalidRequest, Route, ServeResult, Slice,
     Work, serve,

@@ -145,6 +145,9 @@ impl Program {
             Self::Java(version) => cached(&format!("clients-java-{version}"), JAVA, |dir| java(dir, version)),
             Self::Go(_) => cached("clients-go", GO, |dir| {
                 std::fs::create_dir(dir.join("bin"))?;
+                let sarama = std::fs::read_to_string(dir.join("sarama/main.go"))?;
+                std::fs::create_dir(dir.join("oldsarama"))?;
+                std::fs::write(dir.join("oldsarama/main.go"), sarama.replace("IBM/sarama", "Shopify/sarama"))?;
                 let mut go = go()?;
                 go.args(["build", "-mod=readonly", "-o", "bin/", "./..."]).env("GOFLAGS", "");
                 run(go, dir).map(drop)

@@ -56,6 +56,7 @@ pub const CLIENTS: &[Client] = &[
     client("platformatic", "@platformatic/kafka 2.12.1", Node("platformatic"), Murmur2),
     client("kgo", "franz-go 1.22.3", Go("kgo"), Murmur2),
     client("sarama", "sarama 1.61.1", Go("sarama"), Fnv1a),
+    client("sarama-1.38", "sarama 1.38.1", Go("oldsarama"), Fnv1a),
     client("kafka-go", "kafka-go 0.4.51", Go("kafka-go"), RoundRobin),
     client("rskafka", "rskafka 0.6.0", Rust("rskafka"), Murmur2),
 ];
@@ -73,6 +74,10 @@ pub const UNSUPPORTED: &[(&str, &str, &str)] = &[
     ("aiokafka", "group-848", "it supports only the classic protocol"),
     ("kafkajs", "group-848", "it supports only the classic protocol"),
     ("sarama", "group-848", "it supports only the classic protocol"),
+    ("sarama-1.38", "zstd", "its default version of the protocol lacks zstd"),
+    ("sarama-1.38", "transactions", "it gives up while a new coordinator loads, also on Apache Kafka"),
+    ("sarama-1.38", "group-848", "it supports only the classic protocol"),
+    ("sarama-1.38", "share", "it has no share consumer"),
     ("kafka-go", "group-848", "it supports only the classic protocol"),
     ("kafka-go", "idempotent", "it has no idempotent producer"),
     ("kafka-go", "transactions", "it has no transactional producer"),

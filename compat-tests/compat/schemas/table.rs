@@ -20,7 +20,7 @@ pub fn markdown(schemas: &Schemas, ours: &Versions, theirs: &Versions) -> Result
     all.extend(theirs);
     let count = |all: &Versions| all.values().map(|(low, high)| i32::from(high - low) + 1).sum::<i32>();
     let mut out = format!(
-        "As of {}: {} of the {} APIs of Apache Kafka {}'s brokers, {} of {} versions. If the Ottla column is empty, Ottla does not support the API.\n\n",
+        "As of {}: {} of the {} APIs of Apache Kafka {}'s brokers, in {} versions (Kafka: {}). If the Ottla column is empty, Ottla does not support the API.\n\n",
         page::today(),
         ours.len(),
         all.len(),

@@ -9,6 +9,7 @@ use net::{Caller, Callers, Frame, PeerInfo};
 use requests::Connection;
 use requests::client_ids::{broker_named_in, client_id};
 use telemetry::{ProducerClient, RequestMetrics};
+use wire::{RemovedVersion, Rewritten};
 
 use crate::apis::{APIS, dispatch};
 use crate::client_quotas::RequestTimer;
@@ -99,6 +100,15 @@ impl net::Service for Service {
             counted.update(connection.session(), || connection.request_max_bytes().is_none());
             return outcome;
         }
+        let removed = RemovedVersion::of(&bytes);
+        match removed.map(|removed| removed.rewrite_request(&bytes)) {
+            None => {}
+            Some(Ok(Rewritten::Request(request))) => bytes = request,
+            Some(Ok(Rewritten::Response(response))) => {
+                return connection.finish(Ok(wire::EncodedResponse::Ready(vec![wire::Chunk::Bytes(response)])));
+            }
+            Some(Err(malformed)) => return connection.finish(Err(malformed.into())),
+        }
         let Some(context) = connection.decode_header(APIS, &mut bytes) else { return net::RequestOutcome::Close };
         if let Some(storms) = uncounted.take_if(|_| connection.request_max_bytes().is_none()) {
             storms.count(Created::Connections, &context, 1);
@@ -115,6 +125,10 @@ impl net::Service for Service {
         counted.update(connection.session(), || connection.request_max_bytes().is_none());
         let outcome = match layout {
             Some(layout) => outcome.map(|response| self.0.metrics.errors.count(layout, response)),
+            None => outcome,
+        };
+        let outcome = match removed {
+            Some(removed) => outcome.map(|response| removed.rewrite_response(response)),
             None => outcome,
         };
         let outcome = connection.finish(RequestTimer::finish(timer, outcome));

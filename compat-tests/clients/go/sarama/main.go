@@ -188,6 +188,10 @@ func (c *client) Config(topic, key string) string {
 }
 
 func (c *client) Alter(topic, key, value string) {
+	if !sarama.DefaultVersion.IsAtLeast(sarama.V2_3_0_0) {
+		Must(c.admin.AlterConfig(sarama.TopicResource, topic, map[string]*string{key: &value}, false))
+		return
+	}
 	entry := sarama.IncrementalAlterConfigsEntry{Operation: sarama.IncrementalAlterConfigsOperationSet, Value: &value}
 	entries := map[string]sarama.IncrementalAlterConfigsEntry{key: entry}
 	Must(c.admin.IncrementalAlterConfig(sarama.TopicResource, topic, entries, false))

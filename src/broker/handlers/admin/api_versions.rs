@@ -35,7 +35,10 @@ impl Handle<ApiVersionsRequest> for Node {
             offset: published.offset,
             kraft_version: self.controllers.kraft_version(),
         };
-        let response = api_versions_response(context, &request, &listener_apis);
+        let mut response = api_versions_response(context, &request, &listener_apis);
+        for api in response.api_keys.iter_mut().filter(|api| wire::RemovedVersion::exists_for(api.api_key)) {
+            api.min_version = 0;
+        }
         if response.error_code == ErrorCode::None.code()
             && is_mistaken_for_another(context, &request, self.metadata.cluster_id(), self.id())
         {
