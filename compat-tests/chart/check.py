@@ -3,7 +3,7 @@
     OTTLA=/path/to/ottla python3 compat-tests/chart/check.py [SCENARIO]...
 
 It needs helm, kubectl, kube-apiserver, kube-controller-manager, etcd, openssl, kcat, iproute2 and util-linux in PATH,
-librdkafka 2.6.1 or newer (see kcat.py), and the right to create user namespaces.
+and the right to create user namespaces.
 """
 
 import sys
@@ -17,7 +17,6 @@ import traceback
 from pathlib import Path
 
 import control_plane
-import kcat
 import sandbox
 from kubelet import Kubelet
 from scenarios import SCENARIOS
@@ -35,7 +34,6 @@ def main() -> int:
     ottla = Path(os.environ.get("OTTLA", "")).resolve()
     if not ottla.is_file():
         sys.exit("OTTLA must name the ottla program")
-    kcat.program()
 
     sandbox.enter()
     kubelet = Kubelet(control_plane.start(), ottla)

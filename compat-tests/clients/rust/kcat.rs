@@ -35,9 +35,6 @@ impl Kcat {
         let mut command = Command::new("kcat");
         command.args(["-b", &self.address]).args(args);
         for (key, value) in contract::security() {
-            // Use PLAIN instead of SCRAM. Debian's librdkafka 2.0 repeats the client nonce in a SCRAM login, and both
-            // Ottla and Apache Kafka reject such a login (CVE-2024-56128).
-            let value = if key == "sasl.mechanism" { "PLAIN" } else { &value };
             command.args(["-X", &format!("{key}={value}")]);
         }
         command

@@ -70,7 +70,8 @@ impl ScramServer {
     fn last(&self, message: &str, challenge: &Challenge) -> Option<Evaluation> {
         let (without_proof, proof) = message.rsplit_once(",p=")?;
         let nonce = without_proof.split(',').nth(1)?.strip_prefix("r=")?;
-        if nonce != self.nonce {
+        // librdkafka before 2.6.1 puts its own part in front once more. The server's part still rules out a replay.
+        if !nonce.ends_with(&self.nonce) {
             return None;
         }
         let proof = BASE64.decode(proof).ok()?;

@@ -39,17 +39,11 @@ pub const PYTHON_LINTERS: Environment =
 /// The linters for the chart, the workflows and shell scripts.
 pub const LINTERS: Environment =
     environment("linters", Registry::CondaForge, &["actionlint=1.7.12", "kubernetes-helm=4.2.0", "shellcheck=0.11.0"]);
-/// Kubernetes without a kubelet, and a librdkafka with which kcat can log in by SCRAM.
+/// Kubernetes without a kubelet.
 pub const KUBERNETES: Environment = environment(
     "kubernetes",
     Registry::CondaForge,
-    &[
-        "etcd=3.4.16",
-        "kubernetes-client=1.34.3",
-        "kubernetes-helm=4.2.0",
-        "kubernetes-server=1.34.3",
-        "librdkafka=2.14.1",
-    ],
+    &["etcd=3.4.16", "kubernetes-client=1.34.3", "kubernetes-helm=4.2.0", "kubernetes-server=1.34.3"],
 );
 /// Docker Compose, in a version that works with the API of Debian's podman.
 pub const COMPOSE: Environment = environment("compose", Registry::CondaForge, &["docker-compose=2.39.2"]);
