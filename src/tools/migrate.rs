@@ -1,8 +1,10 @@
 //! `ottla migrate`: prepares the move of a cluster's nodes from Apache Kafka to Ottla.
 
+mod changes;
 mod finding;
 mod formats;
 mod rules;
+mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -15,7 +17,7 @@ use sorting::{Collect as _, Order as _};
 
 use crate::broker;
 use crate::check_config::{self, StartupCheck};
-use crate::cluster::features;
+use crate::cluster::{features, quorum};
 use crate::configs::{self, Resource};
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
@@ -62,7 +64,8 @@ impl ClusterCommand for Migrate {
         // What cannot be read in time is an obstacle.
         cluster.accept_partial_results();
         let mut findings = of_file(args.config, startup_check).await?;
-        findings.extend(rules::of_features(&features::finalized(cluster).await?));
+        let levels = features::finalized(cluster).await?;
+        findings.extend(rules::of_features(&levels));
         let partitions = state::read_metadata(cluster, None).await?;
         let (brokers, of_brokers) = of_brokers(cluster, &partitions, startup_check).await?;
         let (topics, of_topics) = of_topics(cluster, &partitions).await?;
@@ -70,6 +73,8 @@ impl ClusterCommand for Migrate {
         findings.extend(formats::of_partitions(cluster, &partitions).await?);
         findings.extend(of_mirrors(cluster).await);
         findings.extend(of_topic_rules(cluster).await);
+        findings.extend(of_roles(cluster, &brokers, &levels).await);
+        let brokers = brokers.len();
         findings.order_by_key(|finding| finding.severity);
 
         let is_ready = findings.iter().all(|finding| finding.severity != Severity::Obstacle);
@@ -87,6 +92,7 @@ async fn of_file(file: Option<PathBuf>, startup_check: StartupCheck) -> Result<V
     };
     let subject = file.display().to_string();
     let settings: Settings = check_config::properties(&file)?.collect_map();
+    let of_reporters = changes::of_reporters(&settings).map(|(_, message)| Finding::note(&subject, message));
     let of_segments = apart(move || of_segments(settings)).await?;
     let found = apart(move || check_config::findings(&file, startup_check)).await??;
     let finding = |found: config::Finding| {
@@ -96,7 +102,7 @@ async fn of_file(file: Option<PathBuf>, startup_check: StartupCheck) -> Result<V
             _ => Finding::note(&subject, message),
         }
     };
-    Ok(found.into_iter().map(finding).chain(of_segments).collect())
+    Ok(found.into_iter().map(finding).chain(of_reporters).chain(of_segments).collect())
 }
 
 fn of_segments(settings: Settings) -> Vec<Finding> {
@@ -105,12 +111,12 @@ fn of_segments(settings: Settings) -> Vec<Finding> {
     config.log_dirs.iter().flat_map(|dir| formats::of_log_dir(Path::new(dir))).collect()
 }
 
-/// Returns the number of brokers, and the findings in their settings. Brokers with equal findings share them.
+/// Returns the ids of the brokers, and the findings in their settings. Brokers with equal findings share them.
 async fn of_brokers(
     cluster: &mut Cluster,
     partitions: &[PartitionState],
     startup_check: StartupCheck,
-) -> Result<(usize, Vec<Finding>), ToolError> {
+) -> Result<(Vec<i32>, Vec<Finding>), ToolError> {
     let registered = broker::registered(cluster, partitions).await?;
     let (down, running): (Vec<_>, Vec<_>) = registered.iter().partition(|broker| broker.is_fenced);
     let mut found: BTreeMap<(Severity, String), Vec<i32>> = BTreeMap::new();
@@ -124,8 +130,14 @@ async fn of_brokers(
             Ok(entries) => {
                 let dynamic = entries.iter().filter(|entry| entry.config_source == ConfigSource::DynamicBroker.code());
                 let dormant = Vec::from_iter(dynamic.filter_map(|entry| rules::of_dynamic(&entry.name)));
+                let defaults = settings(entries.clone(), |source| source == ConfigSource::Default.code());
                 let settings = settings(entries, |source| source != ConfigSource::Default.code());
-                [dormant, apart(move || rules::of_broker(&settings, startup_check)).await?].concat()
+                [
+                    dormant,
+                    changes::of_defaults(&defaults),
+                    apart(move || rules::of_broker(&settings, startup_check)).await?,
+                ]
+                .concat()
             }
             Err(error) => vec![(Severity::Obstacle, format!("its settings cannot be read: {error}"))],
         };
@@ -135,7 +147,7 @@ async fn of_brokers(
         let (plural, ids) = (if ids.len() > 1 { "s" } else { "" }, Vec::from_iter(ids.iter().map(i32::to_string)));
         Finding { severity, subject: format!("broker{plural} {}", ids.join(", ")), message }
     };
-    Ok((registered.len(), found.into_iter().map(finding).collect()))
+    Ok((registered.iter().map(|broker| broker.broker_id.0).collect(), found.into_iter().map(finding).collect()))
 }
 
 /// Returns the number of topics, and the findings in their configs.
@@ -153,6 +165,20 @@ async fn of_topics(cluster: &mut Cluster, partitions: &[PartitionState]) -> Resu
         findings.extend(of_topic.into_iter().map(finding));
     }
     Ok((names.len(), findings))
+}
+
+async fn of_roles(cluster: &mut Cluster, brokers: &[i32], levels: &BTreeMap<String, i16>) -> Vec<Finding> {
+    // ZooKeeper is an obstacle already.
+    let Some(&metadata_version) = levels.get("metadata.version") else { return Vec::new() };
+    let quorum = match quorum::read(cluster).await {
+        Ok(quorum) => quorum,
+        Err(error) => return vec![Finding::note("controllers", format!("they cannot be listed: {error}"))],
+    };
+    let voters = Vec::from_iter(quorum.nodes.iter().filter(|node| node.role != quorum::Role::Observer));
+    let (combined, dedicated) = voters.iter().map(|voter| voter.id).partition(|id| brokers.contains(id));
+    let is_quorum_dynamic = voters.iter().all(|voter| voter.directory_id.is_some());
+    let are_controllers_ottla = quorum.troubles.is_some();
+    steps::Progress { combined, dedicated, are_controllers_ottla, is_quorum_dynamic, metadata_version }.findings()
 }
 
 /// Mirrors stand only in the way back to Apache Kafka, so they are notes.

@@ -7,6 +7,7 @@ use metadata::MetadataVersion;
 use metadata::features::Feature;
 use sorting::Collect as _;
 
+use super::changes;
 use super::finding::{Finding, Severity};
 use crate::check_config::StartupCheck;
 use crate::cluster::features::level_name;
@@ -45,8 +46,11 @@ pub fn of_broker(settings: &Settings, startup_check: StartupCheck) -> Vec<(Sever
             found.push((Severity::Note, format!("no effect: {line}")));
         } else if let Err(message) = check_setting(name, value, startup_check) {
             found.push((Severity::Obstacle, message));
+        } else {
+            found.extend(changes::of_value(name, value));
         }
     }
+    found.extend(changes::of_reporters(settings));
     found.extend(of_tiered_storage(settings, startup_check));
     found
 }
