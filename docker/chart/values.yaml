@@ -45,6 +45,17 @@ controllers:
 
 # More settings for every node's server.properties, such as `log.retention.hours: 72`.
 config: {}
+# Variables from Secrets, such as `AWS_SECRET_ACCESS_KEY: { secret: store, key: secret }`. In `config`: ${env:NAME}.
+secretEnv: {}
+# Names of Secrets, each mounted at /etc/secrets/NAME. In `config`: ${dir:/etc/secrets/NAME:KEY}.
+secretFiles: []
+
+# The identity of the nodes, to which a cloud binds a role.
+serviceAccount:
+  create: false
+  # Default: the prefix of the names if it is created, or else the namespace's default account.
+  name: ""
+  annotations: {}
 
 racks:
   # Sets broker.rack to the pod's label topology.kubernetes.io/zone, and spreads the pods evenly over the zones.
@@ -105,6 +116,7 @@ requireSeparateHosts: false
 terminationGracePeriodSeconds: 120
 priorityClassName: ""
 podAnnotations: {}
+podLabels: {}
 # Any non-root ids work. Set them to null where the platform assigns them.
 podSecurityContext: { runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001 }
 # text or json.

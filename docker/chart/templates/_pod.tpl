@@ -61,6 +61,10 @@ env:
   - name: ZONE
     valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
   {{- end }}
+  {{- range $variable, $from := .root.Values.secretEnv }}
+  - name: {{ quote $variable }}
+    valueFrom: { secretKeyRef: { name: {{ quote $from.secret }}, key: {{ quote $from.key }} } }
+  {{- end }}
 volumeMounts:
   - { name: data, mountPath: /data }
   - { name: config, mountPath: /etc/ottla, readOnly: true }
@@ -69,5 +73,8 @@ volumeMounts:
   {{- end }}
   {{- if $hasRack }}
   - { name: pod, mountPath: /etc/pod, readOnly: true }
+  {{- end }}
+  {{- range $index, $secret := .root.Values.secretFiles }}
+  - { name: secret-{{ $index }}, mountPath: /etc/secrets/{{ $secret }}, readOnly: true }
   {{- end }}
 {{- end }}

@@ -114,7 +114,15 @@ super.users: "User:{{ prepend $values.acls.superUsers (include "ottla.subject" .
 {{- range $key, $value := .root.Values.config }}
 {{- $_ := set $settings $key $value }}
 {{- end }}
-{{- include "ottla.properties" (include "ottla.wiring" . | fromYaml) | trim }}
+{{- $wiring := include "ottla.wiring" . | fromYaml }}
+{{- range $variable, $_ := .root.Values.secretEnv }}
+{{- $key := "config.providers.env.param.allowlist.pattern" }}
+{{- $_ := set $wiring $key (printf "%s|%s" (get $wiring $key) $variable) }}
+{{- end }}
+{{- if .root.Values.secretFiles }}
+{{- $_ := set $wiring "config.providers.dir.param.allowed.paths" "/etc/tls,/etc/secrets" }}
+{{- end }}
+{{- include "ottla.properties" $wiring | trim }}
 {{ include "ottla.properties" $settings }}
 {{- end }}
 

@@ -28,6 +28,8 @@ metadata:
     {{- include "ottla.labels" . | nindent 4 }}
     app.kubernetes.io/component: bootstrap
 spec:
+  # A broker with one lagging replica is not ready, so that rollouts wait. All may be in that state, and still serve.
+  publishNotReadyAddresses: true
   selector:
     {{- include "ottla.selector" . | nindent 4 }}
     app.kubernetes.io/component: broker

@@ -24,7 +24,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- toYaml $selector | nindent 8 }}
+        {{- merge (dict) $selector ($.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: ottla
         checksum/config: {{ include "ottla.serverProperties" $context | sha256sum | quote }}
@@ -37,6 +37,9 @@ spec:
         {{- end }}
     spec:
       {{- include "ottla.pod" $ | nindent 6 }}
+      {{- if or ($.Values.serviceAccount).create ($.Values.serviceAccount).name }}
+      serviceAccountName: {{ $.Values.serviceAccount.name | default $name | quote }}
+      {{- end }}
       terminationGracePeriodSeconds: {{ int64 $.Values.terminationGracePeriodSeconds }}
       nodeSelector: {{ toJson $pool.values.nodeSelector }}
       tolerations: {{ toJson $pool.values.tolerations }}
@@ -117,6 +120,10 @@ spec:
           downwardAPI:
             items:
               - { path: labels, fieldRef: { fieldPath: metadata.labels } }
+        {{- end }}
+        {{- range $index, $secret := $.Values.secretFiles }}
+        - name: secret-{{ $index }}
+          secret: { secretName: {{ quote $secret }}, defaultMode: 288 }
         {{- end }}
   volumeClaimTemplates:
     - apiVersion: v1
