@@ -3,10 +3,8 @@
 # If the variable OTTLA_REGISTRY is set, they serve a schema registry at 127.0.0.1:8081, 8082 and 8083.
 # Kill one and see the others go on: docker compose -f docker/cluster.yaml kill ottla-2
 x-node: &node
-  build:
-    context: ..
-    dockerfile: docker/Dockerfile
   image: ottla:0.3.0
+  pull_policy: never
   stop_grace_period: 60s
 x-format: &format
   <<: *node
@@ -21,7 +19,12 @@ x-serve: &serve
     interval: 5s
     start_period: 1m
 services:
-  format-1: { <<: *format, volumes: ["data-1:/data"], configs: [{ source: node-1, target: /server.properties }] }
+  format-1:
+    <<: *format
+    # Only this service builds the image: builds of one tag at the same time fail.
+    build: { context: .., dockerfile: docker/Dockerfile }
+    volumes: ["data-1:/data"]
+    configs: [{ source: node-1, target: /server.properties }]
   format-2: { <<: *format, volumes: ["data-2:/data"], configs: [{ source: node-2, target: /server.properties }] }
   format-3: { <<: *format, volumes: ["data-3:/data"], configs: [{ source: node-3, target: /server.properties }] }
   ottla-1:

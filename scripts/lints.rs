@@ -10,9 +10,10 @@ use checks::{Need, Tally, need, paths, shell};
 const PYTHON: [&str; 2] = ["scripts/dist/python/ottla", "compat-tests/chart"];
 const PYTHON_TESTS: [&str; 1] = ["compat-tests/install"];
 /// The shell scripts that are linted, as git's patterns.
-const SHELL: [&str; 7] = [
+const SHELL: [&str; 8] = [
     "compat-tests/compat/*.sh",
     "docker/kafka",
+    ":!docker/kafka/server.properties",
     ":!docker/kafka/tools.txt",
     "compat-tests/containers/*.sh",
     "compat-tests/install/*.sh",

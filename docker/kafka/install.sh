@@ -40,6 +40,19 @@ for directory in /home/appuser /opt/kafka/config /etc/kafka/secrets /var/lib/kaf
     mkdir -p "$root$directory"
 done
 ln -s /opt/kafka "$root/opt/bitnami/kafka"
+# Scripts edit these files, or start a node with them. The copies tell whether they have been edited.
+for directory in /opt/kafka/config /opt/kafka/config/kraft /etc/kafka /etc/kafka/kraft /etc/kafka/docker; do
+    mkdir -p "$root$directory" "$root/usr/share/ottla/stock$directory"
+    file=$root$directory/server.properties
+    install -m 644 "$here/server.properties" "$file"
+    case $directory in
+    /opt/kafka/config | /etc/kafka)
+        # Kafka 4's files are formatted with --standalone.
+        sed -i 's/quorum.voters=1@/quorum.bootstrap.servers=/; s|^advertised.*|&,CONTROLLER://localhost:9093|' "$file"
+        ;;
+    esac
+    cp "$file" "$root/usr/share/ottla/stock$directory/"
+done
 # Bitnami's user 1001, like any user without an entry, has the group 0.
 for directory in /home/appuser /opt/kafka /etc/kafka /etc/confluent /var/lib/kafka /mnt/shared /bitnami; do
     chown -R 1000:0 "$root$directory"

@@ -14,7 +14,8 @@ done
 scripts=(/docker-entrypoint-initdb.d/*)
 [[ ${#scripts[@]} -gt 0 && ! -e $marker ]] || exit 0
 # The scripts may read and edit the settings. The file stays only if they have changed it, and all have succeeded.
-if [[ ! -e $config/server.properties ]]; then
+stock=/usr/share/ottla/stock/opt/kafka/config/server.properties
+if [[ ! -e $config/server.properties || $(< "$config/server.properties") == "$(< "$stock")" ]]; then
     generated=$(ottla container --print)
     printf '%s\n' "$generated" > "$config/server.properties"
     trap '[[ -e $marker && $(< "$config/server.properties") != "$generated" ]] || rm "$config/server.properties"' EXIT

@@ -16,6 +16,8 @@ const INSTALLED: &str = "/opt/kafka/config/server.properties";
 const BITNAMI: &str = "/bitnami/kafka/config/server.properties";
 /// Apache's image takes this file if it has no other settings.
 const FALLBACK: &str = "/etc/kafka/docker/server.properties";
+/// Has a copy of each `server.properties` that comes with the image, under its whole path.
+const STOCK: &str = "/usr/share/ottla/stock";
 /// Files that the images' own start overwrites or passes over.
 const UNREAD: [&str; 4] = [
     "/etc/kafka/kafka.properties",
@@ -62,9 +64,16 @@ impl Mounts<'_> {
         let folder = variables.get(bitnami::MOUNTED_FOLDER).filter(|folder| !folder.is_empty());
         let of_bitnami = Path::new(folder.map_or("/bitnami/kafka/config", String::as_str)).join("server.properties");
         let is_apache = self.has(&args.mounted) || variables::name_roles(variables);
+        let has_other_settings = self.has(&of_bitnami) || variables::keys(variables).next().is_some();
         let whole = match &args.config {
             Some(file) => Some(file.as_path()),
-            None if self.has(INSTALLED) && !is_apache => Some(Path::new(INSTALLED)),
+            None if self.has(INSTALLED) && !is_apache => {
+                ensure!(
+                    !has_other_settings || !self.is_edited_stock(INSTALLED),
+                    "{INSTALLED} is the image's own file with edits, and there are other settings too: keep one of them"
+                );
+                Some(Path::new(INSTALLED))
+            }
             None if self.has(&of_bitnami) => {
                 let (one, other) = (of_bitnami.display(), args.mounted.display());
                 ensure!(!self.has(&args.mounted), "both {one} and {other} are mounted: keep one");
@@ -124,7 +133,9 @@ impl Mounts<'_> {
 
     /// Reads a file that variables do not override.
     fn read_whole(&self, file: &Path, variables: &Variables, log_dir: &str) -> Result<Inputs> {
-        let text = self.text(file)?;
+        // A script that appends its settings does not expect those of the image before them.
+        let appended = self.with_stock(file).and_then(|(text, stock)| text.strip_prefix(&stock).map(str::to_owned));
+        let text = appended.filter(|text| !text.is_empty()).map_or_else(|| self.text(file), Ok)?;
         let name = file.display();
         let given = config::parse_properties(&text).with_context(|| name.to_string())?;
         ensure!(
@@ -146,12 +157,28 @@ impl Mounts<'_> {
         log4j.chain(jars.map(|folder| format!("{folder} is not read: Ottla loads no Java plug-ins"))).collect()
     }
 
-    /// Returns true unless a file is known to be absent or empty. The target of `--print > FILE` is empty.
+    /// Returns true unless a file is known to be absent, empty, or as it came with the image. The target of
+    /// `--print > FILE` is empty.
     fn has(&self, file: impl AsRef<Path>) -> bool {
+        if self.with_stock(file.as_ref()).is_some_and(|(text, stock)| text == stock) {
+            return false;
+        }
         match std::fs::metadata(self.path(file)) {
             Ok(found) => !found.is_file() || found.len() > 0,
             Err(error) => error.kind() != std::io::ErrorKind::NotFound,
         }
+    }
+
+    /// Returns true if a file begins as the image's own, and was not just appended to.
+    fn is_edited_stock(&self, file: &str) -> bool {
+        self.with_stock(Path::new(file))
+            .is_some_and(|(text, stock)| text.lines().next() == stock.lines().next() && !text.starts_with(&stock))
+    }
+
+    /// Returns the text of a file, and that with which it came.
+    fn with_stock(&self, file: &Path) -> Option<(String, String)> {
+        let stock = self.text(&Path::new(STOCK).join(file.strip_prefix("/").ok()?)).ok()?;
+        Some((self.text(file).ok()?, stock))
     }
 
     fn text(&self, file: &Path) -> Result<String> {
@@ -234,6 +261,18 @@ mod tests {
         let check = |files, dir: &str| Mounts(root(files).path()).check_no_data_is_left(&[dir.to_owned()]);
         assert!(check(&files, bitnami::DATA).is_err() && check(&files, "/elsewhere").is_err());
         assert!(check(&files, "/var/lib/kafka/data").is_ok() && check(&files[..1], "/elsewhere").is_ok());
+    }
+
+    #[test]
+    fn the_images_own_file_never_wins() {
+        let stock = include_str!("../../../docker/kafka/server.properties");
+        let copy = format!("{STOCK}{INSTALLED}");
+        let with = |text: &str| read(&[(copy.as_str(), stock), (INSTALLED, text)], &[("KAFKA_NUM_PARTITIONS", "7")]);
+        assert_eq!(with(stock).unwrap().settings["num.partitions"], "7");
+        assert!(with(&stock.replace("168", "1")).unwrap_err().to_string().contains("keep one"));
+        assert_eq!(with(&[stock, FOR_EVER].concat()).unwrap().settings, with(FOR_EVER).unwrap().settings);
+        let mounted = read(&[(copy.as_str(), stock), (INSTALLED, stock), (BITNAMI, FOR_EVER)], &[]).unwrap();
+        assert!(mounted.settings.contains_key("log.retention.ms") && mounted.warnings.is_empty());
     }
 
     #[test]
