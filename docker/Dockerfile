@@ -1,6 +1,7 @@
 # Two images with the same static program, for the architecture that they are built on or for (--platform).
 #   docker build -f docker/Dockerfile -t ottla:0.3.0 .                         the program and CA certificates
 #   docker build -f docker/Dockerfile --target kafka -t ottla-kafka:0.3.0 .    takes the place of apache/kafka
+# The target `kerberos` is like `kafka`, with a program that is linked to Debian's libraries and has Kerberos.
 FROM docker.io/library/rust:1.95.0-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends musl-tools && rm -rf /var/lib/apt/lists/*
 WORKDIR /build
@@ -25,16 +26,31 @@ RUN apt-get update \
     && install -d -o 10001 -g 0 -m 775 /empty/data && mkdir -m 1777 /empty/tmp
 
 # Takes KAFKA_* variables, has Kafka's paths, and runs as the same user.
-FROM base AS kafka
+FROM base AS kafka-files
 COPY docker/kafka /tmp/kafka
 RUN sh /tmp/kafka/install.sh / && rm -r /tmp/kafka /empty
-COPY --from=program /ottla /usr/local/bin/ottla
-COPY --from=program /licenses /licenses
 USER appuser
 WORKDIR /home/appuser
 VOLUME ["/etc/kafka/secrets", "/var/lib/kafka/data", "/mnt/shared/config"]
 EXPOSE 9092
 CMD ["/etc/kafka/docker/run"]
+
+FROM kafka-files AS kafka
+COPY --from=program /ottla /usr/local/bin/ottla
+COPY --from=program /licenses /licenses
+
+FROM docker.io/library/rust:1.95.0-bookworm AS build-kerberos
+WORKDIR /build
+COPY . .
+RUN { [ ! -d .git ] || mkdir -p .git/objects; } && cargo x dist --native --kerberos tarball \
+    && cp -r "target/packaging/$(uname -m)-kerberos/program" /program
+
+FROM kafka-files AS kerberos
+USER root
+RUN apt-get update && apt-get install -y --no-install-recommends libgssapi-krb5-2 && rm -rf /var/lib/apt/lists/*
+COPY --from=build-kerberos /program/ottla /usr/local/bin/ottla
+COPY --from=build-kerberos /program/licenses /licenses
+USER appuser
 
 FROM scratch
 COPY --from=base /empty/ /

@@ -1,8 +1,9 @@
-//! `cargo x dist`: the packages of a release. All contain the same statically linked program.
+//! `cargo x dist`: the packages of a release. All contain the same program, which is static unless `--native`.
 
 mod archives;
 mod images;
 pub mod licences;
+mod native;
 mod wheel;
 
 use std::path::{Path, PathBuf};
@@ -11,6 +12,8 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use checks::{Need, need, paths, shell};
 use clap::ValueEnum;
+
+use self::native::Native;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -22,6 +25,31 @@ pub struct Options {
     /// The architecture; another one than this machine's is compiled with zig
     #[arg(long, default_value = std::env::consts::ARCH)]
     arch: Arch,
+    /// Packs the ordinary release build, which needs this machine's glibc or a newer one. Makes no images
+    #[arg(long, conflicts_with = "arch")]
+    native: bool,
+    /// With Kerberos. Makes no wheel
+    #[arg(long, requires = "native")]
+    kerberos: bool,
+}
+
+impl Options {
+    fn can_build(&self, package: Package) -> bool {
+        match package {
+            Package::Tarball | Package::Deb => true,
+            Package::Wheel => !self.kerberos,
+            Package::Images => !self.native,
+        }
+    }
+
+    fn folder(&self) -> String {
+        let kind = match (self.native, self.kerberos) {
+            (_, true) => "-kerberos",
+            (true, false) => "-native",
+            (false, false) => "",
+        };
+        format!("{}{kind}", self.arch.name())
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
@@ -53,7 +81,8 @@ impl Arch {
         if self == Self::X86_64 { "amd64" } else { "arm64" }
     }
 
-    fn triple(self) -> String {
+    /// Returns the target of the static program.
+    pub fn triple(self) -> String {
         format!("{}-unknown-linux-musl", self.name())
     }
 
@@ -65,6 +94,7 @@ impl Arch {
 /// The folders of one build.
 struct Dist {
     arch: Arch,
+    native: Option<Native>,
     /// For files that are not shipped.
     scratch: PathBuf,
     /// Has `ottla` and `licenses`.
@@ -75,20 +105,35 @@ struct Dist {
 
 /// Builds the packages in `target/packages/ARCH`, and lists them in `SHA256SUMS` there.
 pub fn dist(options: &Options) -> Result<()> {
-    let wants = |package| options.packages.is_empty() || options.packages.contains(&package);
+    let can_build_all = options.packages.iter().all(|package| options.can_build(*package));
+    ensure!(can_build_all, "--native makes no images, and --kerberos no wheel");
+    let wants =
+        |package| (options.packages.is_empty() && options.can_build(package)) || options.packages.contains(&package);
     // Look for the engine first: the build takes long.
     let engine = wants(Package::Images).then(images::engine).transpose()?;
-    need::install(&[Need::Packaging].into())?;
+    let native = options.native.then(|| Native::new(options.kerberos)).transpose()?;
+    if native.is_none() {
+        need::install(&[Need::Packaging].into())?;
+    }
     let arch = options.arch;
-    let scratch = empty_folder(&paths::target()?.join("packaging").join(arch.name()))?;
-    let output = empty_folder(&paths::target()?.join("packages").join(arch.name()))?;
-    let dist = Dist { arch, program: scratch.join("program"), scratch, output };
+    let scratch = empty_folder(&paths::target()?.join("packaging").join(options.folder()))?;
+    let output = empty_folder(&paths::target()?.join("packages").join(options.folder()))?;
+    let dist = Dist { arch, native, program: scratch.join("program"), scratch, output };
 
-    write(&dist.program.join("licenses").join(licences::FILE), &licences::text(arch)?)?;
+    let triple = if options.native { format!("{}-unknown-linux-gnu", arch.name()) } else { arch.triple() };
+    let features = if options.kerberos { "gssapi" } else { "" };
+    write(&dist.program.join("licenses").join(licences::FILE), &licences::text(&triple, features)?)?;
     copy(&paths::checkout()?.join("LICENSE"), &dist.program.join("licenses/LICENSE"))?;
-    // Building the wheel builds the program.
-    wheel::build(&dist, if wants(Package::Wheel) { &dist.output } else { &dist.scratch })?;
-    copy(&paths::target()?.join(arch.triple()).join("dist/ottla"), &dist.program.join("ottla"))?;
+    if let Some(native) = &dist.native {
+        native.build(&dist)?;
+        if wants(Package::Wheel) {
+            native.wheel(&dist)?;
+        }
+    } else {
+        // Building the wheel builds the program.
+        wheel::build(&dist, if wants(Package::Wheel) { &dist.output } else { &dist.scratch })?;
+        copy(&paths::target()?.join(arch.triple()).join("dist/ottla"), &dist.program.join("ottla"))?;
+    }
     if wants(Package::Tarball) {
         archives::tarball(&dist)?;
     }

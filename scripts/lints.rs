@@ -7,8 +7,8 @@ use checks::need::environment::{LINTERS, PYTHON_LINTERS, RUST_FOR_MACOS};
 use checks::{Need, Tally, need, paths, shell};
 
 /// The Python programs that are linted and type-checked, and the tests that are only linted.
-const PYTHON: [&str; 2] = ["scripts/dist/python/ottla", "compat-tests/chart"];
-const PYTHON_TESTS: [&str; 1] = ["compat-tests/install"];
+const PYTHON: [&str; 3] = ["scripts/dist/pack_wheel.py", "scripts/dist/python/ottla", "compat-tests/chart"];
+const PYTHON_TESTS: [&str; 2] = ["compat-tests/clients/python/produce_once.py", "compat-tests/install"];
 /// The shell scripts that are linted, as git's patterns.
 const SHELL: [&str; 8] = [
     "compat-tests/compat/*.sh",

@@ -124,7 +124,9 @@ fn run(command: Command) -> Result<bool> {
         Command::Lint => lints::scripts()?.is_green(),
         Command::Macos => lints::macos()?.is_green(),
         Command::Dist(options) => dist::dist(&options).map(|()| true)?,
-        Command::Licences { arch } => dist::licences::text(arch).map(|text| print!("{text}")).map(|()| true)?,
+        Command::Licences { arch } => {
+            dist::licences::text(&arch.triple(), "").map(|text| print!("{text}")).map(|()| true)?
+        }
         Command::Setup { needs, all } => {
             let rare = [Need::Kerberos, Need::Linters, Need::Packaging, Need::Debootstrap, Need::Kubernetes];
             let by_default = Need::value_variants().iter().copied().filter(|need| all || !rare.contains(need));

@@ -21,8 +21,20 @@ jobs:
       - name: The tag names the version
         run: cargo pkgid --package ottla | grep --extended-regexp "[#@]${GITHUB_REF_NAME#v}$"
       - run: cargo x dist
+      - name: The package with Kerberos, for Debian 12 and newer
+        run: |
+          docker run --rm --volume "$PWD:/build" --workdir /build --env CARGO_TARGET_DIR=/out rust:1.95.0-bookworm sh -ec '
+            git config --global --add safe.directory /build
+            cargo x dist --native --kerberos deb
+            /out/release/ottla run --topic greetings -- true
+            cp -r /out/packages/* target/packages/'
       - name: The program serves
         run: target/"$(uname -m)"-unknown-linux-musl/dist/ottla run --nodes 3 --topic greetings -- true
+      - name: The static program passes the compat suite
+        if: runner.arch == 'X64'
+        run: |
+          export OTTLA=$PWD/target/x86_64-unknown-linux-musl/dist/ottla
+          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo x compat
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.runner }}

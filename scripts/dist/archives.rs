@@ -6,13 +6,13 @@ use std::process::Command;
 use anyhow::Result;
 use checks::{paths, shell};
 
-use super::{Dist, VERSION, copy, licences, run, write};
+use super::{Dist, Native, VERSION, copy, licences, run, write};
 
 /// The manual, by its paths in the checkout.
 const MANUAL: [&str; 5] = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "SECURITY.md", "docs"];
 
 pub(super) fn tarball(dist: &Dist) -> Result<()> {
-    let name = format!("ottla-{VERSION}-{}-linux", dist.arch.name());
+    let name = format!("ottla-{VERSION}-{}-linux{}", dist.arch.name(), suffix(dist));
     let root = dist.scratch.join(&name);
     copy(&dist.program, &root)?;
     copy(&paths::checkout()?.join("scripts/dist/ottla.1"), &root.join("ottla.1"))?;
@@ -38,12 +38,18 @@ pub(super) fn deb(dist: &Dist) -> Result<()> {
     let control = std::fs::read_to_string(root.join("DEBIAN/control"))?
         .replace("@VERSION@", VERSION)
         .replace("@ARCHITECTURE@", dist.arch.debian_name())
+        .replace("@LIBRARIES@", &dist.native.as_ref().map(Native::libraries).unwrap_or_default())
         .replace("@SIZE@", shell::output(size)?.split('\t').next().unwrap_or_default());
     write(&root.join("DEBIAN/control"), &control)?;
     run(Command::new("sh").args(["-c", "find lib usr -type f -exec md5sum {} + > DEBIAN/md5sums"]).current_dir(&root))?;
     set_modes(&root)?;
+    let file = dist.output.join(format!("ottla_{VERSION}_{}{}.deb", dist.arch.debian_name(), suffix(dist)));
     // Name xz: Ubuntu's default, zstd, cannot be read by Debian 11.
-    run(Command::new("dpkg-deb").args(["--root-owner-group", "-Zxz", "--build"]).arg(root).arg(&dist.output))
+    run(Command::new("dpkg-deb").args(["--root-owner-group", "-Zxz", "--build"]).arg(root).arg(file))
+}
+
+fn suffix(dist: &Dist) -> String {
+    dist.native.as_ref().map(Native::suffix).unwrap_or_default()
 }
 
 fn add_manual(folder: &Path) -> Result<()> {

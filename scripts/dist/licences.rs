@@ -8,8 +8,6 @@ use anyhow::{Context, Result};
 use checks::shell;
 use serde_json::Value;
 
-use super::Arch;
-
 pub(super) const FILE: &str = "THIRD-PARTY-LICENSES.txt";
 
 /// How the names of files with licences begin.
@@ -20,18 +18,21 @@ const DEPTH: usize = 3;
 const MUSL: &str = "/usr/share/doc/musl/copyright";
 
 /// Returns a list of the crates, followed by each distinct text of a licence with the crates that have it.
-pub fn text(arch: Arch) -> Result<String> {
-    let triple = arch.triple();
-    let tree = ["tree", "--locked", "--edges", "normal,no-proc-macro", "--prefix", "none", "--target", &triple];
-    let tree = shell::output(shell::cargo(&tree)?)?;
+pub fn text(triple: &str, features: &str) -> Result<String> {
+    let tree = ["tree", "--locked", "--edges", "normal,no-proc-macro", "--prefix", "none", "--target", triple];
+    let tree = shell::output(shell::cargo(&[&tree[..], &["--features", features]].concat())?)?;
     let linked: BTreeSet<&str> = tree.lines().map(|line| line.trim_end_matches(" (*)")).collect();
-    let metadata = ["metadata", "--locked", "--format-version", "1", "--filter-platform", &triple];
+    let metadata =
+        ["metadata", "--locked", "--format-version", "1", "--filter-platform", triple, "--features", features];
     let metadata: Value = serde_json::from_str(&shell::output(shell::cargo(&metadata)?)?)?;
 
-    let mut out =
-        "The program contains these libraries.\n\nRust's standard library: MIT OR Apache-2.0\nmusl: MIT\n".to_owned();
-    let musl = std::fs::read_to_string(MUSL).with_context(|| format!("cannot read {MUSL}: install musl-tools"))?;
-    let mut texts = BTreeMap::from([(musl, BTreeSet::from(["musl".to_owned()]))]);
+    let mut out = "The program contains these libraries.\n\nRust's standard library: MIT OR Apache-2.0\n".to_owned();
+    let mut texts = BTreeMap::new();
+    if triple.ends_with("musl") {
+        out.push_str("musl: MIT\n");
+        let musl = std::fs::read_to_string(MUSL).with_context(|| format!("cannot read {MUSL}: install musl-tools"))?;
+        texts.insert(musl, BTreeSet::from(["musl".to_owned()]));
+    }
     for package in metadata["packages"].as_array().context("no packages")? {
         let field = |name: &str| package[name].as_str().unwrap_or_default();
         let name = format!("{} v{}", field("name"), field("version"));
