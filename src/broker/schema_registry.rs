@@ -139,6 +139,7 @@ impl SchemaRegistry {
     pub fn answer_tool(&self, call: RegistryCall, context: &wire::Context) -> BoxFuture<'_, RegistryAnswer> {
         let call = RegistryCall {
             user: context.session().principal.name.clone(),
+            groups: context.session().groups.iter().cloned().collect(),
             address: context.session().peer.to_string(),
             client_id: context.client_id().to_owned(),
             ..call

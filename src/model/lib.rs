@@ -31,7 +31,7 @@ pub use numbers::{
     ProducerIdAndEpoch, Sequence, Timestamp,
 };
 pub use schema_demand::{SchemaDemand, SubjectStrategy};
-pub use security::{KafkaPrincipal, SecurityProtocol};
+pub use security::{KafkaPrincipal, SecurityProtocol, UserGroups};
 pub use subnet::{InvalidSubnet, Subnet};
 pub use text::{cut, java_trim};
 pub use topic::{CLUSTER_METADATA, InvalidTopicName, TopicName, TopicPartition};

@@ -48,6 +48,9 @@ impl SecurityProtocol {
     }
 }
 
+/// The groups that a signed token names for its user. ACLs know them as `Group:NAME`.
+pub type UserGroups = std::sync::Arc<std::collections::BTreeSet<String>>;
+
 /// The identity of a client (`KafkaPrincipal`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaPrincipal {

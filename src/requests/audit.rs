@@ -25,6 +25,7 @@ pub const LOGGER: &str = "audit";
 /// The most bytes of a name, and of the values on one side of a change.
 const MAX_NAME_BYTES: usize = 300;
 const MAX_VALUES_BYTES: usize = 8 << 10;
+const MAX_GROUPS_BYTES: usize = 1 << 10;
 /// About what the time and the names of the fields take.
 const LINE_BYTES: usize = 150;
 /// The time for which changes without a line of their own are summed up.
@@ -37,6 +38,7 @@ static BUDGETS: PerProcess<Mutex<Budgets>> = PerProcess::new(Mutex::default);
 pub struct Caller {
     action: String,
     principal: String,
+    groups: model::UserGroups,
     address: IpAddr,
     client_id: String,
     /// The budget that its changes are taken from.
@@ -66,6 +68,7 @@ impl Caller {
         Self {
             action: action.to_owned(),
             principal: cut(&principal, MAX_NAME_BYTES),
+            groups: session.groups.clone(),
             address: session.peer,
             client_id: cut(client_id, MAX_NAME_BYTES),
             kind: Kind::Changed,
@@ -103,7 +106,8 @@ impl Caller {
         let old = cut(old, MAX_VALUES_BYTES);
         let new = cut(new, MAX_VALUES_BYTES);
         let reason = reason.map(|reason| cut(reason, MAX_VALUES_BYTES));
-        let texts = [&self.principal, &self.client_id, &resource, &old, &new].into_iter().chain(&reason);
+        let groups = cut(&Vec::from_iter(self.groups.iter().map(String::as_str)).join(","), MAX_GROUPS_BYTES);
+        let texts = [&self.principal, &groups, &self.client_id, &resource, &old, &new].into_iter().chain(&reason);
         let bytes = LINE_BYTES + texts.map(|text| escaped_len(text)).sum::<usize>();
         let is_within_budget = BUDGETS.get().lock().take(&self.source(kind), bytes, host::clock::uptime());
         if !is_within_budget {
@@ -120,6 +124,7 @@ impl Caller {
             old = non_empty(&old),
             new = non_empty(&new),
             reason = reason.as_deref(),
+            groups = non_empty(&groups),
             "audit"
         );
         let line = AuditLine {

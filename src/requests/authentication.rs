@@ -14,7 +14,7 @@ use host::task::compiled_once;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
-use model::{ErrorCode, KafkaPrincipal};
+use model::ErrorCode;
 use net::RequestOutcome;
 use parking_lot::Mutex;
 use security::{AuthenticatedUser, Evaluation, Mechanism, SaslError};
@@ -116,12 +116,9 @@ impl Authenticator {
         (!is_complete).then_some(self.verifier.listener.max_receive_size)
     }
 
-    /// Returns the principal of the last successful authentication, and whether it used a delegation token.
-    pub(crate) fn principal(&self) -> Option<(KafkaPrincipal, bool)> {
-        let state = self.state.lock();
-        let user = &state.authenticated.as_ref()?.user;
-        let principal = KafkaPrincipal::user(&user.name);
-        Some((principal, user.by_delegation_token))
+    /// Returns the user of the last successful authentication.
+    pub(crate) fn user(&self) -> Option<AuthenticatedUser> {
+        self.state.lock().authenticated.as_ref().map(|it| it.user.clone())
     }
 
     /// Handles a frame of the SASL exchange, or closes the connection if the request is not allowed now. Returns `None`
@@ -136,7 +133,7 @@ impl Authenticator {
                 Some(in_turn(frame, self.handle_request(frame, session)).await)
             }
             Received::Unexpected => {
-                let reason = match self.principal() {
+                let reason = match self.user() {
                     None => "a request came before the login: check the client's security.protocol and sasl.mechanism",
                     Some(_) => "the session has expired, and the client has not logged in again",
                 };

@@ -98,7 +98,7 @@ impl Authorization {
                 authorizer: authorizer.clone(),
                 acls: image.acls.clone(),
                 is_loaded: image.metadata_version().is_some(),
-                client: Client::new(&session.principal, session.host()),
+                client: Client::new(&session.principal, session.host()).in_groups(&session.groups),
                 request,
                 caller,
             })

@@ -83,10 +83,13 @@ impl Connection {
         }
         let authenticator = self.authenticator.as_ref()?;
         let outcome = authenticator.handle(frame, &self.session).await?;
-        let before = (&self.session.principal, self.session.is_token_authenticated);
-        let new_identity = authenticator.principal().filter(|(principal, by_token)| (principal, *by_token) != before);
-        if let Some((principal, is_token_authenticated)) = new_identity {
-            self.session = Arc::new(Session { principal, is_token_authenticated, ..Session::clone(&self.session) });
+        if let Some(user) = authenticator.user() {
+            self.session = Arc::new(Session {
+                principal: model::KafkaPrincipal::user(user.name),
+                groups: user.groups,
+                is_token_authenticated: user.by_delegation_token,
+                ..Session::clone(&self.session)
+            });
         }
         Some(outcome)
     }

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use channels::{JsonWebKeys, SaslListener, TokenRules};
+use host::system::PerProcess;
 use metadata::Image;
 use model::KafkaPrincipal;
+use parking_lot::Mutex;
 use security::bearer_token::TokenRejection;
 use security::scram::{ScramCredential, ScramMechanism};
 use security::{AuthenticatedUser, Credentials, Evaluation, Mechanism, SaslError, SaslServer, bearer_token_in};
@@ -14,6 +16,16 @@ use crate::DelegationTokens;
 
 /// How much of a text is logged, if a client without a login has chosen it.
 pub(crate) const MAX_LOGGED_BYTES: usize = 500;
+
+/// Anybody can have a login rejected, so only 100 reasons are logged in a minute.
+fn may_log() -> bool {
+    static MINUTE_AND_LINES: PerProcess<Mutex<(i64, u64)>> = PerProcess::new(Mutex::default);
+    let minute = host::clock::uptime().0 / 60_000;
+    let shared = MINUTE_AND_LINES.get();
+    let mut logged = shared.lock();
+    *logged = (minute, if logged.0 == minute { logged.1 + 1 } else { 1 });
+    logged.1 <= 100
+}
 
 /// Access to the credentials against which a node authenticates its clients.
 pub trait CredentialStore: Send + Sync {
@@ -71,7 +83,9 @@ impl ClientVerifier {
                     Ok(Evaluation::Complete { token: Vec::new(), user: AuthenticatedUser::new(user) })
                 }
                 Err(reason) => {
-                    info!(%reason, "rejected a Kerberos login");
+                    if may_log() {
+                        info!(%reason, "rejected a Kerberos login");
+                    }
                     Err(SaslError::InvalidCredentials)
                 }
             },
@@ -116,6 +130,8 @@ impl Credentials for ClientVerifier {
             name: KafkaPrincipal::parse(&token.owner).name,
             expires_at_ms: Some(expires.0),
             by_delegation_token: true,
+            // A delegation token would outlast its owner's membership.
+            groups: Default::default(),
         };
         (expires > host::clock::now()).then_some((credential?, user))
     }
@@ -132,7 +148,9 @@ impl Credentials for ClientVerifier {
         };
         // Log the reason here: it is not sent to the client.
         result.inspect_err(|rejection| {
-            info!(reason = model::cut(&rejection.reason, MAX_LOGGED_BYTES), "rejected an OAUTHBEARER token")
+            if may_log() {
+                info!(reason = model::cut(&rejection.reason, MAX_LOGGED_BYTES), "rejected an OAUTHBEARER token");
+            }
         })
     }
 }

@@ -3,18 +3,19 @@
 use std::sync::Arc;
 
 use channels::SaslListener;
+use security::AuthenticatedUser;
 use security::{Evaluation, Mechanism, SaslClient};
 
 use crate::CredentialStore;
 use crate::credentials::ClientVerifier;
 
-/// Returns the name of the user who has this password by PLAIN or SCRAM, or without `user`, this OAUTHBEARER token.
+/// Returns the user who has this password by PLAIN or SCRAM, or without `user`, this OAUTHBEARER token.
 pub async fn http_login(
     listener: Arc<SaslListener>,
     store: Arc<dyn CredentialStore>,
     user: Option<&str>,
     secret: &str,
-) -> Option<String> {
+) -> Option<AuthenticatedUser> {
     let verifier = ClientVerifier { listener, store };
     for mechanism in verifier.listener.mechanisms.iter().copied() {
         let user = match (mechanism, user) {
@@ -23,20 +24,24 @@ pub async fn http_login(
             _ => continue,
         };
         let client = SaslClient::new(mechanism, user.to_owned(), secret.to_owned(), host::random::uuid().to_string());
-        if let Some(name) = host::task::cpu_bound(exchange(&verifier, mechanism, client)).await {
-            return Some(name);
+        if let Some(user) = host::task::cpu_bound(exchange(&verifier, mechanism, client)).await {
+            return Some(user);
         }
     }
     host::task::sleep(verifier.listener.failure_delay).await;
     None
 }
 
-async fn exchange(verifier: &ClientVerifier, mechanism: Mechanism, mut client: SaslClient) -> Option<String> {
+async fn exchange(
+    verifier: &ClientVerifier,
+    mechanism: Mechanism,
+    mut client: SaslClient,
+) -> Option<AuthenticatedUser> {
     let (mut server, mut token) = (verifier.exchange(mechanism)?, client.first_token());
     loop {
         match verifier.evaluate(&mut server, &token).await.ok()? {
             Evaluation::Challenge(challenge) => token = client.respond(&challenge).ok()??,
-            Evaluation::Complete { user, .. } => return Some(user.name),
+            Evaluation::Complete { user, .. } => return Some(user),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use metadata::Acls;
 use model::acl::{Acl, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
-use model::{KafkaPrincipal, Subnet, java_trim};
+use model::{KafkaPrincipal, Subnet, UserGroups, java_trim};
 
 /// The configuration of the authorizer. The ACLs are passed to each call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +21,7 @@ pub struct Client {
     principal: String,
     /// Its address, in the format that ACLs use.
     host: String,
+    groups: Option<UserGroups>,
 }
 
 /// The reason for a decision, as recorded in the audit log.
@@ -83,7 +84,13 @@ impl fmt::Display for Rule {
 impl Client {
     /// Creates a client. `host` is its IP address, formatted as Java's `InetAddress.getHostAddress` does.
     pub fn new(principal: &KafkaPrincipal, host: String) -> Self {
-        Self { principal: principal.to_string(), host }
+        Self { principal: principal.to_string(), host, groups: None }
+    }
+
+    /// Lets the ACLs of these groups apply to the client too.
+    #[must_use]
+    pub fn in_groups(self, groups: &UserGroups) -> Self {
+        Self { groups: (!groups.is_empty()).then(|| groups.clone()), ..self }
     }
 
     /// Returns the principal, as `Type:Name`.
@@ -97,8 +104,14 @@ impl Client {
     }
 
     fn matches(&self, acl: &Acl) -> bool {
-        let principal_matches = acl.principal == self.principal || acl.principal == WILDCARD_PRINCIPAL;
+        let principal_matches =
+            acl.principal == self.principal || acl.principal == WILDCARD_PRINCIPAL || self.is_member_of(&acl.principal);
         principal_matches && (acl.host == WILDCARD || acl.host == self.host || self.is_in(&acl.host))
+    }
+
+    fn is_member_of(&self, principal: &str) -> bool {
+        let Some(groups) = &self.groups else { return false };
+        principal.strip_prefix("Group:").is_some_and(|name| groups.contains(name))
     }
 
     /// Returns true if `host` is a subnet that contains the client's address (KIP-1276).

@@ -1,5 +1,8 @@
 //! Validation of OAUTHBEARER tokens (KIP-255, KIP-768). Signatures are verified by the caller.
 
+mod claim_path;
+mod strimzi;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -11,6 +14,9 @@ use serde_json::Value;
 use sorting::Collect as _;
 
 use crate::AuthenticatedUser;
+
+pub use self::claim_path::ClaimPath;
+pub use self::strimzi::StrimziRules;
 
 /// The claims in a token.
 pub type Claims = serde_json::Map<String, Value>;
@@ -166,6 +172,10 @@ pub struct SignedTokenRules {
     pub issuer: Option<String>,
     /// `sasl.oauthbearer.clock.skew.seconds`.
     pub clock_skew_seconds: i64,
+    /// They take the place of the rules for the name, the scope and the times.
+    pub strimzi: Option<StrimziRules>,
+    /// The option `ottla.groups.claim`.
+    pub groups_claim: Option<ClaimPath>,
 }
 
 impl SignedTokenRules {
@@ -182,8 +192,32 @@ impl SignedTokenRules {
         }
         let issuer = claim(claims, "iss").and_then(Value::as_str);
         if self.issuer.is_some() && self.issuer.as_deref() != issuer {
-            return Err(invalid(format!("iss is {issuer:?}, which does not match sasl.oauthbearer.expected.issuer")));
+            return Err(invalid(format!(
+                "iss is {issuer:?}, which does not match sasl.oauthbearer.expected.issuer or oauth.valid.issuer.uri"
+            )));
         }
+        let mut user = match &self.strimzi {
+            Some(rules) => rules.validate(claims, now)?,
+            None => self.validate_as_kafka(claims, now)?,
+        };
+        if let Some(path) = &self.groups_claim {
+            check_no_id_token(claims)?;
+            user.groups = path.groups(claims)?;
+        }
+        Ok(user)
+    }
+
+    /// Returns the user of an access token, if its signature should prove valid.
+    ///
+    /// # Errors
+    /// As for [`Self::validate`], or it is an ID token.
+    pub fn claimed_user(&self, token: &str, now: Timestamp) -> Result<AuthenticatedUser, TokenRejection> {
+        let claims = token.split('.').nth(1).and_then(decode).ok_or_else(|| invalid("the token is malformed"))?;
+        check_no_id_token(&claims)?;
+        self.validate(&claims, now)
+    }
+
+    fn validate_as_kafka(&self, claims: &Claims, now: Timestamp) -> Result<AuthenticatedUser, TokenRejection> {
         let expires = self.check_times(claims, now.0.div_euclid(1_000))?;
         self.check_scope(claims)?;
         let user = claim(claims, &self.principal_claim).and_then(Value::as_str).map(java_trim);
@@ -204,7 +238,9 @@ impl SignedTokenRules {
         let is_expected = |audience: &Value| audience.as_str().is_some_and(|it| self.audiences.iter().any(|a| a == it));
         match audiences.iter().any(is_expected) && audiences.iter().all(Value::is_string) {
             true => Ok(()),
-            false => Err(TokenRejection::new("aud does not match sasl.oauthbearer.expected.audience")),
+            false => {
+                Err(TokenRejection::new("aud does not match sasl.oauthbearer.expected.audience or oauth.client.id"))
+            }
         }
     }
 
@@ -249,6 +285,15 @@ impl SignedTokenRules {
             false => Err(TokenRejection::new(format!("{} is invalid", self.scope_claim))),
         }
     }
+}
+
+/// An ID token tells an application who has logged in, and grants nothing. Keycloak and Cognito mark theirs.
+fn check_no_id_token(claims: &Claims) -> Result<(), TokenRejection> {
+    let says_id = |name| claim(claims, name).and_then(Value::as_str).is_some_and(|it| it.eq_ignore_ascii_case("id"));
+    if says_id("typ") || says_id("token_use") {
+        return Err(invalid("this is an ID token, not an access token"));
+    }
+    Ok(())
 }
 
 /// Returns a claim. A null claim counts as missing.
@@ -308,6 +353,7 @@ mod tests {
             allows_any_audience: true,
             issuer: Some("idp".into()),
             clock_skew_seconds: 10,
+            ..SignedTokenRules::default()
         };
         let validate = |claims: &Value| rules.validate(claims.as_object().unwrap(), NOW).map(|user| user.name);
         let valid = json!({"sub": " alice ", "exp": 991, "iat": 900, "iss": "idp", "aud": ["x", "kafka"], "nbf": 900});

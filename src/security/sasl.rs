@@ -55,12 +55,14 @@ pub struct AuthenticatedUser {
     pub expires_at_ms: Option<i64>,
     /// True if the credential is a delegation token.
     pub by_delegation_token: bool,
+    /// Its groups.
+    pub groups: model::UserGroups,
 }
 
 impl AuthenticatedUser {
     /// Returns a user whose credential does not expire.
     pub fn new(name: String) -> Self {
-        Self { name, expires_at_ms: None, by_delegation_token: false }
+        Self { name, expires_at_ms: None, by_delegation_token: false, groups: Default::default() }
     }
 }
 

@@ -9,7 +9,10 @@ use std::sync::{Arc, OnceLock};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::DefaultPrincipalData;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use model::{ErrorCode, KafkaPrincipal, SecurityProtocol, cut};
+use model::{ErrorCode, KafkaPrincipal, SecurityProtocol, UserGroups, cut};
+use sorting::Collect as _;
+
+use crate::own_fields::{self, OwnField};
 
 /// The name and the version of a client's software are each truncated to this many bytes.
 const MAX_SOFTWARE: usize = 200;
@@ -26,6 +29,8 @@ pub struct Session {
     pub protocol: SecurityProtocol,
     /// The principal of the client.
     pub principal: KafkaPrincipal,
+    /// The groups in its token.
+    pub groups: UserGroups,
     /// True if the client authenticated with a delegation token.
     pub is_token_authenticated: bool,
     /// True if a broker forwarded the request; `protocol` then describes the broker's connection, not the client's.
@@ -71,6 +76,7 @@ impl Session {
             listener,
             protocol,
             principal: KafkaPrincipal::anonymous(),
+            groups: UserGroups::default(),
             is_token_authenticated: false,
             is_forwarded: false,
             got_not_controller: Arc::default(),
@@ -110,6 +116,17 @@ pub fn java_address(address: IpAddr) -> String {
     }
 }
 
+crate::schema! {
+    /// The groups of a principal. A controller that does not know the field grants none of their rights.
+    message PrincipalGroups versions 0-0, flexible 0+ {
+        names: Vec<String>, 0+;
+    }
+}
+
+impl OwnField for PrincipalGroups {
+    const TAG: i32 = 0x4fb1;
+}
+
 /// Encodes the principal of a session for an Envelope, as `DefaultKafkaPrincipalBuilder` does: two bytes of version,
 /// then `DefaultPrincipalData`.
 ///
@@ -118,25 +135,30 @@ pub fn java_address(address: IpAddr) -> String {
 pub fn encode_principal(session: &Session) -> Result<Bytes, String> {
     let principal = &session.principal;
     let text = |text: &str| StrBytes::from_string(text.to_owned());
-    let data = DefaultPrincipalData::default()
+    let mut data = DefaultPrincipalData::default()
         .with_type(text(&principal.principal_type))
         .with_name(text(&principal.name))
         .with_token_authenticated(session.is_token_authenticated);
+    if !session.groups.is_empty() {
+        let groups = PrincipalGroups { names: session.groups.iter().cloned().collect(), ..Default::default() };
+        own_fields::insert(&mut data.unknown_tagged_fields, &groups);
+    }
     let mut bytes = BytesMut::with_capacity(32);
     bytes.put_i16(0);
     data.encode(&mut bytes, 0).map_err(|error| error.to_string())?;
     Ok(bytes.freeze())
 }
 
-/// Decodes the principal of an Envelope, and whether it was authenticated with a delegation token. Returns `None` if
-/// the data is malformed or has an unknown version.
-pub fn decode_principal(mut bytes: Bytes) -> Option<(KafkaPrincipal, bool)> {
+/// Decodes the principal of an Envelope, whether it was authenticated with a delegation token, and its groups.
+/// Returns `None` if the data is malformed or has an unknown version.
+pub fn decode_principal(mut bytes: Bytes) -> Option<(KafkaPrincipal, bool, UserGroups)> {
     if bytes.try_get_i16().ok()? != 0 {
         return None;
     }
     let data = DefaultPrincipalData::decode(&mut bytes, 0).ok()?;
     let principal = KafkaPrincipal { principal_type: data._type.to_string(), name: data.name.to_string() };
-    Some((principal, data.token_authenticated))
+    let groups: PrincipalGroups = own_fields::get(&data.unknown_tagged_fields).unwrap_or_default();
+    Some((principal, data.token_authenticated, groups.names.collect_set().into()))
 }
 
 #[cfg(test)]
@@ -156,7 +178,10 @@ mod tests {
         let session = Session::new([10, 0, 0, 7].into(), "A".into(), SecurityProtocol::Ssl);
         let encoded = encode_principal(&session).unwrap();
         assert_eq!(encoded[..], b"\0\0\x05User\x0aANONYMOUS\0\0"[..]);
-        assert_eq!(decode_principal(encoded.clone()), Some((KafkaPrincipal::anonymous(), false)));
+        assert_eq!(
+            decode_principal(encoded.clone()),
+            Some((KafkaPrincipal::anonymous(), false, UserGroups::default()))
+        );
         assert_eq!(decode_principal(encoded.slice(..9)), None);
         assert_eq!(decode_principal(Bytes::from_static(b"\0\x01\x05User\x02a\0\0")), None);
     }

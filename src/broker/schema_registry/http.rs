@@ -13,6 +13,7 @@ use host::net::{Listener, SocketOptions, Stream};
 use host::sync::Mutex;
 use host::task::{BoxFuture, Worker};
 use registry::{Code, Error};
+use security::AuthenticatedUser;
 use tls::ServerTls;
 use web::api::{Api, BodyError, Io, Request, Slot};
 use web::{Credentials, Page, StatusCode};
@@ -136,14 +137,15 @@ impl Connection {
                 BodyError::NoRoom => Error::busy(),
                 BodyError::Incomplete => Code::BadRequest.with("the body has not arrived in time"),
             })?;
+        let groups = user.groups.iter().cloned().collect();
         self.listener
             .registry
-            .answer(RegistryCall { method, target, body, user, address, ..RegistryCall::default() })
+            .answer(RegistryCall { method, target, body, user: user.name, groups, address, ..RegistryCall::default() })
             .await
     }
 
-    /// Returns the name that the client would have on the broker's listener.
-    async fn user(&self, credentials: Option<Credentials>, token: Option<&str>) -> Result<String, Error> {
+    /// Returns who the client would be on the broker's listener.
+    async fn user(&self, credentials: Option<Credentials>, token: Option<&str>) -> Result<AuthenticatedUser, Error> {
         let SchemaRegistry { config, connector, security, .. } = &*self.listener.registry;
         let node = connector.metadata.config();
         let refuse = |reason: &str| {
@@ -151,10 +153,15 @@ impl Connection {
             Code::Unauthenticated.with(reason)
         };
         if !config.protocol.has_sasl() {
-            let Some(certificate) = &self.certificate else { return Ok("ANONYMOUS".to_owned()) };
+            let Some(certificate) = &self.certificate else {
+                return Ok(AuthenticatedUser::new("ANONYMOUS".to_owned()));
+            };
             let name = principal_of_certificate(&security.logins.mapper(&node, &config.listener), certificate).ok();
             let is_disputed = node.is_disputed(&config.listener, config::Login::Certificate);
-            return name.filter(|_| !is_disputed).ok_or_else(|| refuse("the certificate gives no principal"));
+            return name
+                .filter(|_| !is_disputed)
+                .map(AuthenticatedUser::new)
+                .ok_or_else(|| refuse("the certificate gives no principal"));
         }
         let sasl = security.logins.sasl(&node, &config.listener);
         let Some(credentials) = credentials else {
@@ -165,11 +172,12 @@ impl Connection {
                 .ok_or_else(|| refuse("the token is invalid"));
         };
         if self.login.lock().as_ref().is_some_and(|(known, at)| *known == credentials && at.elapsed_ms() < LOGIN_MS) {
-            return Ok(credentials.user);
+            return Ok(AuthenticatedUser::new(credentials.user));
         }
         let user = requests::http_login(sasl, security.clone(), Some(&credentials.user), &credentials.password).await;
-        let user =
-            user.filter(|user| *user == credentials.user).ok_or_else(|| refuse("the user or the password is wrong"))?;
+        let user = user
+            .filter(|user| user.name == credentials.user)
+            .ok_or_else(|| refuse("the user or the password is wrong"))?;
         *self.login.lock() = Some((credentials, monotonic()));
         Ok(user)
     }

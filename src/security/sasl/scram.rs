@@ -158,7 +158,11 @@ mod tests {
             mechanism: ScramMechanism,
             id: &str,
         ) -> Option<(ScramCredential, AuthenticatedUser)> {
-            let user = AuthenticatedUser { name: "owner".into(), expires_at_ms: Some(7), by_delegation_token: true };
+            let user = AuthenticatedUser {
+                expires_at_ms: Some(7),
+                by_delegation_token: true,
+                ..AuthenticatedUser::new("owner".into())
+            };
             (id == "token").then_some((self.scram(mechanism, id)?, user))
         }
     }

@@ -7,7 +7,10 @@ use model::acl::{Acl, PatternType, ResourceType, WILDCARD};
 
 /// Returns a warning for an ACL that matches nothing, or almost certainly not what it is meant for.
 pub fn warning(acl: &Acl) -> Option<String> {
-    let reason = of_resource(acl).or_else(|| of_principal(&acl.principal)).or_else(|| of_host(&acl.host))?;
+    let reason = of_resource(acl)
+        .or_else(|| of_principal(&acl.principal))
+        .or_else(|| of_host(&acl.host))
+        .or_else(|| of_group(acl))?;
     Some(format!("acl {}: {reason}", super::describe(acl)))
 }
 
@@ -38,9 +41,9 @@ fn of_resource(acl: &Acl) -> Option<String> {
 
 fn of_principal(principal: &str) -> Option<String> {
     let (kind, name) = principal.split_once(':')?;
-    let reason = if kind != "User" {
+    let reason = if kind != "User" && kind != "Group" {
         "it matches no client, unless a plug-in of Apache Kafka builds such principals; the usual type is exactly User"
-    } else if name != WILDCARD && name.contains('*') {
+    } else if principal != "User:*" && name.contains('*') {
         "a * in a principal matches only a *; User:* alone stands for all"
     } else if name.contains("User:") {
         "the principal is taken as one name; each principal needs its own ACL"
@@ -50,6 +53,13 @@ fn of_principal(principal: &str) -> Option<String> {
         return None;
     };
     Some(reason.to_owned())
+}
+
+fn of_group(acl: &Acl) -> Option<String> {
+    let reason = "it binds only clients whose token names the group, and nobody else: not the same person with a \
+                  password, a delegation token, or a token without groups";
+    let is_denial = acl.permission_type == model::acl::AclPermissionType::Deny;
+    (is_denial && acl.principal.starts_with("Group:")).then(|| reason.to_owned())
 }
 
 /// Brokers compare the host with the text that Java makes of the client's address. They check subnets themselves.

@@ -7,6 +7,7 @@ use model::KafkaPrincipal;
 use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, CLUSTER, PatternType, ResourceType, WILDCARD};
 use security::{Authorizer, Client, Rule};
 use serde::Serialize;
+use sorting::Collect as _;
 
 use super::{ListedAcl, arguments, describe, read};
 use crate::error::ToolError;
@@ -27,6 +28,9 @@ pub struct WhyArgs {
     /// The address from which the client connects.
     #[arg(long, default_value = WILDCARD, hide_default_value = true, value_parser = address)]
     host: String,
+    /// A group that the client's token names. Repeat it for each.
+    #[arg(long, value_name = "GROUP")]
+    member_of: Vec<String>,
     /// The brokers' `super.users` setting. Pass it here, because clients cannot read it from Apache Kafka.
     #[arg(long, value_name = "PRINCIPAL;...")]
     super_users: Option<String>,
@@ -79,9 +83,14 @@ pub async fn why(cluster: &mut Cluster, args: &WhyArgs) -> Result<Report, ToolEr
     let acls = read(cluster, &filter).await?;
     let allow_everyone = args.allow_everyone_if_no_acl_found.to_string();
     let authorizer = Authorizer::new(args.super_users.as_deref(), Some(&allow_everyone)).map_err(ToolError::Usage)?;
-    let client = Client::new(&KafkaPrincipal::parse(&args.principal), args.host.clone());
+    let groups = args.member_of.iter().map(|name| name.strip_prefix("Group:").unwrap_or(name).to_owned()).collect_set();
+    let client = Client::new(&KafkaPrincipal::parse(&args.principal), args.host.clone()).in_groups(&groups.into());
     let rule = authorizer.authorize(&image(&acls), &client, args.operation, (*resource_type, name));
-    let reason = reason(&rule, &args.principal, !acls.is_empty());
+    let mut reason = reason(&rule, &args.principal, !acls.is_empty());
+    let of_groups = acls.iter().map(|acl| acl.principal.as_str()).filter(|it| it.starts_with("Group:")).collect_set();
+    if args.member_of.is_empty() && !of_groups.is_empty() && rule != Rule::SuperUser {
+        reason += &format!("; there are ACLs for {} too: see --member-of", Vec::from_iter(of_groups).join(", "));
+    }
     let acl = match &rule {
         Rule::Acl(acl) => Some(ListedAcl::from(&**acl)),
         _ => None,

@@ -20,6 +20,8 @@ schema! {
         address: String, 0+;
         /// The `client.id` of a tool, for the audit log.
         client_id: String, 0+, tag 0;
+        /// The groups of `user`. They are ignored when that is.
+        groups: Vec<String>, 0+, tag 1;
     }
 
     /// The HTTP response.

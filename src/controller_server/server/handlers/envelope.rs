@@ -85,7 +85,7 @@ impl ControllerNode {
 /// client, and the listener that the forwarding broker connected to (`EnvelopeUtils`).
 fn open(context: &Context, envelope: EnvelopeRequest) -> Result<(Context, Bytes), ErrorCode> {
     let principal = envelope.request_principal.and_then(wire::decode_principal);
-    let (principal, is_token_authenticated) = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
+    let (principal, is_token_authenticated, groups) = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let mut body = envelope.request_data;
     let header = Header::decode(APIS, &mut body).map_err(|error| match error {
         HeaderError::UnknownVersion { .. } => ErrorCode::UnsupportedVersion,
@@ -99,6 +99,7 @@ fn open(context: &Context, envelope: EnvelopeRequest) -> Result<(Context, Bytes)
     let session = Session {
         principal,
         is_token_authenticated,
+        groups,
         is_forwarded: true,
         ..Session::new(peer, broker.listener.clone(), broker.protocol)
     };

@@ -1,0 +1,89 @@
+//! Names a claim that may lie within others.
+
+use model::UserGroups;
+use serde_json::Value;
+use sorting::Collect as _;
+
+use super::{Claims, TokenRejection};
+
+/// The most bytes in the names of a token's groups. They go with each forwarded request.
+const MAX_GROUP_BYTES: usize = 32_000;
+
+/// The names that lead to a claim, the outermost first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClaimPath(Vec<String>);
+
+impl ClaimPath {
+    /// Reads a name, which may have dots, or a path such as `['realm_access']['roles']` or `$.realm_access.roles`.
+    ///
+    /// # Errors
+    /// The text is another expression of JsonPath.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let text = text.trim();
+        if !text.starts_with(['[', '$']) {
+            return Ok(Self(vec![text.to_owned()]));
+        }
+        let unsupported = || format!("{text} is not supported; write a name, or a path such as ['user']['name']");
+        let mut rest = text.strip_prefix('$').unwrap_or(text);
+        let mut names = Vec::new();
+        loop {
+            let (name, after) = first_name(rest.strip_prefix('.').unwrap_or(rest)).ok_or_else(unsupported)?;
+            names.push(name.to_owned());
+            if after.is_empty() {
+                return Ok(Self(names));
+            }
+            rest = after;
+        }
+    }
+
+    pub(super) fn find<'a>(&self, claims: &'a Claims) -> Option<&'a Value> {
+        let (first, inner) = self.0.split_first()?;
+        inner.iter().try_fold(claims.get(first)?, |value, name| value.get(name))
+    }
+
+    /// Reads the claim as a list of groups, or as one group. A group is never left out, since an ACL may deny it.
+    pub(super) fn groups(&self, claims: &Claims) -> Result<UserGroups, TokenRejection> {
+        let values = match self.find(claims) {
+            None | Some(Value::Null) => &[],
+            Some(Value::Array(values)) => values.as_slice(),
+            Some(value) => std::slice::from_ref(value),
+        };
+        let names: Option<Vec<&str>> = values.iter().map(Value::as_str).collect();
+        let names = names.ok_or_else(|| TokenRejection::new("a group is not a string"))?;
+        if names.iter().map(|name| name.len() + 1).sum::<usize>() > MAX_GROUP_BYTES {
+            return Err(TokenRejection::new(format!("the groups exceed {MAX_GROUP_BYTES} bytes")));
+        }
+        Ok(names.into_iter().map(str::to_owned).collect_set().into())
+    }
+}
+
+/// Splits `['name']` or `name` off a path.
+fn first_name(path: &str) -> Option<(&str, &str)> {
+    if let Some(quoted) = path.strip_prefix("['") {
+        return quoted.split_once("']").filter(|(name, _)| !name.contains(['\'', '\\']));
+    }
+    let length = path.find(|c: char| !c.is_alphanumeric() && !"_-:".contains(c)).unwrap_or(path.len());
+    (length > 0).then(|| path.split_at(length))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn groups_are_found_by_a_name_or_a_path() {
+        let claims = json!({"a.b": "one, two", "a": {"b": ["/x y"]}, "mixed": ["x", 1], "many": vec!["1234567"; 5000]});
+        let groups = |path| ClaimPath::parse(path).unwrap().groups(claims.as_object().unwrap());
+        assert!(groups("a.b").unwrap().contains("one, two"));
+        for path in ["$.a.b", "['a']['b']", "['a'].['b']", "$['a'].b"] {
+            assert!(groups(path).unwrap().contains("/x y"), "{path}");
+        }
+        assert!(groups("absent").unwrap().is_empty());
+        assert!(groups("mixed").is_err() && groups("many").is_err());
+        for path in ["$", "$..b", "$.a[0]", "$.*", "['a','b']", "['a"] {
+            assert!(ClaimPath::parse(path).is_err(), "{path}");
+        }
+    }
+}
