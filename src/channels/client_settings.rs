@@ -6,6 +6,8 @@ use arc_swap::ArcSwap;
 use client::ChannelBuilder;
 use config::{NodeConfig, Settings, preset};
 
+use crate::strimzi::{self, Side};
+
 /// The placeholder listener name used to translate client settings into node settings.
 const LISTENER: &str = "CLIENT";
 
@@ -45,6 +47,24 @@ pub fn setting_with_file(client: &Settings) -> Result<Option<String>, String> {
         }
     }
     Ok(None)
+}
+
+/// Returns a warning for each OAuth setting of a client that its login does not read.
+pub fn unused_oauth_settings(client: &Settings) -> Vec<String> {
+    const READ: [&str; 4] =
+        ["token.endpoint.url", "client.credentials.client.id", "client.credentials.client.secret", "scope"];
+    let handler = client.get("sasl.login.callback.handler.class").map_or("", String::as_str);
+    let module = client.get("sasl.jaas.config").and_then(|text| security::jaas::parse(text).ok());
+    let sides: &[Side] = if handler == strimzi::LOGIN { &[Side::Login] } else { &[] };
+    let mut warnings = module.map(|module| strimzi::unused(&module.options, sides)).unwrap_or_default();
+    let is_kafkas = handler.ends_with(".OAuthBearerLoginCallbackHandler");
+    for name in client.keys() {
+        let is_unused = name.strip_prefix("sasl.oauthbearer.").is_some_and(|key| !is_kafkas || !READ.contains(&key));
+        if is_unused || name.starts_with("oauth.") {
+            warnings.push(format!("{name} has no effect on this login"));
+        }
+    }
+    warnings
 }
 
 fn mechanism(client: &Settings) -> String {

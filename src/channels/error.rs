@@ -28,8 +28,13 @@ pub enum SettingsError {
     #[error("{0}: {1}")]
     LoginModule(String, JaasError),
     /// A listener authenticates its clients, but none takes passwords.
-    #[error("no listener has SASL PLAIN or SCRAM enabled")]
+    #[error("no listener has SASL PLAIN or SCRAM enabled, and ottla.console.token.listener is not set")]
     NoPasswordListener,
+    /// The named listener cannot vouch for the console's users.
+    #[error(
+        "ottla.console.token.listener: {0} must be a broker's listener that verifies the signatures and the audience of tokens"
+    )]
+    TokenListener(String),
 }
 
 /// What is wrong with the SASL settings of a listener.
@@ -45,7 +50,9 @@ pub enum SaslProblem {
     #[error("the SASL mechanism GSSAPI needs a build with `--features gssapi`")]
     NoGssapi,
     /// A mechanism other than OAUTHBEARER has a callback handler.
-    #[error("{mechanism}.sasl.server.callback.handler.class: the class {class} is not supported")]
+    #[error(
+        "{mechanism}.sasl.server.callback.handler.class: the class {class} is not supported; use OAUTHBEARER for tokens, or SCRAM"
+    )]
     CallbackHandler {
         /// The mechanism, as the configuration spells it.
         mechanism: String,

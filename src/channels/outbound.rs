@@ -7,7 +7,8 @@ use config::{NodeConfig, Value};
 use security::Mechanism;
 use tls::{ClientTls, SharedConfig};
 
-use crate::sasl_listener::{kerberos_login, login_module};
+use crate::sasl_listener::kerberos_login;
+use crate::sasl_settings::login_module;
 use crate::token_login::token_login;
 use crate::{SaslProblem, SettingsError};
 

@@ -8,11 +8,11 @@ use security::Mechanism;
 use security::bearer_login::{RefreshRules, TokenRequest, UnsecuredTokens};
 use tls::https::{Endpoint, LoginOptions};
 
-use crate::sasl_listener::{duration, login_module, oauthbearer_value};
-use crate::{SaslProblem, SettingsError};
+use crate::sasl_settings::{duration, login_module, oauthbearer_value};
+use crate::{SaslProblem, SettingsError, strimzi};
 
 /// The configuration key for the class that retrieves tokens. Ottla cannot load Java classes, so it
-/// accepts only the names of Kafka's built-in handlers.
+/// accepts only the names of Kafka's built-in handlers, and Strimzi's.
 const CALLBACK_HANDLER: &str = "sasl.login.callback.handler.class";
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
 /// The configuration keys for logging in with a signed JWT assertion, which is not supported.
@@ -25,8 +25,7 @@ const ASSERTIONS: [&str; 2] = ["assertion.file", "assertion.claim.iss"];
 pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLogin, SettingsError> {
     let invalid = |problem: SaslProblem| problem.on(listener);
     let module = login_module(config, listener, Mechanism::OAuthBearer)?;
-    let handler = config.own_listener_value(listener, &format!("oauthbearer.{CALLBACK_HANDLER}"));
-    let handler = handler.and_then(Value::as_str).map(|class| class.strip_prefix(PACKAGE).unwrap_or(class));
+    let handler = handler(config, listener).map(|class| class.strip_prefix(PACKAGE).unwrap_or(class));
     let source = match handler {
         None if module.options.is_empty() => {
             return Err(invalid(SaslProblem::NoOption(Mechanism::OAuthBearer, "unsecuredLoginStringClaim_sub")));
@@ -37,6 +36,7 @@ pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLo
         Some(".OAuthBearerLoginCallbackHandler" | ".secured.OAuthBearerLoginCallbackHandler") => {
             source(config, listener, &module.options).map_err(invalid)?
         }
+        Some(strimzi::LOGIN) => strimzi::token_source(&module.options).map_err(invalid)?,
         Some(class) => return Err(invalid(SaslProblem::TokenRetriever(class.to_owned()))),
     };
     let refresh_value = |key: &str| config.listener_value(listener, &format!("sasl.login.refresh.{key}"));
@@ -46,10 +46,18 @@ pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLo
         min_period_seconds: refresh_value("min.period.seconds").and_then(Value::as_i64).unwrap_or_default(),
         buffer_seconds: refresh_value("buffer.seconds").and_then(Value::as_i64).unwrap_or_default(),
     };
-    let prefix = if matches!(source, TokenSource::Unsecured(_)) { "unsecuredLoginExtension_" } else { "extension_" };
+    let prefix = match source {
+        TokenSource::Unsecured(_) => "unsecuredLoginExtension_",
+        _ if handler == Some(strimzi::LOGIN) => "oauth.sasl.extension.",
+        _ => "extension_",
+    };
     let mut login = TokenLogin::new(source, rules);
     login.extensions = extensions(&module.options, prefix).map_err(invalid)?;
     Ok(login)
+}
+
+pub(crate) fn handler<'a>(config: &'a NodeConfig, listener: &str) -> Option<&'a str> {
+    config.own_listener_value(listener, &format!("oauthbearer.{CALLBACK_HANDLER}")).and_then(Value::as_str)
 }
 
 /// Returns the SASL extensions among the options of a login module (KIP-342), if RFC 7628 permits them.

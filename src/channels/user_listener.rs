@@ -5,8 +5,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use client::{ChannelBuilder, Login, Shortcut};
 use config::{NodeConfig, Value};
 use security::Mechanism;
+use security::bearer_token::SignedTokenRules;
 use tls::{ClientTls, SharedConfig};
 
+use crate::token_rules::TokenRules;
 use crate::{SaslListener, SettingsError};
 
 /// The broker listener that the web console connects to on behalf of its users.
@@ -17,12 +19,33 @@ pub struct UserListener {
     /// The way to the listener from this node: a mapped port is reachable only from outside its container.
     shortcut: Shortcut,
     tls: Option<ClientTls>,
-    /// The mechanisms that take a password; empty if the listener needs no login.
+    /// The mechanisms of the users; empty if the listener needs no login.
     mechanisms: Vec<Mechanism>,
+    /// Set if users bring an access token in place of a password.
+    pub token_rules: Option<SignedTokenRules>,
+    /// Set then too: how the node reaches the cluster with its own login.
+    pub of_node: Option<(String, ChannelBuilder)>,
 }
 
 impl UserListener {
-    /// Chooses the first listener that accepts passwords (SASL PLAIN or SCRAM). If no listener authenticates its
+    /// Returns the listener of `ottla.console.token.listener` with its rules, if that is set.
+    ///
+    /// # Errors
+    /// That listener would take tokens that are unsigned, or meant for any other service.
+    pub fn for_tokens(config: &NodeConfig) -> Result<Option<(String, SignedTokenRules)>, SettingsError> {
+        let wanted = config.layers().file.get("ottla.console.token.listener").map(|name| name.trim());
+        let Some(wanted) = wanted.filter(|name| !name.is_empty()) else { return Ok(None) };
+        let unfit = || SettingsError::TokenListener(wanted.to_owned());
+        let found = config.listeners.broker().find(|it| it.name.eq_ignore_ascii_case(wanted) && it.protocol.has_sasl());
+        let name = found.ok_or_else(unfit)?.name.clone();
+        match SaslListener::new(config, &name)?.token_rules {
+            Some(TokenRules::Signed(_, rules)) if !rules.audiences.is_empty() => Ok(Some((name, rules))),
+            _ => Err(unfit()),
+        }
+    }
+
+    /// Unless there is a listener [for tokens](Self::for_tokens),
+    /// chooses the first listener that accepts passwords (SASL PLAIN or SCRAM). If no listener authenticates its
     /// clients, chooses the inter-broker listener, on which this node can reach the others. `address` maps a listener's
     /// name to its advertised host and port, and to the address that it is bound to.
     ///
@@ -35,6 +58,8 @@ impl UserListener {
     ) -> Result<Self, SettingsError> {
         let current = config.load_full();
         let listeners = &current.listeners;
+        let for_tokens = Self::for_tokens(&current)?;
+        let own = address(&listeners.inter_broker).map(|((host, port), _)| host_and_port(&host, port));
         let (mut open, mut all_are_open) = (None, true);
         for name in listeners.advertised.iter().map(|listener| listener.name.as_str()) {
             let protocol = listeners.protocol(name);
@@ -43,25 +68,45 @@ impl UserListener {
                 bound.set_ip(Ipv4Addr::LOCALHOST.into());
             }
             let shortcut = Shortcut { host: host.clone(), port, bound };
-            let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+            let address = host_and_port(&host, port);
             let tls = || match protocol.has_tls() {
                 true => ClientTls::new(config, name).map(Some),
                 false => Ok(None),
             };
-            if protocol.has_sasl() {
+            if let Some((wanted, rules)) = &for_tokens {
+                if wanted == name {
+                    let of_node = own.zip(Some(crate::outbound::inter_broker_channel(config)?));
+                    let mechanisms = vec![Mechanism::OAuthBearer];
+                    return Ok(Self {
+                        address,
+                        shortcut,
+                        tls: tls()?,
+                        mechanisms,
+                        token_rules: Some(rules.clone()),
+                        of_node,
+                    });
+                }
+            } else if protocol.has_sasl() {
                 all_are_open = false;
                 let takes_password = |it: &Mechanism| matches!(it, Mechanism::Plain | Mechanism::Scram(_));
                 let mut mechanisms = SaslListener::new(&current, name)?.mechanisms;
                 mechanisms.retain(takes_password);
                 if !mechanisms.is_empty() {
-                    return Ok(Self { address, shortcut, tls: tls()?, mechanisms });
+                    return Ok(Self { address, shortcut, tls: tls()?, mechanisms, token_rules: None, of_node: None });
                 }
             } else if protocol.has_tls() && !is_without_client_certificates(&current, name) {
                 // Skip this listener: the console would connect with this node's certificate, giving users the node's
                 // permissions.
                 all_are_open = false;
             } else if open.is_none() || name == listeners.inter_broker {
-                open = Some(Self { address, shortcut, tls: tls()?, mechanisms: Vec::new() });
+                open = Some(Self {
+                    address,
+                    shortcut,
+                    tls: tls()?,
+                    mechanisms: Vec::new(),
+                    token_rules: None,
+                    of_node: None,
+                });
             }
         }
         open.filter(|_| all_are_open).ok_or(SettingsError::NoPasswordListener)
@@ -102,4 +147,8 @@ impl UserListener {
 fn is_without_client_certificates(config: &NodeConfig, listener: &str) -> bool {
     let value = config.listener_value(listener, "ssl.client.auth").and_then(Value::as_str);
     value.is_none_or(|value| value.eq_ignore_ascii_case("none"))
+}
+
+fn host_and_port(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

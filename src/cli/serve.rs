@@ -143,7 +143,7 @@ pub fn check(settings: Settings) -> Result<Vec<String>, String> {
     let checked = resolve(settings).and_then(|config| {
         let runtime = host::task::runtime().context("the runtime cannot be started")?;
         runtime.block_on(broker::check_config(&config))?;
-        Ok(broker::certificate_warnings(config)?)
+        Ok([broker::login_warnings(&config), broker::certificate_warnings(config)?].concat())
     });
     checked.map_err(|(Failure::Failed(error) | Failure::InvalidUsage(error))| format!("{error:#}"))
 }

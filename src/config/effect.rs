@@ -37,7 +37,7 @@ const NO_WARMUPS: &str = "as in Apache Kafka 4.4, no warm-up tasks are assigned"
 const REFUSED: &[(&str, &str, &[&str])] = &[
     ("create.topic.policy.class.name", NO_JAVA, &[]),
     ("alter.config.policy.class.name", NO_JAVA, &[]),
-    ("principal.builder.class", NO_JAVA, &[]),
+    ("principal.builder.class", NO_JAVA, &["io.strimzi.kafka.oauth.server.OAuthKafkaPrincipalBuilder"]),
     ("client.quota.callback.class", NO_JAVA, &[]),
     (
         "sasl.oauthbearer.jwt.validator.class",

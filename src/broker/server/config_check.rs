@@ -31,9 +31,6 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
             if listener.protocol.has_sasl() {
                 let sasl = SaslListener::new(config, &listener.name)?;
                 sasl.check_files().await.map_err(|error| anyhow!("listener {}: {error}", listener.name))?;
-                for warning in sasl.warnings(config, &listener.name) {
-                    warn!("listener {}: {warning}", listener.name);
-                }
             }
             if listener.protocol.has_tls() {
                 if let Err(error) = principal_mapper(config, &listener.name) {
@@ -46,8 +43,12 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
                 ServerTls::new(&shared, &listener.name)?;
             }
         }
+        for warning in login_warnings(config) {
+            warn!("{warning}");
+        }
         channels::controller_channel(&shared)?;
         if config.is_broker {
+            channels::UserListener::for_tokens(config)?;
             let channel = channels::inter_broker_channel(&shared)?;
             if channel.tls.is_some() {
                 tls::check_default_trust(config, &config.listeners.inter_broker)?;
@@ -58,6 +59,16 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
         }
         Ok(())
     })
+}
+
+/// Returns what is doubtful about the tokens that the listeners take.
+pub fn login_warnings(config: &NodeConfig) -> Vec<String> {
+    let mut all = Vec::new();
+    for listener in config.listeners.all.iter().filter(|listener| listener.protocol.has_sasl()) {
+        let warnings = SaslListener::new(config, &listener.name).map(|sasl| sasl.warnings(config, &listener.name));
+        all.extend(warnings.unwrap_or_default().iter().map(|warning| format!("listener {}: {warning}", listener.name)));
+    }
+    all
 }
 
 /// Tries a TLS handshake in each role of the node, and returns what fails or expires soon. A node starts all the same.

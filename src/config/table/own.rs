@@ -13,6 +13,8 @@ keys! {
         "Whether the web console is served, on the address of the metrics.";
     "ottla.console.cluster.name" String null any(), Low ReadOnly,
         "The name that the console shows on every page and in the browser's tab, in place of the cluster id.";
+    "ottla.console.token.listener" String null any(), Low ReadOnly,
+        "The listener with OAUTHBEARER on which the console logs in with the access tokens that a login proxy sends. It then takes no passwords.";
     "ottla.schema.registry.url" String null any(), Low ReadOnly,
         "The schema registry with which the console decodes records.";
     "ottla.schema.registry.listener" String null any(), Medium ReadOnly,

@@ -19,6 +19,9 @@ pub fn build(mut client: Settings, java_options: &str) -> Result<ChannelBuilder,
         let module = client_section(&SystemProperties::new(java_options)).map_err(|error| format!("{error:#}"))?;
         client.extend(module.map(|module| (JAAS_CONFIG.to_owned(), module)));
     }
+    for warning in channels::unused_oauth_settings(&client) {
+        crate::report::note(format!("warning: {warning}"));
+    }
     channels::channel_of_client(client)
 }
 

@@ -1,0 +1,217 @@
+//! Reads which OAUTHBEARER tokens a listener takes (KIP-255, KIP-768).
+
+use config::{NodeConfig, Settings, Value};
+use security::Mechanism;
+use security::bearer_token::{ClaimPath, SignedTokenRules, UnsecuredTokenRules};
+use tls::https::{Endpoint, LoginOptions};
+
+use crate::json_web_keys::KeySource;
+use crate::sasl_settings::{callback_handler, duration, login_module, oauthbearer_value};
+use crate::strimzi::{self, Side};
+use crate::{SaslProblem, SettingsError, token_login};
+
+/// An option of the login module, so that it is never taken for a listener with another issuer.
+const GROUPS_CLAIM: &str = "ottla.groups.claim";
+
+/// The current and the former class name of the callback handler for signed OAUTHBEARER tokens.
+const SIGNED_TOKENS: [&str; 2] = [
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
+    "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+];
+/// The default callback handler, which accepts unsigned tokens.
+const UNSECURED_TOKENS: &str =
+    "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
+
+/// The rules for OAUTHBEARER tokens.
+#[derive(Clone, Debug)]
+pub enum TokenRules {
+    /// Tokens are unsigned.
+    Unsecured(UnsecuredTokenRules),
+    /// Tokens are signed with one of these keys.
+    Signed(Box<KeySource>, SignedTokenRules),
+}
+
+pub(crate) fn token_rules(config: &NodeConfig, listener: &str) -> Result<TokenRules, SettingsError> {
+    let module = login_module(config, listener, Mechanism::OAuthBearer)?;
+    read(config, listener, module.options).map_err(|problem| problem.on(listener))
+}
+
+fn read(config: &NodeConfig, listener: &str, mut options: Settings) -> Result<TokenRules, SaslProblem> {
+    // Whoever names keys or an issuer means them, even if the handler is missing.
+    let handler = match callback_handler(config, listener, Mechanism::OAuthBearer) {
+        Some(class) if class != UNSECURED_TOKENS => class,
+        _ if strimzi::names_issuer(&options) => strimzi::VALIDATOR,
+        _ if names_issuer(config, listener) || options.contains_key(GROUPS_CLAIM) => SIGNED_TOKENS[0],
+        _ => return UnsecuredTokenRules::new(&options).map(TokenRules::Unsecured).map_err(SaslProblem::Options),
+    };
+    let (keys, mut rules) = if handler == strimzi::VALIDATOR {
+        options.extend(strimzi::of_process());
+        strimzi::validator(&options)?
+    } else if SIGNED_TOKENS.contains(&handler) {
+        validator(config, listener, &options)?
+    } else {
+        return Err(SaslProblem::TokenValidator(handler.to_owned()));
+    };
+    let groups_claim = options.get(GROUPS_CLAIM).map(|text| ClaimPath::parse(text)).transpose();
+    rules.groups_claim = groups_claim.map_err(|problem| SaslProblem::Options(format!("{GROUPS_CLAIM}: {problem}")))?;
+    Ok(TokenRules::Signed(Box::new(keys), rules))
+}
+
+/// Returns true if Kafka's keys, with this listener's prefix, say whose tokens are valid.
+fn names_issuer(config: &NodeConfig, listener: &str) -> bool {
+    let is_set =
+        |key: &str| config.own_listener_value(listener, key).and_then(Value::as_str).is_some_and(|it| !it.is_empty());
+    let keys = ["sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.expected.issuer"];
+    keys.into_iter().any(|key| is_set(key) || is_set(&format!("oauthbearer.{key}")))
+}
+
+/// Reads the settings of Apache Kafka's own validator.
+fn validator(
+    config: &NodeConfig,
+    listener: &str,
+    options: &Settings,
+) -> Result<(KeySource, SignedTokenRules), SaslProblem> {
+    let value = |key: &str| oauthbearer_value(config, listener, key);
+    let text = |key: &str| value(key).and_then(Value::as_str).map(str::to_owned);
+    let number = |key: &str| value(key).and_then(Value::as_i64).unwrap_or_default();
+    let url = text("jwks.endpoint.url").ok_or(SaslProblem::NoKeys)?;
+    let endpoint = Endpoint {
+        url,
+        tls: LoginOptions::new(options),
+        retry_backoff: duration(value("jwks.endpoint.retry.backoff.ms")).unwrap_or_default(),
+        retry_limit: duration(value("jwks.endpoint.retry.backoff.max.ms")).unwrap_or_default(),
+        ..Endpoint::default()
+    };
+    let keys = KeySource { endpoint, refresh_ms: number("jwks.endpoint.refresh.ms").max(0).unsigned_abs() };
+    let rules = SignedTokenRules {
+        principal_claim: text("sub.claim.name").unwrap_or_default(),
+        scope_claim: text("scope.claim.name").unwrap_or_default(),
+        audiences: value("expected.audience").and_then(Value::as_list).unwrap_or_default().to_vec(),
+        allows_any_audience: value("allow.unverified.audience").and_then(Value::as_bool) == Some(true),
+        issuer: text("expected.issuer"),
+        clock_skew_seconds: number("clock.skew.seconds"),
+        ..SignedTokenRules::default()
+    };
+    Ok((keys, rules))
+}
+
+impl TokenRules {
+    pub(crate) fn warnings(&self, config: &NodeConfig, listener: &str) -> Vec<String> {
+        let mut warnings = self.unused_settings(config, listener);
+        let Self::Signed(keys, rules) = self else {
+            warnings.push(format!(
+                "it takes unsigned tokens, so anybody can log in as any user; to verify them, set \
+                 listener.name.{}.oauthbearer.sasl.oauthbearer.jwks.endpoint.url",
+                listener.to_lowercase()
+            ));
+            return warnings;
+        };
+        if rules.audiences.is_empty() && !rules.allows_any_audience {
+            let warning = "sasl.oauthbearer.expected.audience is not set, so tokens that name an audience are \
+                           rejected; set it, or sasl.oauthbearer.allow.unverified.audience=true";
+            warnings.push(warning.to_owned());
+        }
+        let allows_any_issuer = oauthbearer_value(config, listener, "allow.unverified.issuer").and_then(Value::as_bool);
+        if rules.issuer.is_none() && rules.strimzi.is_none() && allows_any_issuer != Some(true) {
+            let warning = "sasl.oauthbearer.expected.issuer is not set, so tokens of any issuer are accepted; \
+                           set it, or sasl.oauthbearer.allow.unverified.issuer=true";
+            warnings.push(warning.to_owned());
+        }
+        let stores = keys.endpoint.check_stores().err();
+        warnings.extend(stores.map(|error| format!("the JWKS cannot be fetched, so all tokens are rejected: {error}")));
+        warnings
+    }
+
+    fn unused_settings(&self, config: &NodeConfig, listener: &str) -> Vec<String> {
+        let Ok(module) = login_module(config, listener, Mechanism::OAuthBearer) else { return Vec::new() };
+        let mut warnings = Vec::new();
+        let mut sides = Vec::new();
+        if matches!(self, Self::Signed(_, rules) if rules.strimzi.is_some()) {
+            sides.push(Side::Validator);
+            let of_process = strimzi::unused(&strimzi::of_process(), &sides);
+            warnings.extend(of_process.into_iter().map(|warning| format!("in the environment, {warning}")));
+            for key in ["jwks.endpoint.url", "expected.issuer", "expected.audience", "sub.claim.name"] {
+                let own = format!("listener.name.{}.", listener.to_lowercase());
+                let is_it =
+                    |name: &&String| name.ends_with(key) && (name.starts_with("sasl.") || name.starts_with(&own));
+                let set = config.settings().keys().filter(is_it);
+                warnings.extend(set.map(|name| format!("{name} has no effect beside Strimzi's options")));
+            }
+        }
+        if token_login::handler(config, listener) == Some(strimzi::LOGIN) {
+            sides.push(Side::Login);
+        }
+        warnings.extend(strimzi::unused(&module.options, &sides));
+        let unknown = module.options.keys().filter(|name| name.starts_with("ottla.") && *name != GROUPS_CLAIM);
+        warnings.extend(unknown.map(|name| format!("{name} has no effect: the only such option is {GROUPS_CLAIM}")));
+        warnings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use config::preset;
+
+    use super::*;
+
+    #[test]
+    fn doubtful_settings_for_tokens_are_warned_about() {
+        let warnings = |more: &str, options: &str| {
+            let own = "listener.name.plaintext.oauthbearer.sasl";
+            let text = format!(
+                "sasl.enabled.mechanisms=OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url=http://127.0.0.1/keys\n\
+                 {own}.jaas.config=x.OAuthBearerLoginModule required {options};\n\
+                 {own}.server.callback.handler.class={}\n{}",
+                SIGNED_TOKENS[0],
+                more.split(' ').map(|setting| format!("sasl.oauthbearer.{setting}\n")).collect::<String>()
+            );
+            let mut settings = preset::single_node();
+            settings.extend(config::parse_properties(&text).unwrap());
+            let config = NodeConfig::from_settings(settings).unwrap();
+            token_rules(&config, "PLAINTEXT").unwrap().warnings(&config, "PLAINTEXT").join("\n")
+        };
+        assert_eq!(warnings("expected.audience=a expected.issuer=i", ""), "");
+        assert_eq!(warnings("allow.unverified.audience=true allow.unverified.issuer=true", ""), "");
+        assert!(warnings("expected.audience=a", "").starts_with("sasl.oauthbearer.expected.issuer is not set"));
+        assert!(warnings("expected.issuer=i", "").starts_with("sasl.oauthbearer.expected.audience is not set"));
+        let absent = warnings("jwks.endpoint.url=https://127.0.0.1/keys", r#"ssl.truststore.location="/absent""#);
+        assert!(absent.contains("/absent: No such file"), "{absent}");
+    }
+
+    const STRIMZI: &str = r#"oauth.jwks.endpoint.uri="http://127.0.0.1/keys" oauth.valid.issuer.uri="i""#;
+
+    /// Returns the warnings or the error of a listener without a callback handler.
+    fn said(line: &str, options: &str) -> Result<String, String> {
+        let text = format!(
+            "{line}\nlistener.name.plaintext.oauthbearer.sasl.jaas.config=x.OAuthBearerLoginModule required {options};"
+        );
+        let mut settings = preset::single_node();
+        settings.extend(config::parse_properties(&text).unwrap());
+        let config = NodeConfig::from_settings(settings).unwrap();
+        let rules = token_rules(&config, "PLAINTEXT").map_err(|error| error.to_string())?;
+        Ok(rules.warnings(&config, "PLAINTEXT").join("\n"))
+    }
+
+    #[test]
+    fn a_listener_that_names_keys_or_an_issuer_takes_no_unsigned_token() {
+        let keys = "sasl.oauthbearer.jwks.endpoint.url=http://127.0.0.1/keys";
+        assert!(said(keys, "").unwrap().contains("unsigned"));
+        for prefix in ["listener.name.plaintext.", "listener.name.plaintext.oauthbearer."] {
+            assert!(!said(&format!("{prefix}{keys}"), "").unwrap().contains("unsigned"));
+            assert!(said(&format!("{prefix}sasl.oauthbearer.expected.issuer=i"), "").is_err());
+        }
+        assert_eq!(said("", STRIMZI).unwrap(), "");
+        assert!(said("", r#"oauth.valid.issuer.uri="i""#).is_err());
+        assert!(said("", r#"ottla.groups.claim="groups""#).is_err());
+    }
+
+    #[test]
+    fn no_option_is_dropped_in_silence() {
+        for name in ["oauth.custom.claim.check", "oauth.introspection.endpoint.uri", "oauth.check.audience"] {
+            assert!(said("", &format!("{STRIMZI} {name}=x")).unwrap_err().contains(name));
+        }
+        for name in ["oauth.groups.claim", "oauth.mistyped", "ottla.group.claim", "oauth.client.secret"] {
+            assert!(said("", &format!("{STRIMZI} {name}=x")).unwrap().contains(name));
+        }
+    }
+}
