@@ -21,7 +21,7 @@ const REAUTHENTICATION_PERCENT: u64 = 85;
 /// The credentials that this node authenticates with.
 #[derive(Clone)]
 pub enum Login {
-    /// PLAIN or SCRAM.
+    /// PLAIN or SCRAM; or OAUTHBEARER, with a token that is never renewed as the password.
     Password {
         /// The SASL mechanism.
         mechanism: Mechanism,

@@ -61,6 +61,8 @@ pub struct Cluster {
     /// The time limits of requests and retries.
     pub patience: Patience,
     missing: MissingList,
+    /// Takes over once moves have begun, if they may outlast the login of this one.
+    pub successor: Option<Box<Self>>,
 }
 
 impl Cluster {
@@ -104,6 +106,7 @@ impl Cluster {
             leaders: LeaderCache::default(),
             patience: Patience::new(timeout),
             missing: MissingList::default(),
+            successor: None,
         })
     }
 

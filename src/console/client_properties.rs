@@ -23,7 +23,14 @@ pub fn details(visit: &Visit<'_>) -> Markup {
         (Some(_), true) => "SASL_SSL",
     };
     let mut text = format!("security.protocol={protocol}\n");
-    if let Some(mechanism) = visit.mechanism() {
+    if visit.mechanism() == Some("OAUTHBEARER") {
+        let package = "org.apache.kafka.common.security.oauthbearer";
+        text += &format!(
+            "sasl.mechanism=OAUTHBEARER\nsasl.jaas.config={package}.OAuthBearerLoginModule required;\n\
+             sasl.login.callback.handler.class={package}.OAuthBearerLoginCallbackHandler\n\
+             sasl.oauthbearer.token.endpoint.url=file:/PATH/OF/YOUR_ACCESS_TOKEN\n"
+        );
+    } else if let Some(mechanism) = visit.mechanism() {
         let module = if mechanism == "PLAIN" { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
         text += &format!(
             "sasl.mechanism={mechanism}\nsasl.jaas.config=org.apache.kafka.common.security.{module} required \\\n  \

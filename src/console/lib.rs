@@ -184,14 +184,14 @@ impl Console {
     async fn visit(&self, request: &Request) -> Option<Page> {
         let mut visit = match Visit::open(self, request).await {
             Ok(visit) => visit,
-            Err(ToolError::Login(_)) => return Some(login::ask(request)),
+            Err(ToolError::Login(reason)) => return Some(login::ask(self, request, &reason)),
             Err(error) => return Some(frame::page(&Header::of_nobody(self), &Failure::from(error).view())),
         };
         Some(match routes::content(&mut visit).await? {
             Ok(Content::File { name, body }) => Page::new(StatusCode::OK, "application/octet-stream", body)
                 .with_header("content-disposition", format!("attachment; filename=\"{name}\"")),
             Ok(Content::View(view)) => frame::page(&visit.header(), &view),
-            Err(Failure::Tool(ToolError::Login(_))) => login::ask(request),
+            Err(Failure::Tool(ToolError::Login(reason))) => login::ask(self, request, &reason),
             Err(failure) => frame::page(&visit.header(), &failure.view()),
         })
     }

@@ -64,8 +64,21 @@ fn hexadecimal(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Returns the login form in place of the requested page.
-pub fn ask(request: &Request) -> Page {
+/// Returns the login form in place of the requested page. Behind a login proxy, says why its token is refused.
+pub fn ask(console: &Console, request: &Request, reason: &str) -> Page {
+    if console.listener.token_rules.is_some() {
+        let body = html! {
+            main.login {
+                (frame::brand())
+                section.card.fields {
+                    h1 { "Not logged in" }
+                    p { "Open the console through your company's login." }
+                    (layout::notice(Tone::Bad, html! { (reason) }))
+                }
+            }
+        };
+        return frame::document(StatusCode::UNAUTHORIZED, "Not logged in", &body);
+    }
     // The fields of a form may be secret, so they do not go into the address to return to.
     let next = if request.is_form { "/".to_owned() } else { link(&request.path, &layout::parameters(request, &[])) };
     form(StatusCode::UNAUTHORIZED, &next, "", None)
@@ -74,7 +87,7 @@ pub fn ask(request: &Request) -> Page {
 /// Shows the login form, or checks it and starts a session.
 pub async fn log_in(console: &Console, request: &Request) -> Page {
     let next = request.parameter("next").filter(|next| is_own_address(next)).unwrap_or("/");
-    if !console.listener.needs_login() {
+    if !console.listener.needs_login() || console.listener.token_rules.is_some() {
         return Page::redirect(next);
     }
     if !request.is_form {

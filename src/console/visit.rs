@@ -11,6 +11,7 @@ use crate::failure::Failure;
 use crate::layout::frame::Header;
 use crate::{Console, client_properties};
 
+const MAX_TOKEN_BYTES: usize = 64 << 10;
 /// The time that each step of a change may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -38,9 +39,10 @@ impl<'a> Visit<'a> {
     /// # Errors
     /// The user must log in, or the broker does not respond.
     pub async fn open(console: &'a Console, request: &'a Request) -> Result<Self, ToolError> {
-        let (mut cluster, login) = match (console.sessions.find(request), &request.credentials) {
+        let credentials = token_credentials(console, request)?.or_else(|| request.credentials.clone());
+        let (mut cluster, login) = match (console.sessions.find(request), credentials) {
             (Some(login), _) => (connect(console, &login, console.timeout).await?, login),
-            (None, Some(credentials)) => log_in(console, credentials.clone()).await?,
+            (None, Some(credentials)) => log_in(console, credentials).await?,
             (None, None) if console.listener.needs_login() => return Err(ToolError::Login("log in".to_owned())),
             (None, None) => log_in(console, Credentials { user: String::new(), password: String::new() }).await?,
         };
@@ -71,6 +73,13 @@ impl<'a> Visit<'a> {
     /// Opens a connection for a change, which gets the time to outlast an election.
     pub async fn connect_patiently(&self) -> Result<Cluster, ToolError> {
         connect(self.console, &self.login, CHANGE_TIMEOUT).await
+    }
+
+    /// Opens a connection with this node's own login, if that of the user expires. It is only for finishing a change
+    /// that the user was allowed to begin.
+    pub async fn connect_as_node(&self) -> Result<Option<Cluster>, ToolError> {
+        let Some((address, channel)) = self.console.listener.of_node.clone() else { return Ok(None) };
+        Ok(Some(Cluster::open_within(vec![address], channel, CHANGE_TIMEOUT).await?))
     }
 
     /// Returns the offsets of partitions in their order, with sizes if the user may see them.
@@ -122,6 +131,23 @@ impl<'a> Visit<'a> {
             ..Header::of_nobody(self.console)
         }
     }
+}
+
+/// Returns the token of a login proxy with the user that it names; `None` if the console takes passwords. The broker
+/// verifies the signature.
+fn token_credentials(console: &Console, request: &Request) -> Result<Option<Credentials>, ToolError> {
+    let Some(rules) = &console.listener.token_rules else { return Ok(None) };
+    let refused = |reason: &str| ToolError::Login(reason.to_owned());
+    let token = &request.token.as_ref().ok_or_else(|| refused("the request has no access token"))?.0;
+    if token.len() > MAX_TOKEN_BYTES {
+        return Err(refused("the token exceeds 64 KiB"));
+    }
+    // Any other character could end the token early in the SASL message, so that the broker would verify another one.
+    if !token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.=".contains(&byte)) {
+        return Err(refused("the token is malformed"));
+    }
+    let user = rules.claimed_user(token, host::clock::now()).map_err(|rejection| refused(&rejection.reason))?;
+    Ok(Some(Credentials { user: user.name, password: token.clone() }))
 }
 
 /// Connects to the broker, trying each of the listener's SASL mechanisms in turn.

@@ -84,6 +84,18 @@ pub struct Request {
     pub is_https: bool,
     /// The client's cookies.
     pub cookies: Cookies,
+    /// What a login proxy has sent. Nothing has verified it.
+    pub token: Option<AccessToken>,
+}
+
+/// The value of `X-Forwarded-Access-Token`, or else the Bearer token of `Authorization`.
+#[derive(Clone)]
+pub struct AccessToken(pub String);
+
+impl fmt::Debug for AccessToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("[hidden]")
+    }
 }
 
 /// The `Cookie` header of a request.
@@ -175,7 +187,10 @@ impl Request {
         // Other programs on this host may have set cookies that are not ASCII.
         let cookies = request.headers().get_all(COOKIE).iter().map(|it| String::from_utf8_lossy(it.as_bytes()));
         let query = request.uri().query().unwrap_or_default();
+        let forwarded = request.headers().get("x-forwarded-access-token").and_then(|value| value.to_str().ok());
+        let token = forwarded.or_else(|| header(AUTHORIZATION)?.strip_prefix("Bearer "));
         Self {
+            token: token.map(|token| AccessToken(token.to_owned())),
             path: request.uri().path().to_owned(),
             parameters: form_urlencoded::parse(query.as_bytes()).into_owned().collect(),
             credentials: header(AUTHORIZATION).and_then(credentials),

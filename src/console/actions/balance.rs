@@ -86,7 +86,9 @@ async fn start(visit: &Visit<'_>, command: &Command) -> Result<(), Failure> {
         return Ok(());
     }
     let moves = moves(&visit.query(&command.words(true)).await?);
-    let (cluster, words) = (visit.connect_patiently().await?, command.words(false));
+    let mut cluster = visit.connect_patiently().await?;
+    cluster.successor = visit.connect_as_node().await?.map(Box::new);
+    let words = command.words(false);
     let shared = visit.console.balancing.0.clone();
     let mut run = visit.console.balancing.0.lock();
     if run.as_ref().is_none_or(|run| run.result.is_some()) {

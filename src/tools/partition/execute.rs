@@ -85,6 +85,9 @@ pub async fn execute(
                 hint += &format!(", and `{}` removes their throttle", command_line(cluster, "partition move --wait"));
             }
             crate::interruption::record(|| report(&plan, &dir_moves, state, &errors, false).with_warnings([hint]));
+            if let Some(successor) = cluster.successor.take() {
+                *cluster = *successor;
+            }
         }
         if outcome.is_err() || !args.no_wait {
             if outcome.is_ok() {
