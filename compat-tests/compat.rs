@@ -4,6 +4,7 @@ mod applications;
 mod clients;
 mod command_line;
 mod compaction;
+mod company_login;
 mod console;
 mod containers;
 mod differences;

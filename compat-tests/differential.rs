@@ -4,7 +4,7 @@
 
 mod authorizer;
 mod batches;
-mod bearer_tokens;
+pub mod bearer_tokens;
 mod client;
 mod client_quotas;
 mod compare;

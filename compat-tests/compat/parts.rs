@@ -22,6 +22,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
         SystemPart::Tools => vec![
             scripts::entries(),
             metrics::entries(),
+            company_login::entries(),
             console::entries(),
             tokens::entries(),
             secure_cluster::entries(),

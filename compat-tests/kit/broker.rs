@@ -125,6 +125,7 @@ impl Node {
         let mut command = match kind {
             Kind::Kafka => {
                 let mut java = self.layout.release.jars()?.java(128, "ERROR");
+                self.add_plug_ins(&mut java)?;
                 java.arg("kafka.tools.StorageTool");
                 java
             }
@@ -185,6 +186,7 @@ impl Node {
                 if !urls.is_empty() {
                     java.arg(format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={}", urls.join(",")));
                 }
+                self.add_plug_ins(&mut java)?;
                 java.arg("kafka.Kafka").arg(self.properties());
                 java
             }
@@ -196,6 +198,14 @@ impl Node {
         };
         command.envs(self.layout.environment.iter().map(|(name, value)| (name, value)));
         Process::start(command, &self.log(kind))
+    }
+
+    fn add_plug_ins(&self, java: &mut Command) -> Result<()> {
+        if let Some(folder) = &self.layout.plug_ins {
+            // The last class path counts.
+            java.arg("-cp").arg(format!("{}:{}/*", self.layout.release.jars()?.classpath(), folder.display()));
+        }
+        Ok(())
     }
 
     /// Returns the path of the file that receives the output of a broker of this kind.

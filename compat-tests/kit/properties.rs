@@ -31,6 +31,8 @@ pub struct Layout {
     pub release: Release,
     /// The build of Ottla to run instead of the one under test.
     pub program: Option<PathBuf>,
+    /// A folder with further jars for Apache Kafka.
+    pub plug_ins: Option<PathBuf>,
     /// The initial SCRAM users, as arguments of `format --add-scram`.
     pub users: Vec<String>,
     /// Further listeners of the broker.
@@ -62,6 +64,7 @@ impl Default for Layout {
             dirs: 1,
             release: Release::Judge,
             program: None,
+            plug_ins: None,
             users: Vec::new(),
             listeners: Vec::new(),
             environment: Vec::new(),

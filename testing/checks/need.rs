@@ -48,6 +48,8 @@ pub enum Need {
     Manual,
     /// A server with the API of Amazon S3; needs micromamba
     Seaweedfs,
+    /// A Java for Keycloak, and oauth2-proxy; needs micromamba
+    Keycloak,
 }
 
 impl Need {
@@ -94,7 +96,7 @@ impl Need {
                 ("/usr/sbin/kadmin.local", "krb5-admin-server"),
                 ("/usr/sbin/krb5kdc", "krb5-kdc"),
             ],
-            Self::CargoDeny | Self::Compose | Self::Seaweedfs => &[],
+            Self::CargoDeny | Self::Compose | Self::Keycloak | Self::Seaweedfs => &[],
             Self::Linters => &[("python3", "python3-venv")],
             Self::Packaging => &[("dpkg-deb", "dpkg"), ("musl-gcc", "musl-tools"), ("python3", "python3-venv")],
             Self::Debootstrap => &[("/usr/sbin/debootstrap", "debootstrap")],
@@ -115,6 +117,7 @@ impl Need {
         match self {
             Self::Linters => &[environment::LINTERS, environment::PYTHON_LINTERS],
             Self::Compose => &[environment::COMPOSE],
+            Self::Keycloak => &[environment::KEYCLOAK],
             Self::Packaging => &[environment::MATURIN],
             Self::Kubernetes => &[environment::KUBERNETES],
             Self::Seaweedfs => &[environment::SEAWEEDFS],

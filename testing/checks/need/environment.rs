@@ -47,6 +47,9 @@ pub const KUBERNETES: Environment = environment(
 );
 /// Docker Compose, in a version that works with the API of Debian's podman.
 pub const COMPOSE: Environment = environment("compose", Registry::CondaForge, &["docker-compose=2.39.2"]);
+/// The Java that Keycloak needs, and a login proxy.
+pub const KEYCLOAK: Environment =
+    environment("keycloak", Registry::CondaForge, &["oauth2-proxy=7.15.1", "openjdk=21.0.10"]);
 /// A server with the API of Amazon S3.
 pub const SEAWEEDFS: Environment = environment("seaweedfs", Registry::CondaForge, &["seaweedfs=4.18"]);
 /// A compiler with the standard library for macOS, where rustup cannot add that target.
