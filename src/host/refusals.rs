@@ -135,11 +135,14 @@ impl Refusal {
             client_id: client_id.to_owned(),
             reason: reason.to_owned(),
         };
-        let peer = refused.address;
+        // Scripts read these lines: that of a login has the bare address, and that of a handshake the field `error`.
+        let is_login = matches!(self, Self::Login | Self::NoLogin);
+        let peer: &dyn Display = if is_login { &client.peer.ip().to_canonical() } else { &client.peer };
+        let error = (self == Self::Handshake).then_some(reason);
         let line = REGISTER.get().lock().entry(self).or_default().add(client.listener, refused, clock::uptime());
         let Some(unlogged) = line else { return };
         tracing::info!(
-            %peer, reason, port = client.peer.port(), listener = client.listener, principal, client_id,
+            %peer, error, reason = error.is_none().then_some(reason), listener = client.listener, principal, client_id,
             refusal = self.name(), unlogged, "{}", self.message()
         );
     }
@@ -161,9 +164,11 @@ impl OfKind {
         *self.by_listener.entry(listener.to_owned()).or_default() += 1;
         let is_same =
             |it: &Refused| (it.address, &it.principal, &it.client_id) == (new.address, &new.principal, &new.client_id);
-        let earlier = self.latest.iter().position(is_same).and_then(|at| self.latest.remove(at));
         // A client that keeps failing leaves half of the lines to others.
-        let burst = if earlier.is_some() { BURST / 2 } else { BURST };
+        let burst = if self.latest.iter().any(is_same) { BURST / 2 } else { BURST };
+        let words = |it: &Refused| it.reason.replace(|c: char| c.is_ascii_digit(), "");
+        let earlier = self.latest.iter().position(|it| is_same(it) && words(it) == words(&new));
+        let earlier = earlier.and_then(|at| self.latest.remove(at));
         new.count += earlier.map_or(0, |earlier| earlier.count);
         self.latest.push_front(new);
         self.latest.truncate(LISTED);

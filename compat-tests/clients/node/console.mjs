@@ -209,6 +209,11 @@ async function addAConsumer () {
   await click('Go to Quotas')
   await expect('10 MiB/s')
   await picture('quotas')
+  await click('Audit')
+  await expect('AlterClientQuotas')
+  await picture('audit')
+  await click('Rules')
+  await picture('rules')
   console.log('added a user with ACLs and a quota')
 }
 

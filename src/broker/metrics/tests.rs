@@ -43,6 +43,32 @@ async fn commit(client: &mut TestClient, group: &str, index: i32, offset: i64) {
     while client.send(8, 8, &commit).await.topics[0].partitions[0].error_code != 0 {}
 }
 
+/// Causes the series that exist only for some clients. Stores no record.
+async fn meet_quotas_and_an_error(client: &mut TestClient, pages: &NodePages, produce: &ProduceRequest) {
+    use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+    use kafka_protocol::messages::{AlterClientQuotasRequest, ApiVersionsRequest, FetchRequest};
+    let software = ApiVersionsRequest::default().with_client_software_name(text("test"));
+    client.send(3, 3, &software.with_client_software_version(text("1"))).await;
+    let keys = ["producer_byte_rate", "consumer_byte_rate", "request_percentage"];
+    let quotas = keys.map(|key| OpData::default().with_key(text(key)).with_value(1e9));
+    let all_users = EntityData::default().with_entity_type(text("user")).with_entity_name(None);
+    let entry = EntryData::default().with_entity(vec![all_users]).with_ops(quotas.into());
+    client.send(1, 1, &AlterClientQuotasRequest::default().with_entries(vec![entry])).await;
+    let mut to_nowhere = produce.clone();
+    to_nowhere.topic_data[0].name = text("absent").into();
+    for sent in 1..1_000 {
+        client.send(12, 12, &to_nowhere).await;
+        client.send(12, 12, &FetchRequest::default()).await;
+        let page = pages.collect().await;
+        let errors =
+            r#"kafka_network_requestmetrics_errors_total{request="Produce",error="UNKNOWN_TOPIC_OR_PARTITION"}"#;
+        assert_eq!(value(&page, errors), f64::from(sent));
+        if page.contains(&metrics::PRODUCE_BYTE_RATE.name(Naming::Strimzi)) {
+            return;
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn share_groups_are_counted_by_state() {
     let dir = tempfile::tempdir().unwrap();
@@ -102,21 +128,25 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
         host::task::sleep(std::time::Duration::from_millis(200)).await;
     }
     let _worker = share_fetches::reject_a_record(&running).await;
+    meet_quotas_and_an_error(&mut client, &pages, &request).await;
     let with_queue = pages.collect().await;
     assert_eq!(value(&with_queue, "kafka_server_sharesessioncache_sharesessionscount"), 1.0);
     assert_eq!(
         value(&with_queue, "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Reject\"}"),
         1.0
     );
-    // Those of mirrors need a second cluster, and that of certificates needs TLS. System checks have both.
-    let needs_more = |name: &str| name.starts_with("ottla_mirror_") || name == metrics::CERTIFICATE_EXPIRY.source;
+    // Those of mirrors and followers need more nodes, and that of certificates needs TLS.
+    let needs_more = |name: &str| {
+        name.starts_with("ottla_mirror_")
+            || [metrics::CERTIFICATE_EXPIRY.source, metrics::FOLLOWER_LAG.source].contains(&name)
+    };
     for metric in metrics::ALL.iter().filter(|metric| !needs_more(metric.source)) {
         assert!(
             with_queue.contains(&format!("\n# TYPE {} ", metric.name(Naming::Strimzi))),
             "{} is not reported",
             metric.name(Naming::Strimzi)
         );
-        let suffix = if metric.kind == Kind::Summary { "_count{" } else { "" };
+        let suffix = if metric.kind == Kind::Summary { "_count" } else { "" };
         assert!(
             with_queue.contains(&format!("\n{}{suffix}", metric.name(Naming::Strimzi))),
             "{} has no value",

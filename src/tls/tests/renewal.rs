@@ -219,7 +219,8 @@ async fn a_good_store_is_taken_while_the_other_is_refused() {
 fn a_certificate_needs_to_suit_only_the_roles_that_it_has() {
     let [ca, public] = authorities();
     let for_clients = Node::new(&ca.issue(USUAL), &ca.pem, FOR_CLIENTS);
-    assert_eq!(for_clients.replace(KEYS, &public.issue(SERVER_ONLY)), None);
+    assert!(for_clients.replace(KEYS, &public.issue(SERVER_ONLY)).unwrap().contains("without its chain"));
+    assert_eq!(for_clients.replace(KEYS, &(public.issue(SERVER_ONLY) + &public.pem)), None);
     assert_eq!(for_clients.troubles(), []);
     for change in [EXPIRED, CLIENT_ONLY] {
         assert!(for_clients.replace(KEYS, &public.issue(change)).is_some());

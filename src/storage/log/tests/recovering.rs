@@ -117,7 +117,7 @@ fn recovery_truncates_the_log_at_the_first_corrupt_batch() {
     let end = log.end_offset();
     assert!(end > second_segment_base && end.0 < second_segment_base.0 + 8, "{end}");
     assert_eq!((log.segment_count(), records(&log, Offset(0), 100).len() as i64), (2, end.0));
-    assert_eq!(log.files_to_remove(), 3, "the files of the third segment should await removal");
+    assert_eq!(log.files_to_remove(), 4, "the files of the third segment and its snapshot should await removal");
 }
 
 #[test]

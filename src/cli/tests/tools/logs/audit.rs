@@ -44,7 +44,7 @@ fn a_protected_topic_is_kept_and_each_attempt_is_logged() {
     node.write(dir.path(), "ledger");
     let set = node.ottla("rule set keep --topics led* --protected --min-replicas 3 --allow retention.ms=1d..").unwrap();
     assert!(set.contains("topic ledger stays as it is, although the replication factor must be at least 3"), "{set}");
-    assert!(node.ottla("rule list").unwrap().contains("protected min-replicas=3 retention.ms=86400000.."));
+    assert!(node.ottla("rule list").unwrap().contains("protected min-replicas=3 retention.ms=1d.."));
     for line in ["topic delete ledger", "topic trim ledger --to-offset 2", "config set --topic ledger retention.ms=2d"]
     {
         for option in ["--dry-run", ""] {
