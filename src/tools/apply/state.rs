@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | the file's value | only the cluster has changed | it stays, with a warning |
 //! | the cluster's value | only the file has changed | the file wins |
-//! | neither | both have changed | the file wins with one broker or a [`shared`] state. Otherwise another node may have applied this edit long ago: see the next row |
+//! | neither | both have changed | the file wins with one broker or a [`shared`] state that agrees with this one. Otherwise another node may have applied this edit long ago: see the next row |
 //! | nothing, as on a new disk | either may be newer | the file wins, unless that deletes records, or weakens what somebody has set: a retention, a minimum ISR, a rule |
 //!
 //! A missing topic is always created, and one that was created again gets the file's configs. What cannot be done, such as removing partitions, gets a warning.
@@ -14,7 +14,7 @@
 mod shared;
 pub mod store;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -48,9 +48,12 @@ pub struct State {
     /// The ids of the file's topics, by the names of their entries.
     #[serde(default)]
     topic_ids: BTreeMap<String, String>,
-    /// True if it has what any node has applied, so that a difference is a new edit.
+    /// With a [`shared`] state: the entries and keys whose edits no other node can have applied.
     #[serde(skip)]
-    is_shared: bool,
+    new_edits: Option<BTreeSet<(String, String)>>,
+    /// True if it comes from the cluster alone. The node's file may then be of any age.
+    #[serde(skip)]
+    is_of_new_node: bool,
 }
 
 impl State {
@@ -116,6 +119,15 @@ impl State {
                 path.display()
             ));
         }
+    }
+
+    /// Returns true if the file's value is sure to be newer than the cluster's.
+    fn is_newer(&self, entry: &str, key: &str, is_untouched: bool, is_only_broker: bool) -> bool {
+        let is_new = match &self.new_edits {
+            Some(edits) => edits.contains(&(entry.to_owned(), key.to_owned())),
+            None => is_untouched,
+        };
+        !self.is_of_new_node && (is_new || is_only_broker)
     }
 
     fn value(&self, entry: &str, key: &str) -> Option<&str> {
@@ -210,8 +222,8 @@ async fn held_back(
             (Some(present), Some(last)) => is_same(present, last),
             (present, last) => present == last,
         };
-        let is_shared = previous.is_some_and(|previous| previous.is_shared);
-        let is_sure = previous.is_some() && (is_untouched || is_shared || cluster.broker_ids().await?.len() == 1);
+        let is_alone = cluster.broker_ids().await?.len() == 1;
+        let is_sure = previous.is_some_and(|it| it.is_newer(&resource.to_string(), key, is_untouched, is_alone));
         if !is_sure && keys::decides_retention(key) {
             doubtful.push(key.clone());
         }
@@ -293,7 +305,8 @@ async fn rules(cluster: &mut Cluster, file: &mut File, previous: Option<&State>)
         let is_untouched = stored.is_none_or(|stored| Some(stored.as_str()) == last);
         let reason = if last == Some(&rule.to_string()) {
             CHANGED_SINCE
-        } else if is_untouched || previous.is_some_and(|previous| is_alone || previous.is_shared) {
+        } else if is_untouched || previous.is_some_and(|it| it.is_newer(&format!("rule {name}"), RULE, false, is_alone))
+        {
             return true;
         } else {
             MAY_WEAKEN

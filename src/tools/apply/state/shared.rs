@@ -6,11 +6,12 @@
 //!
 //! Only hashes are stored, among the defaults of all brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
 use config::APPLIED_PREFIX;
 use serde::{Deserialize, Serialize};
+use sorting::Collect as _;
 
 use super::State;
 use crate::configs::{self, Resource};
@@ -92,41 +93,55 @@ impl Shared {
         is_known && version != newest && had != Some(newest)
     }
 
-    /// Returns what counts as applied already. Where the cluster knows nothing, the node's own state counts.
-    pub fn applied(&self, file: &State, own: Option<&State>) -> Option<State> {
-        if self.is_outdated(file, own) {
-            return Some(file.clone());
+    /// Returns true if a key's last value on this node is also the last that any node has applied.
+    fn agrees(&self, file: &State, own: &State, entry: &str, key: &str) -> bool {
+        let last = self.values.get(&file.hash_of_key(entry, key)).copied();
+        !self.versions.is_empty() && last == own.value(entry, key).map(|value| hash([value]))
+    }
+
+    /// Returns the entries, keys and values that are new both to this node and to the cluster.
+    fn edits<'a>(&self, file: &'a State, own: Option<&State>) -> BTreeSet<[&'a str; 3]> {
+        let is_outdated = self.is_outdated(file, own);
+        let had = own.iter().flat_map(|own| own.triples()).collect_set();
+        let is_edit = |&[entry, key, value]: &[&str; 3]| {
+            let is_applied = self.values.get(&file.hash_of_key(entry, key)) == Some(&hash([value]));
+            let is_rollback =
+                own.is_some_and(|own| own.value(entry, key).is_some() && self.agrees(file, own, entry, key));
+            !is_applied && !had.contains(&[entry, key, value]) && (!is_outdated || is_rollback)
+        };
+        file.triples().filter(is_edit).collect_set()
+    }
+
+    /// Returns what counts as applied already.
+    pub fn applied(&self, file: &State, own: Option<&State>) -> State {
+        let edits = self.edits(file, own);
+        let mut applied = own.cloned().unwrap_or_default();
+        for [entry, key, value] in file.triples().filter(|triple| !edits.contains(triple)) {
+            applied.entries.entry(entry.to_owned()).or_default().insert(key.to_owned(), value.to_owned());
         }
-        let mut applied = own.cloned();
-        applied.iter_mut().for_each(|own| own.forget_recreated(file));
-        if self.versions.is_empty() {
-            return applied;
-        }
-        let mut applied = State { is_shared: true, ..applied.unwrap_or_default() };
-        for [entry, key, value] in file.triples() {
-            let Some(last) = self.values.get(&file.hash_of_key(entry, key)) else { continue };
-            let values = applied.entries.entry(entry.to_owned()).or_default();
-            if *last == hash([value]) {
-                values.insert(key.to_owned(), value.to_owned());
-            } else {
-                values.remove(key);
-            }
-        }
-        Some(applied)
+        let new = edits.into_iter().filter(|[entry, key, _]| own.is_some_and(|own| self.agrees(file, own, entry, key)));
+        let new_edits = Some(new.map(|[entry, key, _]| (entry.to_owned(), key.to_owned())).collect_set());
+        State { new_edits, is_of_new_node: own.is_none(), ..applied }
     }
 
     /// Returns the state once `file` is applied. It keeps the keys of other files.
     pub fn after(&self, file: &State, own: Option<&State>) -> Self {
         let mut next = self.clone();
-        if self.is_outdated(file, own) {
+        let edits = self.edits(file, own);
+        if edits.is_empty() && self.is_outdated(file, own) {
             return next;
         }
-        if let Some(own) = own {
-            for [entry, key, _] in own.triples() {
-                next.values.remove(&own.hash_of_key(entry, key));
+        let kept = file.triples().map(|[entry, key, _]| file.hash_of_key(entry, key)).collect_set();
+        let had = own.iter().flat_map(|own| own.triples().map(|[entry, key, _]| own.hash_of_key(entry, key)));
+        for removed in had.filter(|key| !kept.contains(key)) {
+            next.values.remove(&removed);
+        }
+        for [entry, key, value] in file.triples() {
+            let last = next.values.entry(file.hash_of_key(entry, key)).or_insert(hash([value]));
+            if edits.contains(&[entry, key, value]) {
+                *last = hash([value]);
             }
         }
-        next.values.extend(file.triples().map(|[entry, key, value]| (file.hash_of_key(entry, key), hash([value]))));
         for version in own.into_iter().chain([file]).map(State::version) {
             next.versions.retain(|known| *known != version);
             next.versions.push(version);
@@ -139,6 +154,24 @@ impl Shared {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn file(topics: &[(&str, &str)]) -> State {
+        let entry = |&(topic, value): &(&str, &str)| (topic.into(), [("k".into(), value.into())].into());
+        State { entries: topics.iter().map(entry).collect_map(), ..State::default() }
+    }
+
+    #[test]
+    fn only_a_node_that_has_had_the_last_value_is_sure_of_an_edit() {
+        let [week, hour, day] = ["7d", "1h", "1d"].map(|value| file(&[("t", value)]));
+        let is_sure = |shared: &Shared, own| shared.applied(&hour, own).is_newer("t", "k", true, false);
+        let shared = Shared::default().after(&week, None);
+        assert!(is_sure(&shared, Some(&week)));
+        assert!(!is_sure(&shared, None) && !is_sure(&shared, Some(&day)) && !is_sure(&Shared::default(), Some(&week)));
+        let with_more = file(&[("t", "1h"), ("other", "1d")]);
+        assert_eq!(shared.applied(&with_more, Some(&hour)).value("t", "k"), Some("1h"), "the node has had it");
+        let shared = shared.after(&hour, Some(&week)).after(&file(&[("other", "1d")]), None);
+        assert_eq!(shared.applied(&week, Some(&hour)).value("t", "k"), Some("1h"), "another file hides no rollback");
+    }
 
     #[test]
     fn an_edit_counts_once_in_any_rollout_and_so_does_its_rollback() {
@@ -158,9 +191,8 @@ mod tests {
             ("c", "9d", true),
         ];
         for (step, (node, value, is_edit)) in starts.into_iter().enumerate() {
-            let file =
-                State { entries: [("t".into(), [("k".into(), value.into())].into())].into(), ..State::default() };
-            let applied = shared.applied(&file, nodes.get(node)).unwrap_or_default();
+            let file = file(&[("t", value)]);
+            let applied = shared.applied(&file, nodes.get(node));
             assert_eq!(applied.value("t", "k") != Some(value), is_edit, "step {step}");
             shared = shared.after(&file, nodes.get(node));
             nodes.insert(node, file);

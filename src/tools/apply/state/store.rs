@@ -29,13 +29,15 @@ impl<'a> Store<'a> {
                 Err(error) => warn_unshared(&error),
             }
         }
-        Ok(Self { path, own: file.previous(path), file, shared })
+        let mut own = file.previous(path);
+        own.iter_mut().for_each(|own| own.forget_recreated(&file));
+        Ok(Self { path, own, file, shared })
     }
 
     /// See [`keep_only_edits`].
     pub async fn keep_only_edits(&self, cluster: &mut Cluster, file: &mut File) -> Result<Vec<String>, ToolError> {
-        let applied = self.shared.as_ref().unwrap_or(&Shared::default()).applied(&self.file, self.own.as_ref());
-        keep_only_edits(cluster, file, applied.as_ref()).await
+        let applied = self.shared.as_ref().map(|shared| shared.applied(&self.file, self.own.as_ref()));
+        keep_only_edits(cluster, file, applied.as_ref().or(self.own.as_ref())).await
     }
 
     pub async fn write(mut self, cluster: &mut Cluster) {
