@@ -76,8 +76,9 @@ impl TopicSettings {
     }
 
     /// A copy's log start follows the source's. Its own retention would act on configs that arrive later than the
-    /// records, and on segments with other boundaries. Only a protected copy goes by its own.
+    /// records, and on segments with other boundaries. Only a protected copy waits for its own too.
     fn leave_deletes_to_source(&mut self, image: &Image, topic: &str) {
+        self.log.is_mirrored = true;
         if mirroring::protecting_rule(image, topic).is_none() {
             self.log.retention_ms = -1;
             self.log.retention_bytes = -1;
@@ -108,6 +109,7 @@ impl TopicSettings {
             delete_retention_ms: topic.delete_retention_ms,
             preallocate: topic.preallocate,
             is_replicated: false,
+            is_mirrored: false,
             producer_expiration_ms: i64::from(node.transactions.producer_id_expiration_ms),
             tier: is_tiered.then(|| TierConfig {
                 local_retention_bytes: topic.effective_local_retention_bytes(),

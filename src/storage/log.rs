@@ -62,7 +62,7 @@ mod write_back;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
@@ -128,6 +128,8 @@ pub struct Log {
     is_leading: AtomicBool,
     /// See [`Log::ask_for_retention`].
     is_retention_urgent: AtomicBool,
+    /// See [`Log::set_source_start`].
+    source_start: AtomicI64,
     damage: damage::Damage,
     failure: OnceLock<Failure>,
 }

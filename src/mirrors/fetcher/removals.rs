@@ -29,6 +29,7 @@ impl Task {
         for (key, start) in std::mem::take(&mut self.starts) {
             let Some((Route { partition, .. }, _)) = self.active.get(&key) else { continue };
             if self.protecting_rule(partition).is_some() {
+                partition.log().set_source_start(start);
                 continue;
             }
             if start > partition.log().high_watermark() {
@@ -52,32 +53,36 @@ impl Task {
         for (route, position) in outside {
             let rule = self.protecting_rule(&route.partition);
             let has_records = route.partition.log().start_offset() < position.log_end;
-            let obstacle =
-                match starts.get(&route.partition.id).copied().unwrap_or(Err(ErrorCode::UnknownServerError.code())) {
-                    Err(code) => Obstacle::of_code(code),
-                    // Without a batch, the copy has no epoch that would show a deposed leader.
-                    Ok(start)
-                        if start <= position.from && position.last_epoch.is_none() && !route.source_id.is_zero() =>
-                    {
-                        match &verdict {
-                            None => verdict.insert(self.explain_shorter_log().await?).clone(),
-                            Some(verdict) => verdict.clone(),
-                        }
+            let obstacle = match starts
+                .get(&route.partition.id)
+                .copied()
+                .unwrap_or(Err(ErrorCode::UnknownServerError.code()))
+            {
+                Err(code) => Obstacle::of_code(code),
+                // Without a batch, the copy has no epoch that would show a deposed leader.
+                Ok(start) if start <= position.from && position.last_epoch.is_none() && !route.source_id.is_zero() => {
+                    match &verdict {
+                        None => verdict.insert(self.explain_shorter_log().await?).clone(),
+                        Some(verdict) => verdict.clone(),
                     }
-                    Ok(start) if start <= position.from => diverged(),
-                    // Such a copy may have the only records of what the source has lost.
-                    Ok(_) if self.has_diverged(&route) => diverged(),
-                    Ok(_) if has_records && rule.is_some() => Obstacle::Passing(format!(
+                }
+                Ok(start) if start <= position.from => diverged(),
+                // Such a copy may have the only records of what the source has lost.
+                Ok(_) if self.has_diverged(&route) => diverged(),
+                Ok(_) if has_records && rule.is_some() => {
+                    route.partition.log().set_source_start(position.log_end);
+                    Obstacle::Passing(format!(
                         "the source has deleted its next records, and to go on behind them would delete those that the \
                          rule {} protects here",
                         rule.unwrap_or_default()
-                    )),
-                    // The log start follows, so what lies below it would be deleted here too.
-                    Ok(from) => {
-                        self.add(route, Position { from, last_epoch: None, ..position });
-                        continue;
-                    }
-                };
+                    ))
+                }
+                // The log start follows, so what lies below it would be deleted here too.
+                Ok(from) => {
+                    self.add(route, Position { from, last_epoch: None, ..position });
+                    continue;
+                }
+            };
             self.rest(route.partition.key(), &obstacle);
         }
         Ok(())

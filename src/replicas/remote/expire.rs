@@ -103,7 +103,7 @@ fn plan(leadership: &Leadership, log: &LeaderLog, segments: &RemoteSegments) -> 
     let now = host::clock::now();
     let start = expiry::retained_start(segments, log, retention, only_local_size, now);
     // A new leader's high watermark may still be below segments that its predecessor copied.
-    let start = start.min(leadership.partition.log().high_watermark());
+    let start = start.min(leadership.partition.log().retention_limit());
     let deletable = expiry::deletable(segments, log, retention, only_local_size, now);
     let deletable = deletion::due(&leadership.tier, segments, deletable);
     Plan { new_start: Some(start).filter(|start| *start > log.start), deletable }

@@ -43,6 +43,8 @@ pub struct LogConfig {
     pub producer_expiration_ms: i64,
     /// True if the partition has other replicas, from which this one can be repaired.
     pub is_replicated: bool,
+    /// True for a mirror's copy, whose retention deletes nothing that its source still has.
+    pub is_mirrored: bool,
     /// Set if the log is tiered (`UnifiedLog.remoteLogEnabled`).
     pub tier: Option<TierConfig>,
 }
@@ -84,6 +86,7 @@ impl Default for LogConfig {
             preallocate: false,
             producer_expiration_ms: 86_400_000,
             is_replicated: false,
+            is_mirrored: false,
             tier: None,
         }
     }

@@ -275,6 +275,7 @@ impl Log {
             highest_remote: Mutex::new(None),
             is_leading: AtomicBool::new(false),
             is_retention_urgent: AtomicBool::new(false),
+            source_start: 0.into(),
             damage: loaded.damage,
             failure: OnceLock::new(),
             config: ArcSwap::from_pointee(options.config),

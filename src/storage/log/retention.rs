@@ -57,6 +57,19 @@ impl Log {
         self.disk.has_urgent_retention.set();
     }
 
+    /// Notes where the source of a mirror's copy starts.
+    pub fn set_source_start(&self, start: Offset) {
+        self.source_start.store(start.0, Ordering::Release);
+    }
+
+    /// Returns the offset from which retention deletes nothing.
+    pub fn retention_limit(&self) -> Offset {
+        if !self.config.load().is_mirrored {
+            return self.high_watermark();
+        }
+        Offset(self.source_start.load(Ordering::Acquire)).max(self.start_offset()).min(self.high_watermark())
+    }
+
     pub(crate) fn is_retention_urgent(&self) -> bool {
         self.is_retention_urgent.load(Ordering::Acquire)
     }
@@ -92,7 +105,7 @@ impl Log {
             "the records exceed retention.ms={} or retention.bytes={}, and a disk is short of space",
             config.retention_ms, config.retention_bytes
         );
-        self.expire_up_to(&mut writer, start.min(self.high_watermark()), &reason)
+        self.expire_up_to(&mut writer, start.min(self.retention_limit()), &reason)
     }
 
     /// Raises the start, and logs which records that deletes.
@@ -134,6 +147,7 @@ impl Log {
             true => format!("the log exceeds retention.bytes={}", config.retention_bytes),
             false => format!("the records are older than retention.ms={}", config.retention_ms),
         };
+        let start = start.min(self.retention_limit());
         if start == self.end_offset() {
             self.roll_at(&mut writer, start, now)?;
         }

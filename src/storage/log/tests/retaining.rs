@@ -154,3 +154,15 @@ fn the_used_retention_reaches_100_when_a_segment_is_deleted() {
         assert_eq!((used[0], used.last()), (0, Some(&100)));
     }
 }
+
+#[test]
+fn the_retention_of_a_mirrors_copy_waits_for_its_source() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = filled(&dir, LogConfig { retention_bytes: 0, is_mirrored: true, ..small() }, 200);
+    log.set_high_watermark(log.end_offset());
+    for start in [Offset(0), Offset(50)] {
+        log.set_source_start(start);
+        log.enforce_retention(NOW).unwrap();
+        assert_eq!(log.start_offset(), start);
+    }
+}
