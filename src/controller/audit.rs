@@ -25,8 +25,12 @@ pub struct AuditedChange {
 impl Controller {
     /// Processes an event, and adds to the reply what it has changed.
     pub(crate) fn decide_audited(&mut self, image: &Image, context: EventContext, event: Event) -> Decision {
-        let decision = self.decide_event(image, context, event);
-        let mut changes = records::changes(image, &decision.records, &decision.reply);
+        let is_registration = matches!(event, Event::RegisterBroker(_));
+        let mut decision = self.decide_event(image, context, event);
+        // Of a registration, only what it does to protected topics is logged.
+        let unlogged = if is_registration { decision.records.len() } else { 0 };
+        self.pin_protected_topics(image, &mut decision.records);
+        let mut changes = records::changes(image, &decision.records[unlogged..], &decision.reply);
         changes.extend(refusals::of(&decision.reply));
         Decision { reply: Reply::Audited { reply: Box::new(decision.reply), changes }, ..decision }
     }
@@ -57,6 +61,7 @@ impl Event {
                 &mut deleted.chain(request.upsertions.iter().map(|it| &it.user)).map(|user| format!("user {user}"))
             }
             Self::CreateAcls(acls) => &mut acls.iter().map(|(_, acl)| format!("acl on {}", acl.resource_name)),
+            Self::RegisterBroker(_) => return Vec::new(),
             Self::DeleteAcls(_) => return vec!["acl".to_owned()],
             Self::UnregisterBroker(id) => return vec![format!("broker {id}")],
             Self::UnregisterController(id) => return vec![format!("controller {id}")],

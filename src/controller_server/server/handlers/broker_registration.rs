@@ -63,7 +63,7 @@ impl Handle<BrokerRegistrationRequest> for ControllerNode {
             log_dirs: request.log_dirs.into_iter().map(Uuid::from).collect(),
             previous_epoch: BrokerEpoch(request.previous_broker_epoch),
         };
-        let (code, epoch) = match self.submit(Event::RegisterBroker(registration)).await {
+        let (code, epoch) = match self.submit_for(context, Event::RegisterBroker(registration)).await {
             Ok(Reply::RegisterBroker(Ok(epoch))) => (ErrorCode::None, epoch),
             Ok(Reply::RegisterBroker(Err(error))) => {
                 tracing::warn!(broker = request.broker_id.0, %error, "rejecting the registration of a broker");
