@@ -1,10 +1,13 @@
 //! Asks the store itself, past the cache, whether it has a segment or a cluster's mark.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use host::task::compiled_once;
 
-use crate::keys::MANIFEST;
-use crate::{ErrorKind, RemoteSegment, RemoteStore, StoreError};
+use crate::keys::{INDEXES, LOG, MANIFEST};
+use crate::manifest::Manifest;
+use crate::{ErrorKind, IndexKind, RemoteSegment, RemoteStore, StoreError};
 
 const MARK: &str = "ottla-store-";
 /// For whoever finds the object. Only its name counts.
@@ -13,7 +16,7 @@ const MARK_TEXT: &str = "Ottla's brokers know their store by this object. Keep i
 /// What earlier look-ups have shown of the store.
 #[derive(Default)]
 pub(crate) struct Lookups {
-    /// The key of the object that was found last.
+    /// The key of the small object that was found last.
     last_found: Option<String>,
     denies_missing_objects: bool,
 }
@@ -24,13 +27,27 @@ impl RemoteStore {
         self.0.lookups.lock().denies_missing_objects
     }
 
-    /// Returns true if the store has the object that an upload writes last.
+    /// Returns true if the store has the manifest, the indexes and the last byte of the records. A lifecycle rule or
+    /// a restore may have left only some of them.
     ///
     /// # Errors
     /// The store failed.
     #[compiled_once]
     pub async fn has(&self, segment: &RemoteSegment) -> Result<bool, StoreError> {
-        self.has_key(&self.key(segment, MANIFEST)?).await
+        let key = self.key(segment, MANIFEST)?;
+        let Some(bytes) = self.look_up(&key, None).await? else { return Ok(false) };
+        let manifest = Manifest::parse(&key, &bytes).map_err(|error| self.masked(error))?;
+        let records = manifest.blocks().checked_sub(1).map(|last| manifest.stored(last)).unwrap_or_default();
+        for (suffix, range) in [(LOG, records), (INDEXES, manifest.index(IndexKind::LeaderEpoch))] {
+            if range.is_empty() {
+                continue;
+            }
+            let last_byte = self.look_up(&self.key(segment, suffix)?, Some(range.end - 1..range.end)).await?;
+            if last_byte.is_none_or(|bytes| bytes.is_empty()) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Returns true if the store has the mark with this id.
@@ -39,7 +56,7 @@ impl RemoteStore {
     /// The store failed.
     #[compiled_once]
     pub async fn has_mark(&self, id: &str) -> Result<bool, StoreError> {
-        self.has_key(&self.mark_key(id)).await
+        Ok(self.look_up(&self.mark_key(id), None).await?.is_some())
     }
 
     /// Writes the mark with this id.
@@ -74,20 +91,26 @@ impl RemoteStore {
         format!("{}{MARK}{id}", self.0.config.prefix)
     }
 
-    async fn has_key(&self, key: &str) -> Result<bool, StoreError> {
-        let Err(error) = self.0.backend.get(key, None).await else {
-            self.0.lookups.lock().last_found = Some(key.to_owned());
-            return Ok(true);
+    async fn look_up(&self, key: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>, StoreError> {
+        let is_small = range.is_none();
+        let error = match self.0.backend.get(key, range).await {
+            Ok(bytes) => {
+                if is_small {
+                    self.0.lookups.lock().last_found = Some(key.to_owned());
+                }
+                return Ok(Some(bytes));
+            }
+            Err(error) => error,
         };
         if error.kind == ErrorKind::Missing {
-            return Ok(false);
+            return Ok(None);
         }
         // Without `s3:ListBucket`, a missing object is denied too. If another one can still be read, the credentials are
         // not the cause. A wrong guess is safe: nothing is deleted because an object is absent.
         let may_be_missing = error.kind == ErrorKind::Denied && error.message.contains("AccessDenied");
         if may_be_missing && self.can_still_read().await {
             self.0.lookups.lock().denies_missing_objects = true;
-            return Ok(false);
+            return Ok(None);
         }
         Err(self.masked(error))
     }

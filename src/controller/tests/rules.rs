@@ -107,6 +107,15 @@ fn the_file_of_each_broker_counts_and_not_that_of_the_controller() {
 }
 
 #[test]
+fn a_broker_with_a_shorter_default_leaves_a_protected_topic_its_retention() {
+    let script = &mut with_rule("topics=*;protected=true");
+    let mut broker = registration(4);
+    broker.features.extend(rules::file_defaults_feature(b"log.retention.hours=1"));
+    let text = reply(script, Event::Audited(Box::new(Event::RegisterBroker(broker))));
+    assert!(text.contains("+ Config") && text.contains("topic t") && text.contains("retention.ms=604800000"), "{text}");
+}
+
+#[test]
 fn sizes_and_configs_of_new_and_growing_topics_are_judged() {
     let script = &mut with_rule("topics=*;min-replicas=2;max-partitions=4;max.message.bytes=..2000000");
     assert_refused(&reply(script, create(vec![topic("u", 2, 1, 1)])));

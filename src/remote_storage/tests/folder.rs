@@ -94,3 +94,18 @@ async fn a_segment_that_compaction_has_emptied_is_copied() {
         assert_eq!(store.index(&segment(1), IndexKind::LeaderEpoch).await, Ok("epochs".into()));
     }
 }
+
+#[tokio::test]
+async fn a_segment_with_a_lost_or_short_object_is_not_in_the_store() {
+    for suffix in [keys::LOG, keys::INDEXES] {
+        let dir = tempfile::tempdir().unwrap();
+        let store = open_in(dir.path(), COMPRESSED);
+        store.copy(&segment(1), data(dir.path(), MIB).0).await.unwrap();
+        assert_eq!(store.has(&segment(1)).await, Ok(true));
+        let path = dir.path().join("store").join(store.key(&segment(1), suffix).unwrap());
+        host::fs::replace(&path, b"x").unwrap();
+        assert_ne!(store.has(&segment(1)).await, Ok(true));
+        host::fs::remove_file(&path).unwrap();
+        assert_eq!(store.has(&segment(1)).await, Ok(false));
+    }
+}
