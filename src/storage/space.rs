@@ -199,6 +199,13 @@ impl Volume {
         self.written.fetch_add(bytes, Relaxed);
     }
 
+    /// Counts bytes that were freed, but no more than were written since the last measurement.
+    pub(crate) fn credit(&self, bytes: u64) {
+        let measured = self.status.load().written;
+        let _ =
+            self.written.fetch_update(Relaxed, Relaxed, |written| Some(written.saturating_sub(bytes).max(measured)));
+    }
+
     /// Returns the size at which a segment ends for want of space.
     pub(crate) fn max_segment_bytes(&self) -> u64 {
         self.max_segment_bytes.load(Relaxed)

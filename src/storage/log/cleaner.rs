@@ -422,7 +422,13 @@ impl Cleaning {
                 return Ok(CleanStep::More(0));
             }
             self.log.repair().retire_unreadable_files()?;
+            let replaced = current.segments.iter().map(|segment| segment.size()).sum();
             current.swap(&self.log, self.generation, self.now)?;
+            // Otherwise a long compaction would fill the disk with what it has replaced.
+            if self.log.disk.volume.check_room(Work::Copy, 0, 2 * replaced).is_err() {
+                self.log.remove_due_files(Timestamp(i64::MAX))?;
+                self.log.disk.volume.credit(replaced);
+            }
             return Ok(CleanStep::More(0));
         }
         let bytes = self.clean_batches(&mut current).inspect_err(|error| {

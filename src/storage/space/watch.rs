@@ -145,7 +145,7 @@ impl Volume {
     fn is_survey_due(&self, last: &Survey, written: u64) -> bool {
         let Some(at) = last.at else { return true };
         let status = self.status.load();
-        let grown = signed(written - last.written);
+        let grown = signed(written.saturating_sub(last.written));
         let room = status.balance - status.marks.of(Level::Low);
         let interval_ms = if grown > 0 || self.is_short() { SURVEY_MS } else { IDLE_SURVEY_MS };
         grown > room.max(status.marks.step) / 4 || host::clock::uptime().ms_since(at) >= interval_ms
