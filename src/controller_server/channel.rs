@@ -24,6 +24,7 @@ use host::task::{BoxFuture, compiled_once};
 use kafka_protocol::messages::EnvelopeRequest;
 use kafka_protocol::protocol::Request;
 use metadata::Image;
+use model::acl::{Acl, AclPermissionType};
 use model::{ErrorCode, NodeId, Offset};
 use quorum::{AppliedImage, Status};
 use requests::FileSlice;
@@ -345,13 +346,17 @@ impl Controllers {
         envelope: Result<EnvelopeRequest, String>,
         address: &Address,
     ) -> io::Result<Option<ForwardResult>> {
-        let envelope = match envelope {
+        let mut envelope = match envelope {
             Ok(envelope) => envelope,
             Err(error) => {
                 tracing::warn!(%error, "a request cannot be encoded for forwarding");
                 return Ok(Some(ForwardResult::Local(context.with_forwarding_error(ErrorCode::UnknownServerError))));
             }
         };
+        let is_bound = self.has_denied_group(context);
+        if is_bound {
+            envelope.request_principal = envelope.request_principal.as_deref().map(wire::insist_on_groups);
+        }
         let call = async {
             let permit = self.in_flight.acquire().await.map_err(io::Error::other)?;
             io::Result::Ok((permit, self.pool.call(address, &envelope, self.request_timeout).await?))
@@ -365,6 +370,11 @@ impl Controllers {
         match ErrorCode::from_code(response.error_code) {
             Some(ErrorCode::None) => {}
             Some(ErrorCode::NotController) => return Ok(None),
+            Some(ErrorCode::PrincipalDeserializationFailure) if is_bound => {
+                return Ok(Some(ForwardResult::Local(
+                    context.with_forwarding_error(ErrorCode::ClusterAuthorizationFailed),
+                )));
+            }
             code => {
                 let error = code.map_or("an unknown error", ErrorCode::name);
                 tracing::warn!(controller = %address.node, error, "the controller rejected a forwarded request");
@@ -380,6 +390,16 @@ impl Controllers {
             self.until_published(|end| end > offset).await;
         }
         Ok(response.response_data.map(ForwardResult::Response))
+    }
+
+    /// Returns true if some ACL denies something to one of the client's groups.
+    fn has_denied_group(&self, context: &Context) -> bool {
+        let groups = &context.session().groups;
+        let binds = |acl: &Acl| {
+            let group = acl.principal.strip_prefix("Group:");
+            acl.permission_type == AclPermissionType::Deny && group.is_some_and(|name| groups.contains(name))
+        };
+        !groups.is_empty() && self.local.image().acls.iter().any(|(acl, _)| binds(acl))
     }
 
     fn route(&self) -> Route {

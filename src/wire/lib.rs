@@ -56,6 +56,6 @@ pub use serve::{
     ApiRequestHandler, Chunk, EncodedResponse, Handle, HandlerResponse, InvalidRequest, Route, ServeResult, Slice,
     Work, serve,
 };
-pub use session::{Session, decode_principal, encode_principal, java_address};
+pub use session::{Session, decode_principal, encode_principal, insist_on_groups, java_address};
 pub use table::{Api, Header, HeaderError};
 pub use throttling::{ThrottleTime, forwarded_throttle_time};

@@ -149,10 +149,18 @@ pub fn encode_principal(session: &Session) -> Result<Bytes, String> {
     Ok(bytes.freeze())
 }
 
+/// A version of the principal with the layout of version 0.
+const ONLY_WITH_GROUPS: i16 = 0x4f00;
+
+/// Changes an encoded principal, so that a controller that would ignore its groups refuses it.
+pub fn insist_on_groups(principal: &[u8]) -> Bytes {
+    [&ONLY_WITH_GROUPS.to_be_bytes(), principal.get(2..).unwrap_or_default()].concat().into()
+}
+
 /// Decodes the principal of an Envelope, whether it was authenticated with a delegation token, and its groups.
 /// Returns `None` if the data is malformed or has an unknown version.
 pub fn decode_principal(mut bytes: Bytes) -> Option<(KafkaPrincipal, bool, UserGroups)> {
-    if bytes.try_get_i16().ok()? != 0 {
+    if ![0, ONLY_WITH_GROUPS].contains(&bytes.try_get_i16().ok()?) {
         return None;
     }
     let data = DefaultPrincipalData::decode(&mut bytes, 0).ok()?;
