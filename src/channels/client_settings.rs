@@ -57,6 +57,11 @@ pub fn unused_oauth_settings(client: &Settings) -> Vec<String> {
     let module = client.get("sasl.jaas.config").and_then(|text| security::jaas::parse(text).ok());
     let sides: &[Side] = if handler == strimzi::LOGIN { &[Side::Login] } else { &[] };
     let mut warnings = module.map(|module| strimzi::unused(&module.options, sides)).unwrap_or_default();
+    if handler == strimzi::LOGIN {
+        warnings.extend(
+            strimzi::of_process().keys().map(|name| format!("in the environment, {name} has no effect on this login")),
+        );
+    }
     let is_kafkas = handler.ends_with(".OAuthBearerLoginCallbackHandler");
     for name in client.keys() {
         let is_unused = name.strip_prefix("sasl.oauthbearer.").is_some_and(|key| !is_kafkas || !READ.contains(&key));

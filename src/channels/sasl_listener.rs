@@ -112,7 +112,10 @@ impl SaslListener {
 
     /// Returns what is doubtful about the validation of tokens. Reads the stores for the authorization server.
     pub fn warnings(&self, config: &NodeConfig, listener: &str) -> Vec<String> {
-        self.token_rules.as_ref().map(|rules| rules.warnings(config, listener)).unwrap_or_default()
+        let mut warnings = self.token_rules.as_ref().map(|rules| rules.warnings(config, listener)).unwrap_or_default();
+        let of_plain = self.plain.iter().flat_map(|module| module.options.keys()).filter(|it| it.starts_with("oauth."));
+        warnings.extend(of_plain.map(|option| format!("{option} has no effect on PLAIN: use OAUTHBEARER")));
+        warnings
     }
 
     /// Returns the password of a PLAIN user.

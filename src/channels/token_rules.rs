@@ -40,9 +40,12 @@ fn read(config: &NodeConfig, listener: &str, mut options: Settings) -> Result<To
     // Whoever names keys or an issuer means them, even if the handler is missing.
     let handler = match callback_handler(config, listener, Mechanism::OAuthBearer) {
         Some(class) if class != UNSECURED_TOKENS => class,
-        _ if strimzi::names_issuer(&options) => strimzi::VALIDATOR,
+        _ if strimzi::names_issuer(&options) || has_strimzis_variables(&options) => strimzi::VALIDATOR,
         _ if names_issuer(config, listener) || options.contains_key(GROUPS_CLAIM) => SIGNED_TOKENS[0],
-        _ => return UnsecuredTokenRules::new(&options).map(TokenRules::Unsecured).map_err(SaslProblem::Options),
+        _ => {
+            check_no_keys_are_meant(config, listener)?;
+            return UnsecuredTokenRules::new(&options).map(TokenRules::Unsecured).map_err(SaslProblem::Options);
+        }
     };
     let (keys, mut rules) = if handler == strimzi::VALIDATOR {
         options.extend(strimzi::of_process());
@@ -63,6 +66,38 @@ fn names_issuer(config: &NodeConfig, listener: &str) -> bool {
         |key: &str| config.own_listener_value(listener, key).and_then(Value::as_str).is_some_and(|it| !it.is_empty());
     let keys = ["sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.expected.issuer"];
     keys.into_iter().any(|key| is_set(key) || is_set(&format!("oauthbearer.{key}")))
+}
+
+fn has_strimzis_variables(options: &Settings) -> bool {
+    options.keys().any(|name| name.starts_with("oauth.")) && strimzi::names_issuer(&strimzi::of_process())
+}
+
+/// Finds keys or an issuer that are misspelled, misplaced, meant for another library, or hidden by a dynamic config.
+fn check_no_keys_are_meant(config: &NodeConfig, listener: &str) -> Result<(), SaslProblem> {
+    const WORDS: [&str; 7] = [
+        "jwks.endpoint.ur",
+        "jwksendpoint",
+        "expected.issuer",
+        "expectedissuer",
+        "issuer.uri",
+        "publickey",
+        GROUPS_CLAIM,
+    ];
+    let names_keys = |name: &String| WORDS.iter().any(|word| name.to_lowercase().replace('_', ".").contains(word));
+    let own = format!("listener.name.{}.", listener.to_lowercase());
+    for (name, value) in config.settings().iter().chain(config.layers().file.iter()) {
+        let lower = name.to_lowercase();
+        let Some(key) = lower.strip_prefix(&own) else { continue };
+        let module = (key == "oauthbearer.sasl.jaas.config").then(|| security::jaas::parse(value).ok()).flatten();
+        let options = module.map(|module| module.options).unwrap_or_default();
+        if let Some(found) = options.keys().chain([name]).find(|name| names_keys(name)) {
+            return Err(SaslProblem::Options(format!(
+                "{found} is not in effect, so the listener would take unsigned tokens; set \
+                 {own}oauthbearer.sasl.oauthbearer.jwks.endpoint.url"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Reads the settings of Apache Kafka's own validator.
@@ -128,9 +163,14 @@ impl TokenRules {
         let mut sides = Vec::new();
         if matches!(self, Self::Signed(_, rules) if rules.strimzi.is_some()) {
             sides.push(Side::Validator);
-            let of_process = strimzi::unused(&strimzi::of_process(), &sides);
-            warnings.extend(of_process.into_iter().map(|warning| format!("in the environment, {warning}")));
-            for key in ["jwks.endpoint.url", "expected.issuer", "expected.audience", "sub.claim.name"] {
+            for key in [
+                "jwks.endpoint.url",
+                "expected.issuer",
+                "expected.audience",
+                ".claim.name",
+                "clock.skew.seconds",
+                "jwks.endpoint.refresh.ms",
+            ] {
                 let own = format!("listener.name.{}.", listener.to_lowercase());
                 let is_it =
                     |name: &&String| name.ends_with(key) && (name.starts_with("sasl.") || name.starts_with(&own));
@@ -138,6 +178,8 @@ impl TokenRules {
                 warnings.extend(set.map(|name| format!("{name} has no effect beside Strimzi's options")));
             }
         }
+        let of_process = strimzi::unused(&strimzi::of_process(), &sides);
+        warnings.extend(of_process.into_iter().map(|warning| format!("in the environment, {warning}")));
         if token_login::handler(config, listener) == Some(strimzi::LOGIN) {
             sides.push(Side::Login);
         }
@@ -202,6 +244,8 @@ mod tests {
         }
         assert_eq!(said("", STRIMZI).unwrap(), "");
         assert!(said("", r#"oauth.valid.issuer.uri="i""#).is_err());
+        assert!(said("", "publicKeyPath=key").unwrap_err().contains("publicKeyPath"));
+        assert!(said(&format!("listener.name.PLAINTEXT.{keys}"), "").is_err());
         assert!(said("", r#"ottla.groups.claim="groups""#).is_err());
     }
 

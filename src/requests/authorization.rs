@@ -21,7 +21,9 @@ const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.Standard
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorizerError {
     /// This class is not Kafka's standard authorizer.
-    #[error("authorizer.class.name: {0} is not supported; the only authorizer is {STANDARD_AUTHORIZER}")]
+    #[error(
+        "authorizer.class.name: {0} is not supported; the only authorizer is {STANDARD_AUTHORIZER}, which also has ACLs for OAuth groups"
+    )]
     Class(String),
     /// `super.users` is invalid, for this reason.
     #[error("super.users: {0}")]

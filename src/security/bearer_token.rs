@@ -193,7 +193,8 @@ impl SignedTokenRules {
         let issuer = claim(claims, "iss").and_then(Value::as_str);
         if self.issuer.is_some() && self.issuer.as_deref() != issuer {
             return Err(invalid(format!(
-                "iss is {issuer:?}, which does not match sasl.oauthbearer.expected.issuer or oauth.valid.issuer.uri"
+                "iss is {:?}, which does not match sasl.oauthbearer.expected.issuer or oauth.valid.issuer.uri",
+                issuer.unwrap_or_default()
             )));
         }
         let mut user = match &self.strimzi {

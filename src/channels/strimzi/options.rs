@@ -12,7 +12,15 @@ pub(crate) enum Side {
     Login,
 }
 
-const READ_BY_BOTH: &[&str] = &["client.id", "ssl.truststore.", "connect.timeout.seconds", "read.timeout.seconds"];
+const READ_BY_BOTH: &[&str] = &[
+    "client.id",
+    "ssl.truststore.location",
+    "ssl.truststore.certificates",
+    "ssl.truststore.password",
+    "ssl.truststore.type",
+    "connect.timeout.seconds",
+    "read.timeout.seconds",
+];
 const READ_BY_VALIDATOR: &[&str] = &[
     "jwks.endpoint.uri",
     "jwks.refresh.seconds",

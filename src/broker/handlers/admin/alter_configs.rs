@@ -189,6 +189,12 @@ impl Node {
         for tls in &self.security.listener_tls {
             tls.validate(proposed).map_err(|error| format!("The new TLS configuration is invalid: {error}"))?;
         }
+        if channels::UserListener::for_tokens(current).is_ok() && channels::UserListener::for_tokens(proposed).is_err()
+        {
+            return Err(
+                "The listener of ottla.console.token.listener must verify signatures and the audience".to_owned()
+            );
+        }
         for listener in current.listeners.broker().filter(|listener| listener.protocol.has_sasl()) {
             let name = &listener.name;
             if let (Ok(_), Err(reason)) = (SaslListener::new(current, name), SaslListener::new(proposed, name)) {
