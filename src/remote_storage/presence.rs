@@ -27,6 +27,15 @@ impl RemoteStore {
         self.0.lookups.lock().denies_missing_objects
     }
 
+    /// Returns true if the store has the object that an upload writes last.
+    ///
+    /// # Errors
+    /// The store failed.
+    #[compiled_once]
+    pub async fn has_manifest(&self, segment: &RemoteSegment) -> Result<bool, StoreError> {
+        Ok(self.look_up(&self.key(segment, MANIFEST)?, None).await?.is_some())
+    }
+
     /// Returns true if the store has the manifest, the indexes and the last byte of the records. A lifecycle rule or
     /// a restore may have left only some of them.
     ///

@@ -114,14 +114,14 @@ async fn sample(tier: &Tier) -> Result<(usize, usize), TierError> {
     let mut found = 0;
     let mut denied = Vec::new();
     for segment in &sample {
-        match tier.store.has(segment).await {
+        match tier.store.has_manifest(segment).await {
             Err(StoreError { kind: ErrorKind::Denied, .. }) => denied.push(segment),
             answer => found += usize::from(answer?),
         }
     }
     // A store that denies missing objects can tell them apart once it has found another.
     for segment in denied {
-        found += usize::from(tier.store.has(segment).await?);
+        found += usize::from(tier.store.has_manifest(segment).await?);
     }
     Ok((found, sample.len()))
 }
