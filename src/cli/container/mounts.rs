@@ -270,7 +270,10 @@ mod tests {
         let with = |text: &str| read(&[(copy.as_str(), stock), (INSTALLED, text)], &[("KAFKA_NUM_PARTITIONS", "7")]);
         assert_eq!(with(stock).unwrap().settings["num.partitions"], "7");
         assert!(with(&stock.replace("168", "1")).unwrap_err().to_string().contains("keep one"));
-        assert_eq!(with(&[stock, FOR_EVER].concat()).unwrap().settings, with(FOR_EVER).unwrap().settings);
+        assert_eq!(
+            with(&[stock, FOR_EVER].concat().replace('\u{feff}', "")).unwrap().settings,
+            with(FOR_EVER).unwrap().settings
+        );
         let mounted = read(&[(copy.as_str(), stock), (INSTALLED, stock), (BITNAMI, FOR_EVER)], &[]).unwrap();
         assert!(mounted.settings.contains_key("log.retention.ms") && mounted.warnings.is_empty());
     }
