@@ -108,10 +108,17 @@ fn the_file_of_each_broker_counts_and_not_that_of_the_controller() {
 
 #[test]
 fn a_broker_with_a_shorter_default_leaves_a_protected_topic_its_retention() {
-    let script = &mut with_rule("topics=*;protected=true");
-    let mut broker = registration(4);
-    broker.features.extend(rules::file_defaults_feature(b"log.retention.hours=1"));
-    let text = reply(script, Event::Audited(Box::new(Event::RegisterBroker(broker))));
+    let register = |id, defaults: &[u8]| {
+        let mut broker = registration(id);
+        broker.features.extend(rules::file_defaults_feature(defaults));
+        Event::RegisterBroker(broker)
+    };
+    let script = &mut cluster(0);
+    send(script, "", register(1, b"log.retention.hours=168"));
+    send_heartbeat(script, 1);
+    set(script, 4, "", "ottla.rule.r", "topics=*;protected=true");
+    reply(script, create(vec![topic("t", 1, 1, 1)]));
+    let text = reply(script, Event::Audited(Box::new(register(2, b"log.retention.hours=1"))));
     assert!(text.contains("+ Config") && text.contains("topic t") && text.contains("retention.ms=604800000"), "{text}");
 }
 
