@@ -7,24 +7,23 @@ mod background;
 mod condition;
 mod control_plane;
 mod cpu_bound;
-mod doze;
 mod erased;
 mod errands;
 mod essential;
 mod join_handle;
 mod join_set;
+mod load;
 mod parallel;
-mod reserve;
 mod rounds;
 mod stand_ins;
 mod turns;
+mod watchdog;
 mod worker;
 
 use std::io;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
 use std::sync::LazyLock;
-use std::time::Duration;
 
 pub use background::{background, blocking};
 pub use condition::{wait_for, wait_for_until};
@@ -39,12 +38,12 @@ pub use essential::{Essential, Failure, catch_future_panic, catch_panic, restart
 pub use join_handle::JoinHandle;
 pub use join_set::JoinSet;
 pub use parallel::parallel;
-pub use reserve::may_block;
-pub(crate) use reserve::{Wait, may_wait_for};
 pub use rounds::{next_round, sleep_about};
 pub use tokio::task::{JoinError, coop::consume_budget, yield_now};
 pub use tokio::time::{Interval, MissedTickBehavior, Sleep, Timeout, error::Elapsed, interval, sleep, timeout};
 pub use turns::{Turn, Turns};
+pub(crate) use watchdog::{Wait, may_wait_for};
+pub use watchdog::{busy_time, may_block};
 pub use worker::{StopSignal, Worker};
 
 use crate::clock::{Instant, monotonic};
@@ -67,13 +66,6 @@ pub fn processors() -> usize {
     if_simulated!(_ => crate::simulation::PROCESSORS);
     static COUNT: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, NonZeroUsize::get));
     *COUNT
-}
-
-/// Returns the total busy time of each worker thread of the current runtime.
-pub fn busy_time() -> Vec<Duration> {
-    if_simulated!(_ => vec![Duration::ZERO; processors()]);
-    let metrics = tokio::runtime::Handle::current().metrics();
-    (0..metrics.num_workers()).map(|worker| metrics.worker_total_busy_duration(worker)).collect()
 }
 
 /// Starts a task on the runtime. A panic in it is visible only through the handle: for a long-lived task that is never

@@ -1,7 +1,5 @@
 //! The metrics of the process, its threads and its disks.
 
-use std::time::Duration;
-
 use storage::manager::LogManager;
 use telemetry::{Page, metrics};
 
@@ -10,9 +8,8 @@ use super::rates::Rates;
 /// Writes the metrics.
 pub fn write(page: &mut Page, rates: &Rates, logs: &LogManager) {
     let usage = host::process::usage();
-    let busy_times = host::task::busy_time();
-    let busy_rate = rates.busy.update(busy_times.iter().sum::<Duration>().as_secs_f64());
-    let idle = (1.0 - busy_rate / busy_times.len().max(1) as f64).clamp(0.0, 1.0);
+    let busy_rate = rates.busy.update(host::task::busy_time().as_secs_f64());
+    let idle = (1.0 - busy_rate).clamp(0.0, 1.0);
     page.family(&metrics::BUILD_INFO).add(&[("version", env!("CARGO_PKG_VERSION"))], 1.0);
     page.value(&metrics::PROCESS_CPU_SECONDS, usage.cpu.as_secs_f64());
     page.value(&metrics::PROCESS_MAX_FDS, usage.max_open_files as f64);

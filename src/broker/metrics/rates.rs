@@ -22,7 +22,7 @@ struct Measured {
 /// The rates of a node.
 #[derive(Default)]
 pub struct Rates {
-    /// Busy seconds per second, summed over the runtime's worker threads.
+    /// Busy seconds per second, as a mean of the runtime's worker threads.
     pub busy: Rate,
     /// Metadata log records per second.
     pub metadata_records: Rate,

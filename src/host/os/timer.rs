@@ -1,61 +1,105 @@
-//! A timer that one thread waits for, and that others set and stop without waking it (Linux's `timerfd`).
+//! A timer that one thread waits for, and that others set and stop. On Linux they do so without waking it (`timerfd`).
 
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
 #[cfg(target_os = "linux")]
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
 };
 
-#[cfg(target_os = "linux")]
-#[derive(Debug)]
-pub(crate) struct Timer(std::os::fd::OwnedFd);
+use crate::clock::{Instant, monotonic};
 
-#[cfg(not(target_os = "linux"))]
 #[derive(Debug)]
-pub(crate) enum Timer {}
+pub(crate) enum Timer {
+    #[cfg(target_os = "linux")]
+    Linux(std::os::fd::OwnedFd),
+    Portable {
+        due: Mutex<Option<Instant>>,
+        became_sooner: Condvar,
+    },
+}
 
-#[cfg(target_os = "linux")]
 impl Timer {
-    /// Returns `None` if the system has no such timer, or refuses one.
-    pub(crate) fn new() -> Option<Self> {
-        if super::is_portable() {
-            return None;
+    pub(crate) fn new() -> Self {
+        #[cfg(target_os = "linux")]
+        if !super::is_portable()
+            && let Ok(timer) = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)
+        {
+            return Self::Linux(timer);
         }
-        timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC).ok().map(Self)
+        Self::portable()
     }
 
-    /// Has the timer expire after `time`, and forgets an earlier expiry. Zero stops it.
+    fn portable() -> Self {
+        Self::Portable { due: Mutex::new(None), became_sooner: Condvar::new() }
+    }
+
+    /// Has the timer expire after `time`, and forgets an earlier expiry.
     pub(crate) fn set(&self, time: Duration) {
-        let it_value = Timespec { tv_sec: time.as_secs().cast_signed(), tv_nsec: time.subsec_nanos().into() };
-        let once = Itimerspec { it_interval: Timespec::default(), it_value };
-        // This fails only for an invalid descriptor or time.
-        let _ = timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &once);
+        match self {
+            #[cfg(target_os = "linux")]
+            Self::Linux(timer) => set_time(timer, time.max(Duration::from_nanos(1))),
+            Self::Portable { due, became_sooner } => {
+                let new = monotonic().plus(time);
+                if due.lock().replace(new).is_none_or(|old| new < old) {
+                    became_sooner.notify_one();
+                }
+            }
+        }
+    }
+
+    pub(crate) fn stop(&self) {
+        match self {
+            #[cfg(target_os = "linux")]
+            Self::Linux(timer) => set_time(timer, Duration::ZERO),
+            Self::Portable { due, .. } => *due.lock() = None,
+        }
     }
 
     /// Waits until the timer has expired, or a signal arrives.
     pub(crate) fn wait(&self) {
-        let _ = rustix::io::read(&self.0, &mut [0_u8; 8]);
+        match self {
+            #[cfg(target_os = "linux")]
+            Self::Linux(timer) => _ = rustix::io::read(timer, &mut [0_u8; 8]),
+            Self::Portable { due, became_sooner } => {
+                let mut due = due.lock();
+                while due.is_none_or(|at| at > monotonic()) {
+                    match *due {
+                        Some(at) => _ = became_sooner.wait_for(&mut due, at.duration_since(monotonic())),
+                        None => became_sooner.wait(&mut due),
+                    }
+                }
+                *due = None;
+            }
+        }
     }
 }
 
-#[cfg(not(target_os = "linux"))]
-impl Timer {
-    pub(crate) fn new() -> Option<Self> {
-        None
-    }
-
-    pub(crate) fn set(&self, _: Duration) {
-        match *self {}
-    }
-
-    pub(crate) fn wait(&self) {
-        match *self {}
-    }
+/// Zero stops the timer.
+#[cfg(target_os = "linux")]
+fn set_time(timer: &std::os::fd::OwnedFd, time: Duration) {
+    let it_value = Timespec { tv_sec: time.as_secs().cast_signed(), tv_nsec: time.subsec_nanos().into() };
+    let once = Itimerspec { it_interval: Timespec::default(), it_value };
+    // This fails only for an invalid descriptor or time.
+    let _ = timerfd_settime(timer, TimerfdTimerFlags::empty(), &once);
 }
 
-impl Timer {
-    pub(crate) fn stop(&self) {
-        self.set(Duration::ZERO);
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_time_that_is_set_counts() {
+        for timer in [Timer::new(), Timer::portable()] {
+            timer.set(Duration::ZERO);
+            timer.set(Duration::from_secs(3600));
+            let start = monotonic();
+            std::thread::scope(|scope| {
+                scope.spawn(|| timer.set(Duration::from_millis(20)));
+                timer.wait();
+            });
+            assert!((20..3_600_000).contains(&start.elapsed_ms()));
+        }
     }
 }

@@ -11,12 +11,12 @@ use std::sync::OnceLock;
 
 use tokio::runtime::Handle;
 
-use super::reserve::{Plane, Runtime};
+use super::watchdog::{Plane, Runtime};
 use super::{Turns, processors};
 
-/// Threads in reserve for long computations, and for the few calls that take no turn at a disk.
+/// Stand-ins for long computations, and for the few calls that take no turn at a disk.
 const OTHERS: usize = 8;
-const MAX_RESERVE: usize = 1024;
+const MAX_WAITING: usize = 1024;
 /// With a second one, a TLS handshake or a large message delays no heartbeat.
 const CONTROL_WORKERS: usize = 2;
 
@@ -39,8 +39,8 @@ impl NodeRuntime {
     /// Starts both. The data plane has one thread per processor, and may start enough others for all reads and writes
     /// of `disks` disks to wait at once.
     pub fn new(disks: usize) -> io::Result<Self> {
-        let reserve = disks * 2 * Turns::per_disk() + processors() / 2 + OTHERS;
-        let data = Runtime::new(Plane::Data, processors(), reserve.min(MAX_RESERVE))?;
+        let waiting = disks * 2 * Turns::per_disk() + processors() / 2 + OTHERS;
+        let data = Runtime::new(Plane::Data, processors(), waiting.min(MAX_WAITING))?;
         let control = Runtime::new(Plane::Control, CONTROL_WORKERS, OTHERS)?;
         let handles = Handles { data: data.handle().clone(), control: control.handle().clone() };
         HANDLES.set(handles).map_err(|_| io::Error::other("this process has had a node already"))?;

@@ -13,7 +13,7 @@ use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
 
 use super::BoxFuture;
-use super::reserve::Plane;
+use super::watchdog::Plane;
 use crate::clock::{Instant, monotonic};
 use crate::system::PerProcess;
 
@@ -82,7 +82,7 @@ impl Computation {
             return poll_work(cx);
         }
         let acquiring = self.acquiring.get_or_insert_with(|| {
-            let permits = if super::reserve::plane() == Plane::Control { &CONTROL_PERMITS } else { &PERMITS };
+            let permits = if super::watchdog::plane() == Plane::Control { &CONTROL_PERMITS } else { &PERMITS };
             Box::pin(permits.get().into_owned().acquire_owned())
         });
         if let Poll::Ready(permit) = acquiring.as_mut().poll(cx) {
@@ -104,7 +104,7 @@ fn compute(mut permit: Option<OwnedSemaphorePermit>, work: &mut dyn FnMut()) {
     match Handle::current().runtime_flavor() {
         // Run inline: there is no other thread to hand the runtime's tasks to.
         RuntimeFlavor::CurrentThread => work(),
-        _ => super::reserve::blocks(&mut work),
+        _ => super::watchdog::blocks(&mut work),
     }
 }
 

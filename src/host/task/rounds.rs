@@ -1,23 +1,26 @@
 //! Has a node's periodic work begin at the same instants, because waking a thread costs more than most such work.
 //!
-//! These instants are 64 ms apart, counted from the start of the runtime. That is the width of a slot in the second level
-//! of tokio's timer wheel: for a later instant within a slot, tokio would wake twice.
+//! These instants are multiples of 64 ms, counted from the start of the runtime. That is the width of a slot in the
+//! second level of tokio's timer wheel: for a later instant within a slot, tokio would wake twice.
 
 use std::time::Duration;
 
 use super::{Sleep, sleep_until};
 use crate::clock::{Instant, monotonic};
 
-const STEP_MS: u64 = 64;
+const SLOT_MS: u64 = 64;
+/// All work with at least this period is due at its multiples.
+const LONGEST_STEP_MS: u64 = 512;
 /// Shorter periods are kept exactly.
 const SHORTEST_MS: u64 = 100;
 
-/// Returns when the next round of periodic work is due: after `period_ms`, give or take 32 ms on a node's runtime.
+/// Returns when the next round of periodic work is due: after `period_ms`. On a node's runtime that may be 32 ms later,
+/// or up to half a second sooner, so it is no minimum for a wait.
 pub fn next_round(period_ms: u64) -> Instant {
-    let due = monotonic().plus_ms(period_ms);
-    match super::reserve::runtime_start() {
-        Some(start) if period_ms >= SHORTEST_MS => nearest_step(start, due),
-        _ => due,
+    let now = monotonic();
+    match super::watchdog::runtime_start() {
+        Some(start) if period_ms >= SHORTEST_MS => start.plus_ms(due_ms(now.ms_since(start), period_ms)),
+        _ => now.plus_ms(period_ms),
     }
 }
 
@@ -26,9 +29,10 @@ pub fn sleep_about(period: Duration) -> Sleep {
     sleep_until(next_round(u64::try_from(period.as_millis()).unwrap_or(u64::MAX)))
 }
 
-fn nearest_step(start: Instant, due: Instant) -> Instant {
-    let steps = due.ms_since(start).saturating_add(STEP_MS / 2) / STEP_MS;
-    start.plus_ms(steps * STEP_MS)
+fn due_ms(now_ms: u64, period_ms: u64) -> u64 {
+    let rounded_ms = period_ms.saturating_add(SLOT_MS / 2) / SLOT_MS * SLOT_MS;
+    let step_ms = rounded_ms.min(LONGEST_STEP_MS);
+    now_ms.saturating_add(rounded_ms) / step_ms * step_ms
 }
 
 #[cfg(test)]
@@ -36,9 +40,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn instants_that_are_close_become_the_same() {
-        let start = monotonic();
-        let rounded = [95, 96, 100, 159, 160, 500].map(|ms| nearest_step(start, start.plus_ms(ms)).ms_since(start));
-        assert_eq!(rounded, [64, 128, 128, 128, 192, 512]);
+    fn tasks_that_start_at_different_times_meet_and_then_keep_their_periods() {
+        assert_eq!([0, 70, 511].map(|now_ms| due_ms(now_ms, 500)), [512; 3]);
+        assert_eq!([100, 200, 500, 1_000].map(|period_ms| due_ms(1_537, period_ms) - 1_536), [128, 192, 512, 1_024]);
     }
 }

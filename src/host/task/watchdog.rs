@@ -1,4 +1,4 @@
-//! Threads in reserve, which take over the tasks of a worker thread that waits for a disk.
+//! A runtime with a watchdog, which replaces a worker thread that waits for a disk.
 //!
 //! A write to the page cache takes microseconds, less than it takes to pass it to another thread. But any write may
 //! take seconds, and nothing tells in advance. So [`may_block`] runs a call directly, and offers the worker's tasks to
@@ -17,13 +17,12 @@ use tokio::task::block_in_place;
 
 use super::catch_panic;
 use super::cpu_bound::HeldPermit;
-use super::doze::{Doze, PERIOD_MS};
+use super::load::{Load, PERIOD};
 use super::stand_ins::{Gate, Lease, StandIns};
 use crate::clock::{Instant, monotonic};
 
 /// A call that is in progress at two ticks in a row gets its worker replaced.
-const TICK: Duration = Duration::from_millis(TICK_MS);
-const TICK_MS: u64 = 4;
+const TICK: Duration = Duration::from_millis(4);
 /// Offers that were taken back stay queued. After this many, a worker takes another stand-in, and the old one discards
 /// them.
 const STALE_OFFERS: u32 = 256;
@@ -56,11 +55,11 @@ pub(crate) enum Wait {
 pub(super) struct Runtime {
     inner: Option<tokio::runtime::Runtime>,
     handle: Handle,
-    reserve: Arc<Reserve>,
+    watchdog: Arc<Watchdog>,
 }
 
 #[derive(Debug)]
-struct Reserve {
+struct Watchdog {
     plane: Plane,
     stand_ins: Arc<StandIns>,
     members: Mutex<Vec<Watched>>,
@@ -69,14 +68,16 @@ struct Reserve {
     max_stuck: usize,
     /// The bits of each [`Wait`] of which a call has outlasted a tick. Further such calls are relieved at once.
     stuck_kinds: AtomicU8,
-    doze: Doze,
+    load: Arc<Load>,
+    /// The pool of a runtime that has ended. Tasks that are offered to it stay with their worker.
+    no_pool: Handle,
     /// Less than a millisecond before tokio's timers count from.
     started: Instant,
 }
 
 /// A thread of a [`Runtime`].
 struct Member {
-    reserve: Arc<Reserve>,
+    watchdog: Arc<Watchdog>,
     calls: Arc<Calls>,
     lease: RefCell<Option<Lease>>,
     /// The offers made to the leased stand-in.
@@ -106,33 +107,40 @@ struct Watched {
 }
 
 impl Runtime {
-    /// Starts `workers` threads for tasks. More are started as needed, so that `reserve` threads can wait at once.
-    pub(super) fn new(plane: Plane, workers: usize, reserve: usize) -> io::Result<Self> {
-        Self::with_stand_ins(plane, workers, reserve, |_| {})
+    /// Starts `workers` threads for tasks. More are started as needed, so that `waiting` threads can wait at once.
+    pub(super) fn new(plane: Plane, workers: usize, waiting: usize) -> io::Result<Self> {
+        Self::with_stand_ins(plane, workers, waiting, |_| {})
     }
 
     fn with_stand_ins(plane: Plane, workers: usize, threads: usize, adjust: fn(&mut Builder)) -> io::Result<Self> {
-        let reserve = Arc::new_cyclic(|reserve: &Weak<Reserve>| {
-            let reserve = reserve.clone();
-            let configure = move |builder: &mut Builder| adjust(with_members(builder, plane, reserve.clone()));
+        let no_pool = Builder::new_current_thread().build()?.handle().clone();
+        let watchdog = Arc::new_cyclic(|watchdog: &Weak<Watchdog>| {
+            let watchdog = watchdog.clone();
+            let configure = move |builder: &mut Builder| adjust(with_members(builder, plane, watchdog.clone()));
             // A worker without a stand-in cannot be relieved, so leave ample room for threads that are on their way back.
             let limit = 2 * (workers + threads) + SPARE_STAND_INS;
-            Reserve {
+            Watchdog {
                 plane,
                 stand_ins: Arc::new(StandIns::new(limit, configure, end_lease)),
                 members: Mutex::default(),
                 max_stuck: threads.saturating_sub(workers),
                 stuck_kinds: AtomicU8::new(0),
-                doze: Doze::new(TICK),
+                load: Arc::new(Load::new(workers)),
+                no_pool,
                 started: monotonic(),
             }
         });
         let mut builder = Builder::new_multi_thread();
-        with_members(&mut builder, plane, Arc::downgrade(&reserve)).enable_all().worker_threads(workers);
+        with_members(&mut builder, plane, Arc::downgrade(&watchdog)).enable_all().worker_threads(workers);
+        let load = watchdog.load.clone();
+        builder.on_thread_park(move || load.on_park());
+        let load = watchdog.load.clone();
+        builder.on_thread_unpark(move || load.on_unpark());
         // Tokio panics if it cannot start the first worker.
         let inner = catch_panic(|| builder.build()).map_err(io::Error::other)??;
-        let runtime = Self { handle: inner.handle().clone(), inner: Some(inner), reserve: reserve.clone() };
-        thread::Builder::new().name("watchdog".to_owned()).spawn(move || reserve.watch())?;
+        let runtime = Self { handle: inner.handle().clone(), inner: Some(inner), watchdog: watchdog.clone() };
+        let handle = runtime.handle.clone();
+        thread::Builder::new().name("watchdog".to_owned()).spawn(move || watchdog.watch(&handle))?;
         Ok(runtime)
     }
 
@@ -144,20 +152,20 @@ impl Runtime {
 /// Does not wait for the threads: one may be waiting for a disk that never answers.
 impl Drop for Runtime {
     fn drop(&mut self) {
-        self.reserve.stand_ins.close();
-        for member in &*self.reserve.members.lock() {
+        self.watchdog.stand_ins.close();
+        for member in &*self.watchdog.members.lock() {
             member.calls.gate.lock().open();
         }
-        self.reserve.doze.close();
+        self.watchdog.load.close();
         self.inner.take().into_iter().for_each(tokio::runtime::Runtime::shutdown_background);
     }
 }
 
-/// Has each thread that `builder` starts join the reserve.
-fn with_members(builder: &mut Builder, plane: Plane, reserve: Weak<Reserve>) -> &mut Builder {
+/// Has the watchdog watch each thread that `builder` starts.
+fn with_members(builder: &mut Builder, plane: Plane, watchdog: Weak<Watchdog>) -> &mut Builder {
     let join = move || {
-        if let Some(reserve) = reserve.upgrade() {
-            reserve.join();
+        if let Some(watchdog) = watchdog.upgrade() {
+            watchdog.join();
         }
     };
     builder.thread_name(if plane == Plane::Control { "control" } else { "ottla" });
@@ -206,12 +214,17 @@ fn offer_tasks(wakes_stand_in: bool, call: &mut dyn FnMut()) {
 
 /// Returns the plane of the calling thread.
 pub(super) fn plane() -> Plane {
-    with_member(|member| member.reserve.plane).unwrap_or_default()
+    with_member(|member| member.watchdog.plane).unwrap_or_default()
 }
 
 /// Returns when the runtime of the calling thread was started; `None` outside a node's runtimes.
 pub(super) fn runtime_start() -> Option<Instant> {
-    with_member(|member| member.reserve.started)
+    with_member(|member| member.watchdog.started)
+}
+
+/// Returns the mean time for which the workers of the caller's runtime have been busy; zero outside a node's runtimes.
+pub fn busy_time() -> Duration {
+    with_member(|member| member.watchdog.load.busy_time()).unwrap_or_default()
 }
 
 /// Frees the stand-in of a thread that is no longer a worker.
@@ -226,21 +239,22 @@ fn with_member<T>(act: impl FnOnce(&Member) -> T) -> Option<T> {
 /// A call in progress on this thread.
 struct Call {
     is_likely_to_last: bool,
-    /// True if the timer of a sleeping watchdog runs for it.
-    is_timed: bool,
 }
 
 impl Call {
     /// Returns `None` if the thread is not watched, or is in a call already.
     fn begin(kind: Wait) -> Option<Self> {
-        let begin = |Member { reserve, calls, .. }: &Member| {
+        let begin = |Member { watchdog, calls, is_offering, .. }: &Member| {
             if !calls.count.load(Relaxed).is_multiple_of(2) {
                 return None;
             }
             calls.kind.store(kind as u8, Relaxed);
             calls.count.fetch_add(1, SeqCst);
-            let is_timed = reserve.doze.begin_call();
-            Some(Self { is_likely_to_last: reserve.stuck_kinds.load(Relaxed) & kind as u8 != 0, is_timed })
+            // This thread computes, and is no worker meanwhile. So no timer runs for it, but it holds a permit.
+            if is_offering.get() {
+                watchdog.load.make_heavy();
+            }
+            Some(Self { is_likely_to_last: watchdog.stuck_kinds.load(Relaxed) & kind as u8 != 0 })
         };
         with_member(begin).flatten()
     }
@@ -248,12 +262,7 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        with_member(|member| {
-            if self.is_timed {
-                member.reserve.doze.end_call();
-            }
-            member.calls.count.fetch_add(1, SeqCst);
-        });
+        with_member(|member| member.calls.count.fetch_add(1, SeqCst));
     }
 }
 
@@ -278,7 +287,7 @@ impl Member {
         // The watchdog may have opened the gate just after the last call.
         if lease.as_ref().is_none_or(|lease| lease.gate.is_open()) {
             *lease = None;
-            let new = self.reserve.stand_ins.lease()?;
+            let new = self.watchdog.stand_ins.lease()?;
             *self.calls.gate.lock() = new.gate.clone();
             self.offers.set(0);
             *lease = Some(new);
@@ -296,13 +305,13 @@ impl Member {
     }
 }
 
-impl Reserve {
+impl Watchdog {
     fn join(self: Arc<Self>) {
         let calls = Arc::new(Calls::default());
         let permit = HeldPermit::of_this_thread();
         self.members.lock().push(Watched { calls: calls.clone(), permit, seen: 0 });
         let joined = Member {
-            reserve: self,
+            watchdog: self,
             calls,
             lease: RefCell::new(None),
             offers: Cell::new(0),
@@ -312,22 +321,36 @@ impl Reserve {
     }
 
     #[allow(clippy::disallowed_methods, reason = "the watchdog measures real time, on a thread of its own")]
-    fn watch(&self) {
+    fn watch(self: &Arc<Self>, runtime: &Handle) {
         while !self.stand_ins.is_closed() {
-            let mut steps = 0;
-            let mut was_stuck = false;
-            for _ in 0..PERIOD_MS / TICK_MS {
+            let start = monotonic();
+            while monotonic() < start.plus(PERIOD) {
                 thread::sleep(TICK);
-                let (progress, stuck_kinds) = self.tick();
-                self.stuck_kinds.store(stuck_kinds, Relaxed);
-                steps += progress;
-                was_stuck |= stuck_kinds != 0;
+                self.tick();
             }
-            if !was_stuck && self.doze.is_due_after(steps.div_ceil(2)) {
-                self.doze.sleep(|| self.is_in_call());
-                self.note_calls();
+            let Some(spares) = self.load.try_to_lighten(|| self.is_in_call()) else { continue };
+            self.stuck_kinds.store(0, Relaxed);
+            for _ in 0..spares {
+                runtime.spawn(self.clone().be_spare());
             }
+            self.load.wait_until_heavy();
+            // The worker may have been in a call for all of the timer's time.
+            self.note_calls();
+            self.tick();
         }
+    }
+
+    /// Puts the worker that runs this task to sleep while the load is light.
+    #[allow(clippy::disallowed_methods, reason = "the task does nothing")]
+    async fn be_spare(self: Arc<Self>) {
+        let entered = self.no_pool.enter();
+        // This moves all tasks of the worker to where others can steal them, also those that have yielded.
+        block_in_place(|| {
+            drop(entered);
+            // Another worker has to look for them, and to take over the sockets and timers.
+            tokio::spawn(async {});
+            self.load.sleep_as_spare();
+        });
     }
 
     fn is_in_call(&self) -> bool {
@@ -341,15 +364,13 @@ impl Reserve {
         }
     }
 
-    /// Wakes the stand-in of each call that has lasted since the last tick. Returns the number of starts and ends of
-    /// calls since then, and the kinds of those that have lasted.
-    fn tick(&self) -> (u64, u8) {
+    /// Wakes the stand-in of each call that has lasted since the last tick.
+    fn tick(&self) {
         let mut stuck_kinds = 0;
-        let (mut progress, mut stuck) = (0, Vec::new());
+        let mut stuck = Vec::new();
         for member in &mut *self.members.lock() {
             let count = member.calls.count.load(SeqCst);
             let before = std::mem::replace(&mut member.seen, count);
-            progress += count - before;
             if count == before && !count.is_multiple_of(2) {
                 stuck_kinds |= member.calls.kind.load(Relaxed);
                 stuck.push(member.permit.clone());
@@ -359,148 +380,9 @@ impl Reserve {
         if stuck.len() <= self.max_stuck {
             stuck.iter().for_each(|permit| permit.release());
         }
-        (progress, stuck_kinds)
+        self.stuck_kinds.store(stuck_kinds, Relaxed);
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::mpsc;
-
-    use tokio::sync::oneshot;
-
-    use super::super::{blocking, cpu_bound, sleep, spawn};
-    use super::*;
-
-    const LONG: Duration = Duration::from_secs(60);
-
-    #[test]
-    fn tasks_go_on_while_every_worker_waits_again_and_again() {
-        let runtime = Runtime::new(Plane::Data, 1, 4).unwrap();
-        runtime.handle().block_on(async {
-            for _ in 0..20 {
-                let mut waiting = Vec::new();
-                for _ in 0..4 {
-                    let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel::<()>());
-                    // The task that is woken here is next in line on the very worker that then waits.
-                    let woken = spawn(begun);
-                    let task = spawn(async move {
-                        begin.send(()).unwrap();
-                        may_block(|| ended.recv_timeout(LONG))
-                    });
-                    woken.await.unwrap().unwrap();
-                    waiting.push((end, task));
-                }
-                spawn(async { blocking(|| ()).await.unwrap() }).await.unwrap();
-                spawn(async { sleep(Duration::from_millis(1)).await }).await.unwrap();
-                for (end, task) in waiting {
-                    end.send(()).unwrap();
-                    assert_eq!(task.await.unwrap(), Ok(()));
-                }
-            }
-        });
-        assert!(runtime.reserve.stand_ins.started() < 40, "the 80 calls should have shared their stand-ins");
-    }
-
-    #[test]
-    fn a_call_that_lasts_is_relieved_while_the_watchdog_sleeps() {
-        let runtime = Runtime::new(Plane::Data, 1, 4).unwrap();
-        runtime.handle().block_on(async {
-            for quick_calls in [0, 3, 100] {
-                while !runtime.reserve.doze.is_asleep() {
-                    sleep(TICK).await;
-                }
-                let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel::<()>());
-                let waiting = spawn(async move {
-                    (0..quick_calls).for_each(|_| may_block(|| ()));
-                    may_block(|| begin.send(()).map(|()| ended.recv_timeout(LONG)))
-                });
-                begun.await.unwrap();
-                spawn(async move { end.send(()).unwrap() }).await.unwrap();
-                assert_eq!(waiting.await.unwrap(), Ok(Ok(())));
-            }
-        });
-    }
-
-    #[test]
-    fn a_thread_is_started_only_when_a_call_needs_it() {
-        let runtime = Runtime::new(Plane::Data, 4, 100).unwrap();
-        let started = || runtime.reserve.stand_ins.started();
-        runtime.handle().block_on(async {
-            spawn(sleep(TICK)).await.unwrap();
-            assert_eq!(started(), 0);
-            spawn(async { may_block(|| may_block(|| ())) }).await.unwrap();
-            assert_eq!(started(), 1);
-        });
-    }
-
-    #[test]
-    fn a_refused_thread_fails_no_call() {
-        let refuse = |builder: &mut Builder| _ = builder.thread_stack_size(usize::MAX / 4);
-        let runtime = Runtime::with_stand_ins(Plane::Data, 1, 4, refuse).unwrap();
-        let calls = async { may_block(|| 1) + cpu_bound(async { may_block(|| 2) }).await };
-        assert_eq!(runtime.handle().block_on(async { spawn(calls).await }).unwrap(), 3);
-        assert_eq!(runtime.reserve.stand_ins.started(), 0);
-    }
-
-    #[test]
-    fn a_call_starts_its_tasks_on_the_runtime_of_its_caller() {
-        Runtime::new(Plane::Data, 1, 4).unwrap().handle().block_on(async {
-            let inner = spawn(async { (may_block(|| spawn(async { sleep(TICK).await })),) }).await.unwrap();
-            super::super::timeout(LONG, inner.0).await.unwrap().unwrap();
-        });
-    }
-
-    #[test]
-    fn computations_go_on_while_as_many_as_have_permits_wait_for_a_disk() {
-        let permits = super::super::processors().div_ceil(2);
-        Runtime::new(Plane::Data, 1, permits + 3).unwrap().handle().block_on(async {
-            let mut waiting = Vec::new();
-            for _ in 0..permits {
-                let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel::<()>());
-                let wait = move || begin.send(()).map(|()| ended.recv_timeout(LONG));
-                waiting.push((end, spawn(cpu_bound(async { may_block(wait) }))));
-                begun.await.unwrap();
-            }
-            spawn(cpu_bound(async {})).await.unwrap();
-            for (end, task) in waiting {
-                end.send(()).expect("the computation should not have waited for the end of this call");
-                assert_eq!(task.await.unwrap(), Ok(Ok(())));
-            }
-        });
-    }
-
-    #[test]
-    fn a_call_that_lasts_hastens_only_the_relief_of_its_own_kind() {
-        let runtime = Runtime::new(Plane::Data, 1, 4).unwrap();
-        runtime.handle().block_on(async {
-            let (end, ended) = mpsc::channel::<()>();
-            let reader = spawn(async move { may_wait_for(Wait::Read, || ended.recv_timeout(LONG)) });
-            while runtime.reserve.stuck_kinds.load(Relaxed) == 0 {
-                sleep(TICK).await;
-            }
-            assert_eq!(runtime.reserve.stuck_kinds.load(Relaxed), Wait::Read as u8);
-            end.send(()).unwrap();
-            assert_eq!(reader.await.unwrap(), Ok(()));
-        });
-    }
-
-    #[test]
-    fn quick_calls_and_long_computations_mix() {
-        Runtime::new(Plane::Data, 2, 3).unwrap().handle().block_on(async {
-            let count = |task: u32| async move {
-                let mut sum = 0;
-                for call in 0..50 * STALE_OFFERS {
-                    sum += may_block(|| may_block(|| 1));
-                    if call % 1000 == task {
-                        cpu_bound(async { may_block(thread::yield_now) }).await;
-                    }
-                }
-                sum
-            };
-            for task in (0..8).map(|task| spawn(count(task))).collect::<Vec<_>>() {
-                assert_eq!(task.await.unwrap(), 50 * STALE_OFFERS);
-            }
-        });
-    }
-}
+mod tests;
