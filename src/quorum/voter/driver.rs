@@ -77,6 +77,9 @@ pub(crate) enum DriverExit {
     Restart(RestartRequest),
 }
 
+/// The longest time for which the only voter leaves a snapshot or a cleanup waiting.
+const ALONE_TICK_MS: u64 = 500;
+
 type Metrics = openraft::RaftMetrics<u64, Node>;
 
 impl Driver {
@@ -114,6 +117,9 @@ impl Driver {
             // proposals cannot be committed, so no capacity becomes free. It takes the events anyway, to reject them.
             let takes_events = !self.status.borrow().majority
                 || self.change.is_none() && self.active_controller.as_ref().is_none_or(ActiveController::has_capacity);
+            // The only voter has no leader and no majority to lose.
+            let is_alone = self.leads && self.peers.roster.is_only_voter();
+            let wake_at = if is_alone { task::next_round(ALONE_TICK_MS) } else { next_tick };
             let mut events = Vec::new();
             tokio::select! {
                 biased;
@@ -133,7 +139,7 @@ impl Driver {
                     if count == 0 { break }
                     self.decide(events).await?;
                 }
-                () = task::sleep_until(next_tick) => {}
+                () = task::sleep_until(wake_at) => {}
             }
             self.check_quorum();
             // Check the clock after every wakeup, so that periodic work stays on schedule however many events arrive.

@@ -81,7 +81,7 @@ impl ElectionTimer {
                 self.peers.last_leader_message().map(|heard| heard.plus_ms(timeout_ms)).filter(|end| *end > now);
             if serve::is_leader(raft) || !self.peers.roster.is_voter() {
                 *self.stand_at.lock() = None;
-                next = now.plus_ms(election.leader_timeout_ms(0));
+                next = task::next_round(election.leader_timeout_ms(0));
             } else if let (Some(end), None) = (leader_deadline, stand_at) {
                 next = end.plus_ms(self.backoff_ms(leader));
             } else if let (Some(until), None) = (yields_until, stand_at) {

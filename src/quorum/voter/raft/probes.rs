@@ -3,8 +3,8 @@
 //! Apache Kafka's followers fetch, so each fetch proves that the leader can be reached, and lets the leader check the
 //! follower's log. Raft's leader pushes, which proves neither. A voter therefore does both itself:
 //!
-//! - It probes every other voter twice a second. It neither follows nor elects a voter whose requests arrive while the
-//!   probes fail, because brokers could not reach such a leader either.
+//! - It probes every other voter twice a second, and a follower less often while all is well. It neither follows nor
+//!   elects a voter whose requests arrive while the probes fail, because brokers could not reach such a leader either.
 //! - Before it processes the first request of a leader, it has the leader compare their logs ([`super::history`]). If
 //!   they diverge, it neither follows nor elects that voter. If that leader has a majority without this voter, this
 //!   voter stops, with its log unchanged. Refusing alone decides nothing, so a returning voter cannot stop a working
@@ -37,6 +37,8 @@ use crate::lasting_wait::LastingWait;
 
 /// Time between two probes of a voter.
 const INTERVAL_MS: u64 = 500;
+/// While all is well, a follower is probed in one of this many intervals.
+const FOLLOWER_INTERVALS: u32 = 4;
 /// Number of probes between two attempts to restart the replication to a follower that makes no progress.
 const NUDGE_EVERY: u32 = 4;
 
@@ -153,7 +155,26 @@ impl Probes {
                 _ => {}
             }
             task::sleep_until(next).await;
+            for _ in 1..FOLLOWER_INTERVALS {
+                if behind.is_some() || !self.is_working_follower(node) {
+                    break;
+                }
+                task::sleep_until(task::next_round(INTERVAL_MS)).await;
+            }
         }
+    }
+
+    /// Returns true if another voter than `node` leads, and nothing shows a problem with either.
+    fn is_working_follower(&self, node: ReplicaKey) -> bool {
+        let last_message = if serve::is_leader(&self.history.raft) {
+            self.peers.follower(node).map(|follower| follower.at)
+        } else if self.peers.leader() != Some(node) {
+            self.peers.last_leader_message()
+        } else {
+            None
+        };
+        let has_heartbeats = last_message.is_some_and(|at| at.elapsed_ms() < self.peers.election.lease_ms());
+        has_heartbeats && !self.peers.is_gone(node.id) && self.obstacle(node).is_none()
     }
 
     /// Says what keeps this voter from working with another one.

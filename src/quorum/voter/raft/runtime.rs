@@ -17,6 +17,9 @@ const MIN_OTHER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The duration that stands in for a disabled timeout. It is longer than any timeout that [`super::Peers`] sets.
 const NEVER: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// openraft's ticks have next to no work: its elections and heartbeats are off, and a leader does not remove itself.
+const TICK: Duration = Duration::from_secs(2);
+
 /// openraft's runtime.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Runtime;
@@ -46,9 +49,9 @@ impl AsyncRuntime for Runtime {
         task::sleep(duration)
     }
 
-    fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        // openraft sleeps between its ticks, which need not be punctual.
-        task::sleep_about(deadline.0.duration_since(host::clock::monotonic()))
+    /// openraft uses this only between its ticks.
+    fn sleep_until(_: Self::Instant) -> Self::Sleep {
+        task::sleep_about(TICK)
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
