@@ -92,6 +92,6 @@ async fn send_ticks(quorum: &Quorum) {
             Err(SubmitError::Failed(_) | SubmitError::ShutDown) => return,
             Err(SubmitError::NoMajority | SubmitError::NotController { .. } | SubmitError::TooLarge) => RETRY_DELAY,
         };
-        host::task::sleep(pause).await;
+        host::task::sleep_about(pause).await;
     }
 }

@@ -99,7 +99,7 @@ async fn supervise(replicas: Arc<ReplicaManager>, memory: Memory, holds: Arc<Hol
             })
         };
         let workers: Vec<Worker> = (0..settings.threads).map(start).collect();
-        while Settings::of(&metadata.config(), memory) == settings && stop.sleep(CONFIG_CHECK).await {}
+        while Settings::of(&metadata.config(), memory) == settings && stop.sleep_about(CONFIG_CHECK).await {}
         Worker::stop_all(workers).await;
     }
 }
@@ -128,13 +128,10 @@ async fn work(
 }
 
 /// Waits, but not while a disk fills up.
-async fn back_off(replicas: &ReplicaManager, mut left: Duration, stop: &StopSignal) {
-    while !left.is_zero() && stop.sleep(left.min(SPACE_CHECK)).await {
-        if replicas.logs.volumes().iter().any(|volume| volume.is_short()) {
-            return;
-        }
-        left = left.saturating_sub(SPACE_CHECK);
-    }
+async fn back_off(replicas: &ReplicaManager, time: Duration, stop: &StopSignal) {
+    let is_filling = || replicas.logs.volumes().iter().any(|volume| volume.is_short());
+    let until_filling = async { while stop.sleep_about(SPACE_CHECK).await && !is_filling() {} };
+    let _ = host::task::timeout(time, until_filling).await;
 }
 
 /// Compacts the log with the highest dirty ratio. Returns false if no log needs compaction, or if the compaction

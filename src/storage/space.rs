@@ -211,6 +211,14 @@ impl Volume {
         self.max_segment_bytes.load(Relaxed)
     }
 
+    /// Returns true if the logs have not grown since the last measurement, and no other program could use up the room
+    /// within a few seconds.
+    pub fn is_idle_with_room(&self) -> bool {
+        const ROOM: i64 = 16 << 30;
+        let status = self.status.load();
+        self.written_after(&status) == 0 && self.balance_after(&status) - status.marks.of(Level::Low) > ROOM
+    }
+
     fn has_run_out(&self) -> bool {
         self.reserves.iter().any(|reserve| reserve.has_run_out())
     }

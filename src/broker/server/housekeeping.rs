@@ -141,6 +141,9 @@ async fn maintain(logs: Arc<LogManager>, dir: Arc<LogDir>, stop: StopSignal) {
         if !goes_on {
             return;
         }
+        if !logs.needs_maintenance(&dir, host::clock::now()) {
+            continue;
+        }
         let (logs, dir) = (logs.clone(), dir.clone());
         if let Err(error) = host::task::blocking(move || logs.maintain(&dir, host::clock::now())).await {
             error!(%error, "periodic log maintenance failed");

@@ -14,6 +14,8 @@ use tls::SharedConfig;
 type Images = tokio::sync::watch::Receiver<quorum::AppliedImage>;
 
 const INTERVAL: Duration = Duration::from_millis(500);
+/// An idle file system with much room is measured in one of this many intervals.
+const IDLE_INTERVALS: u32 = 4;
 
 /// Starts a task for each file system, so that a stalled one delays no other.
 pub fn start(tasks: &Essential, logs: &Arc<LogManager>, config: &SharedConfig, images: &Images) -> Vec<Worker> {
@@ -29,16 +31,21 @@ pub fn start(tasks: &Essential, logs: &Arc<LogManager>, config: &SharedConfig, i
 async fn watch(logs: Arc<LogManager>, volume: Arc<Volume>, config: SharedConfig, images: Images, stop: StopSignal) {
     loop {
         let logs = logs.clone();
-        let volume = volume.clone();
+        let measured = volume.clone();
         let images = images.clone();
         let min_free_bytes = config.load().logs.min_free_bytes.try_into().ok();
         let measure =
-            move || logs.watch_space(&volume, min_free_bytes, &|topic| restriction(&images.borrow().image, topic));
+            move || logs.watch_space(&measured, min_free_bytes, &|topic| restriction(&images.borrow().image, topic));
         if let Err(error) = host::task::blocking(measure).await {
             tracing::error!(%error, "the disk space could not be measured");
         }
-        if !stop.sleep_about(INTERVAL).await {
-            return;
+        for _ in 0..IDLE_INTERVALS {
+            if !stop.sleep_about(INTERVAL).await {
+                return;
+            }
+            if !volume.is_idle_with_room() {
+                break;
+            }
         }
     }
 }

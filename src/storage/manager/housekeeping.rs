@@ -29,6 +29,7 @@ pub(super) struct Schedule {
     log_start: Timestamp,
     high_watermark: Timestamp,
     producers: Timestamp,
+    last_run: Timestamp,
 }
 
 impl Schedule {
@@ -42,7 +43,15 @@ impl Schedule {
             log_start: first,
             high_watermark: now.plus_ms(config.high_watermark_ms),
             producers: now.plus_ms(config.producer_expiration_check_ms),
+            last_run: now,
         }
+    }
+
+    /// Also returns true if the clock was set back.
+    fn has_due_task(&self, now: Timestamp) -> bool {
+        let times =
+            [self.retention, self.flush, self.recovery_point, self.log_start, self.high_watermark, self.producers];
+        now < self.last_run || times.iter().any(|due| *due <= now)
     }
 }
 
@@ -62,6 +71,20 @@ impl LogManager {
         self.config.flush_check_ms
     }
 
+    /// Returns true if [`LogManager::maintain`] may have something to do. Touches no file.
+    pub fn needs_maintenance(&self, dir: &Arc<LogDir>, now: Timestamp) -> bool {
+        let Some(directory) = self.directory(dir) else { return false };
+        let disk = dir.disk();
+        let has_hint = disk.has_chores.is_set() || disk.has_new_starts.is_set() || disk.has_urgent_retention.is_set();
+        let lacks_space = disk.volume.is_short() || disk.volume.status().roll_from_bytes.is_some();
+        let is_stale = directory.checkpoints_stale.load(Ordering::Acquire);
+        if has_hint || is_stale || lacks_space || !dir.is_online() || self.has_unstored_intact(dir) {
+            return true;
+        }
+        let has_log_to_remove = self.deleted.lock().iter().any(|deleted| deleted.due <= now);
+        has_log_to_remove || directory.schedule.lock().has_due_task(now)
+    }
+
     /// Runs the tasks of a log directory that are due. Called about once a second, from a thread that may block on the
     /// disk. Visits the logs only if one of them has changed, or for a task that is due.
     pub fn maintain(&self, dir: &Arc<LogDir>, now: Timestamp) {
@@ -69,6 +92,7 @@ impl LogManager {
         let config = &self.config;
         let due = |next: &mut Timestamp, every_ms: i64| is_due(next, every_ms, config.initial_task_delay_ms, now);
         let mut schedule = directory.schedule.lock();
+        schedule.last_run = now;
         let has_chores = dir.disk().has_chores.take();
         if has_chores {
             self.take_offline_if_failed(dir);
@@ -310,7 +334,7 @@ impl LogManager {
 #[cfg(test)]
 impl LogManager {
     pub(crate) fn tick(&self, now: Timestamp) {
-        self.dirs().for_each(|dir| self.maintain(dir, now));
+        self.dirs().filter(|dir| self.needs_maintenance(dir, now)).for_each(|dir| self.maintain(dir, now));
     }
 
     pub(crate) fn flush_sealed(&self) {

@@ -140,6 +140,10 @@ impl LogManager {
         }
     }
 
+    pub(super) fn has_unstored_intact(&self, dir: &LogDir) -> bool {
+        self.intact.lock().changed.contains(dir.path())
+    }
+
     fn write_intact(&self, dir: &LogDir) -> io::Result<()> {
         let Some(mut text) = first_line(dir) else { return Ok(()) };
         let entries = self.intact.lock().logs.clone();

@@ -68,7 +68,7 @@ impl LogManager {
         &self.volumes
     }
 
-    /// Measures one of [`LogManager::volumes`], and keeps its reserve. Call it twice a second. Blocks on the disk.
+    /// Measures one of [`LogManager::volumes`], and keeps its reserve. Call it regularly. Blocks on the disk.
     pub fn watch_space(&self, volume: &Arc<Volume>, min_free_bytes: Option<u64>, restriction: Restrictions<'_>) {
         volume.watch(&LogsOn { manager: self, volume, restriction }, min_free_bytes);
     }
