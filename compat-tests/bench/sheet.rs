@@ -28,6 +28,7 @@ pub enum Unit {
     Mib,
     Bytes,
     PerSecond,
+    PerCpuSecond,
     CpuMillisecondsPerSecond,
     Percent,
     PercentOfCore,
@@ -44,6 +45,7 @@ impl Unit {
             Self::Mib => "MiB",
             Self::Bytes => "B",
             Self::PerSecond => "1/s",
+            Self::PerCpuSecond => "1/CPU s",
             Self::CpuMillisecondsPerSecond => "CPU ms/s",
             Self::Percent => "%",
             Self::PercentOfCore => "% of a core",
@@ -63,6 +65,8 @@ pub enum Aim {
     NoMoreAndUnder(f64),
     /// Ottla's figure is below this value.
     Under(f64),
+    /// The figure only explains others.
+    None,
 }
 
 /// One figure of all contenders.
@@ -101,6 +105,11 @@ impl Sheet {
         let result = rounds(self);
         self.warm_up = None;
         result
+    }
+
+    /// Returns true within [`Sheet::after`].
+    pub fn is_warmed_up(&self) -> bool {
+        self.warm_up.is_some()
     }
 
     pub fn fail(&mut self, workload: &'static str, error: &anyhow::Error) {
@@ -220,7 +229,7 @@ impl Line {
                 format!("<= 1, < {bound} {}", if met { "met" } else { "MISSED" })
             }
             (Aim::Under(bound), Some(met)) => format!("< {bound} {}", if met { "met" } else { "MISSED" }),
-            (_, None) => "-".to_owned(),
+            (Aim::None, _) | (_, None) => "-".to_owned(),
         }
     }
 
@@ -233,6 +242,7 @@ impl Line {
         Some(match self.aim {
             Aim::AtLeast(least) => ratio >= least,
             Aim::AtMost(most) => ratio <= most,
+            Aim::None => return None,
             Aim::Under(bound) => self.median(Contender::Ottla)? < bound,
             Aim::NoMoreAndUnder(bound) => ratio <= 1.0 && self.median(Contender::Ottla)? < bound,
         })

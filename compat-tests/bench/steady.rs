@@ -1,6 +1,7 @@
 //! Ordinary loads at a fixed rate on three nodes: Java producers with acks=all and lz4, and a Java group at the tail.
 
 mod clients;
+mod floor;
 
 use std::path::Path;
 use std::time::Duration;
@@ -39,6 +40,12 @@ pub fn plain(cluster: &Three, dir: &Path, plan: &Plan, sheet: &mut Sheet) -> Res
     let start = || Clients::tools(dir, &PLAIN, &cluster.addresses(), "");
     measure(cluster, plan, &PLAIN, start, sheet, |window, _, sheet| {
         window.add("steady load", A_FIFTH, cluster.name, sheet);
+        if sheet.is_warmed_up() {
+            let floor = floor::measure(dir, plan.short_window())?;
+            let times = window.usage.cost() * 1000.0 / floor;
+            sheet.add("steady load, floor", Unit::CpuMillisecondsPerSecond, Aim::None, cluster.name, floor);
+            sheet.add("steady load, CPU relative to the floor", Unit::Times, Aim::Under(3.0), cluster.name, times);
+        }
         sheet.add("steady load, memory per node", Unit::Mib, A_TENTH, cluster.name, cluster.resident_mib()?);
         Ok(())
     })

@@ -153,7 +153,7 @@ impl Three {
     ///
     /// # Errors
     /// Time limit exceeded.
-    pub fn create(&self, topic: &str, partitions: i32) -> Result<()> {
+    pub fn create(&self, topic: &str, partitions: i32) -> Result<Led> {
         self.make(topic, partitions)?;
         let mut connection = self.any()?;
         let stopwatch = Stopwatch::start();
@@ -169,7 +169,7 @@ impl Three {
             let is_in_sync = led.values().map(Vec::len).sum::<usize>() == partitions as usize;
             let is_even = led.values().all(|it| it.len() <= (partitions as usize).div_ceil(self.count()));
             if is_in_sync && is_even && self.serve(topic, &led, partitions)? {
-                return Ok(());
+                return Ok(led);
             }
             ensure!(stopwatch.left_of(TIMEOUT).is_some(), "{topic} is not ready; partitions by leader: {led:?}");
             pause::short();

@@ -9,8 +9,8 @@ use super::plan::Plan;
 use super::sheet::Sheet;
 use super::three::Three;
 use super::{
-    aged, beside, connections, crowd, hung, java_tools, load, mirror, sizing, stall, start, steady, sustained,
-    throttled, wide,
+    aged, beside, connections, crowd, hung, idle, java_tools, load, mirror, sizing, small_batches, stall, start,
+    steady, sustained, throttled, wide,
 };
 
 pub struct Workload {
@@ -32,7 +32,7 @@ pub enum Brokers {
     Own(fn(&Path, &Plan, &[Contender], &mut Sheet) -> Result<()>),
 }
 
-pub static ALL: [Workload; 20] = [
+pub static ALL: [Workload; 22] = [
     Workload {
         name: "steady-plain",
         minutes: 7,
@@ -40,7 +40,14 @@ pub static ALL: [Workload; 20] = [
         about: "Three nodes have a topic of 48 partitions with three replicas. `kafka-producer-perf-test` sends it\n\
                 5,000 JSON records of about 400 bytes a second, with acks=all and lz4. `kafka-consumer-perf-test`\n\
                 reads them at the tail, as a group. The nodes have racks and `RackAwareReplicaSelector`. CPU is that\n\
-                of all three.",
+                of all three. The *floor* is measured beside each broker: three threads pass as many batches of the\n\
+                same size through sockets and append them to files, and do nothing else.",
+    },
+    Workload {
+        name: "idle",
+        minutes: 2,
+        brokers: Brokers::Cluster(idle::cluster),
+        about: "The nodes of `steady-plain`, with 48 partitions and no client. The figures are sums of all three.",
     },
     Workload {
         name: "steady-latency",
@@ -55,6 +62,13 @@ pub static ALL: [Workload; 20] = [
         brokers: Brokers::Cluster(steady::keyed),
         about: "The records of `steady-plain` with random keys, from 50 Java producers to 1,000 partitions, and a\n\
                 group at the tail. Nearly every record is a batch and a request of its own, so the rate is lower.",
+    },
+    Workload {
+        name: "small-batches",
+        minutes: 3,
+        brokers: Brokers::Cluster(small_batches::at_full_speed),
+        about: "48 connections each write to one partition with three replicas, as fast as they can: one record of\n\
+                100 bytes in each request, with acks=all and one request in flight. Nobody reads.",
     },
     Workload {
         name: "steady-tls",

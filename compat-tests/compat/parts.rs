@@ -12,6 +12,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
             vec![
                 differential::entries(),
                 start::entries(),
+                idle::entries(),
                 schemas::entries(),
                 kcat::entries(),
                 quotas::entries(),

@@ -1,5 +1,6 @@
 //! A child process in its own process group. It is killed when dropped and when the test program ends.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, PipeReader, PipeWriter};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -185,6 +186,32 @@ pub fn cpu(pid: u32) -> Result<Duration> {
     let mut fields = after_name.split_whitespace().skip(11).map(str::parse::<u64>);
     let (user, system) = (fields.next().context("no utime")??, fields.next().context("no stime")??);
     Ok(ticks(user + system))
+}
+
+/// Waits for `window`, and returns how often a second the threads of these processes went to sleep meanwhile.
+///
+/// # Errors
+/// A process has exited.
+pub fn wake_ups_per_second(processes: &[&Process], window: Duration) -> Result<f64> {
+    let before = sleeps_by_thread(processes)?;
+    crate::pause::until(Stopwatch::start(), window);
+    let after = sleeps_by_thread(processes)?;
+    let sleeps: u64 = after.iter().map(|(thread, count)| count - before.get(thread).unwrap_or(&0)).sum();
+    Ok(sleeps as f64 / window.as_secs_f64())
+}
+
+fn sleeps_by_thread(processes: &[&Process]) -> Result<BTreeMap<PathBuf, u64>> {
+    let mut sleeps = BTreeMap::new();
+    for process in processes {
+        for thread in std::fs::read_dir(format!("/proc/{}/task", process.pid()))? {
+            let path = thread?.path().join("status");
+            // A thread may end while the others are read.
+            let Ok(status) = std::fs::read_to_string(&path) else { continue };
+            let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+            sleeps.insert(path, count.context("the kernel counts no switches")?.trim().parse()?);
+        }
+    }
+    Ok(sleeps)
 }
 
 /// Returns the CPU time that the machine has spent so far, including the time stolen by its hypervisor.
