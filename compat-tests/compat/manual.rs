@@ -15,10 +15,10 @@ use super::harness::Harness;
 use super::{Entry, Tier};
 use crate::kit::cache::run;
 use crate::kit::go::go;
-use crate::kit::paths;
+use crate::kit::{jars, paths};
 
 /// The pages whose commands are for a machine with the Debian package.
-const OPERATOR_PAGES: [&str; 3] = ["operations", "recovery", "controllers"];
+const OPERATOR_PAGES: [&str; 4] = ["operations", "everyday-tasks", "recovery", "controllers"];
 /// Makes the failures that those pages are about, and runs their blocks by name.
 const SCENARIO: &str = include_str!("manual.sh");
 /// The pages use fixed ports, so they get a network of their own. Their processes end with the script.
@@ -37,7 +37,7 @@ const SECURED: &str = "--tls --user alice:secret --topic";
 
 pub fn entries() -> Vec<Entry> {
     let mut entries = vec![
-        Entry::isolated("commands of the manual", operations).needs(&[Need::Manual]),
+        Entry::isolated("commands of the manual", operations).needs(&[Need::Java, Need::Manual]),
         Entry::isolated("recipe of the manual secure cluster", |harness, name| {
             run_page(&harness.folder(name)?, "docs/security.md")
         })
@@ -86,7 +86,8 @@ fn operations(harness: &Harness, name: &str) -> Result<String> {
             }
         }
     }
-    run_isolated(&harness.folder(name)?, &(script.concat() + SCENARIO))?;
+    let classpath = jars::ensure()?.classpath();
+    run_isolated(&harness.folder(name)?, &format!("classpath='{classpath}'\n{}{SCENARIO}", script.concat()))?;
     Ok(format!("{} blocks", script.len()))
 }
 

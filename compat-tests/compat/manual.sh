@@ -22,6 +22,19 @@ systemctl() {
 }
 on() { node=$1; "$2"; }
 
+# Stand-ins for Kafka's scripts. manual.rs sets $classpath.
+tool() { java -Xmx256m -XX:TieredStopAtLevel=1 -cp "${classpath:?}" "org.apache.kafka.tools.$1" "${@:2}"; }
+kafka-cluster.sh() { tool ClusterTool "$@"; }
+kafka-configs.sh() { tool ConfigCommand "$@"; }
+kafka-consumer-groups.sh() { tool consumer.group.ConsumerGroupCommand "$@"; }
+kafka-leader-election.sh() { tool LeaderElectionCommand "$@"; }
+kafka-topics.sh() { tool TopicCommand "$@"; }
+kafka-reassign-partitions.sh() {
+    # The reader repeats --verify until the reassignment is complete.
+    if [ "${*: -1}" = --verify ]; then ottla partition move --wait; fi
+    tool reassign.ReassignPartitionsCommand "$@"
+}
+
 # Writes 1,000 more records. Fails unless the topic has every record that was written.
 check() {
     seq $((written + 1)) $((written + 1000)) | sed 's/.*/&:&/' | ottla produce orders --key-separator :
@@ -43,8 +56,46 @@ healthy
 crash 4; rm -r data/4-second; fenced 4
 on 4 operations.a-lost-disk.1
 healthy
-on 4 operations.drain-and-remove-a-broker.1
-healthy
+
+before_tasks() {
+    ottla topic create payments --partitions 1 --replication-factor 2
+    seq 10 | ottla produce payments
+    ottla group seek billing payments --to-latest
+}
+after_tasks() {
+    healthy
+    ottla topic list | grep -E '^payments +2 +3\b'
+    ottla group describe billing | grep 'total lag: 10$'
+    ottla quota list | grep alice
+    test "$(ottla broker list | grep -c '^[0-9]')" = 3
+    ottla quota remove --user alice
+    ottla topic delete payments
+}
+
+before_tasks
+everyday-tasks.add-partitions.1
+everyday-tasks.reassign-partitions.1
+everyday-tasks.raise-the-replication-factor.1
+on 4 everyday-tasks.decommission-a-broker.1
+everyday-tasks.elect-preferred-leaders.1
+everyday-tasks.reset-offsets.1
+everyday-tasks.set-quotas.1
+after_tasks
+
+# The same with Kafka's tools.
+export brokers=$KAFKA_BOOTSTRAP_SERVERS
+start_all 4
+ottla config unset --broker 4 cordoned.log.dirs
+before_tasks
+everyday-tasks.add-partitions.2
+everyday-tasks.reassign-partitions.2
+everyday-tasks.raise-the-replication-factor.2
+everyday-tasks.decommission-a-broker.2
+on 4 everyday-tasks.decommission-a-broker.3
+everyday-tasks.elect-preferred-leaders.2
+everyday-tasks.reset-offsets.2
+everyday-tasks.set-quotas.2
+after_tasks
 
 crash 2; rm -r data/2; fenced 2
 check
