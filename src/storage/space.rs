@@ -31,7 +31,7 @@ pub use model::space::{Level, Shortage, TopicKind, Writer};
 pub use remedy::Restriction;
 pub(crate) use remedy::{ReplicaSize, TopicUse};
 pub use report::NoRoom;
-use rule::Marks;
+use rule::Thresholds;
 pub use rule::Work;
 pub(crate) use rule::{BYTES_PER_LOG, MIN_ROLLED_BYTES};
 pub(crate) use watch::{LogSizes, Logs};
@@ -84,7 +84,7 @@ pub struct Status {
     lacks_inodes: bool,
     log_bytes: u64,
     balance: i64,
-    marks: Marks,
+    thresholds: Thresholds,
     /// `Volume::written` before the measurement.
     written: u64,
 }
@@ -126,7 +126,7 @@ impl Volume {
             return Level::Ample;
         }
         let status = self.status.load();
-        let level = status.marks.level(self.balance_after(&status), status.shortage.level);
+        let level = status.thresholds.level(self.balance_after(&status), status.shortage.level);
         if self.inodes.are_short() { level.max(Level::Critical) } else { level }
     }
 
@@ -142,7 +142,7 @@ impl Volume {
         }
         let status = self.status.load();
         // In a flood, any topic may have become the fastest. All wait for the next measurement.
-        let is_flood = writer == Writer::Client && self.written_after(&status) > status.marks.step;
+        let is_flood = writer == Writer::Client && self.written_after(&status) > status.thresholds.step;
         let is_fastest = is_flood || status.shortage.fastest.contains(topic);
         self.level().admits(writer, TopicKind::of(topic, is_fastest))
     }
@@ -151,7 +151,7 @@ impl Volume {
     /// work asks again before each write.
     pub fn check_room(&self, work: Work, done: u64, left: u64) -> Result<(), NoRoom> {
         let status = self.status.load();
-        let needed = status.marks.needed_for(work, signed(done), signed(left));
+        let needed = status.thresholds.needed_for(work, signed(done), signed(left));
         let balance = self.balance_after(&status);
         let lacks_inodes = self.inodes.are_short() && matches!(work, Work::Copy | Work::NewLog(TopicKind::Ordinary));
         if left == 0 || (balance >= needed && !lacks_inodes) {
@@ -183,14 +183,14 @@ impl Volume {
             return 0;
         }
         let status = self.status.load();
-        (status.marks.end_of(Level::Low) - self.balance_after(&status)).max(0).unsigned_abs()
+        (status.thresholds.end_of(Level::Low) - self.balance_after(&status)).max(0).unsigned_abs()
     }
 
     /// Returns the bytes that should be freed, so that the disk is not short again at once.
     pub fn wanted_bytes(&self) -> u64 {
         match self.lacking_bytes() {
             0 => 0,
-            lacking => lacking + self.status.load().marks.of(Level::Full).unsigned_abs(),
+            lacking => lacking + self.status.load().thresholds.of(Level::Full).unsigned_abs(),
         }
     }
 
@@ -216,7 +216,7 @@ impl Volume {
     pub fn is_idle_with_room(&self) -> bool {
         const ROOM: i64 = 16 << 30;
         let status = self.status.load();
-        self.written_after(&status) == 0 && self.balance_after(&status) - status.marks.of(Level::Low) > ROOM
+        self.written_after(&status) == 0 && self.balance_after(&status) - status.thresholds.of(Level::Low) > ROOM
     }
 
     fn has_run_out(&self) -> bool {

@@ -22,7 +22,7 @@ const VERSION: u8 = 1;
 
 /// An entry, and the end of the metadata log after it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct RaftMark {
     pub(crate) id: Option<LogId>,
     pub(crate) position: OffsetAndEpoch,
     /// The voters after the entry. A mark that is read from a file or a message has only their ids: the rest is
@@ -30,7 +30,7 @@ pub(crate) struct Mark {
     pub(crate) members: Members,
 }
 
-impl Mark {
+impl RaftMark {
     /// Returns true if the log up to this mark is known to be committed. A log that Apache Kafka wrote may have an
     /// uncommitted tail, so it is unconfirmed until a later entry is committed.
     pub(crate) fn is_confirmed(&self) -> bool {
@@ -41,9 +41,9 @@ impl Mark {
 /// The content of the `raft-mark` file. The journal starts after the mark `base`. While a snapshot is being installed,
 /// `incoming` is the mark of that snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Marks {
-    pub(crate) base: Mark,
-    pub(crate) incoming: Option<Mark>,
+pub(crate) struct RaftMarks {
+    pub(crate) base: RaftMark,
+    pub(crate) incoming: Option<RaftMark>,
     /// Set while the local log is waiting to be replaced by the leader's log. `base` then describes the leader's log.
     pub(crate) replaces: Option<ReplacedLog>,
 }
@@ -68,7 +68,7 @@ pub(crate) enum ReplacementStage {
     Confirmed,
 }
 
-impl Marks {
+impl RaftMarks {
     /// Reads the file; `None` if it does not exist.
     pub(crate) fn read(dir: &Path) -> io::Result<Option<Self>> {
         let path = dir.join(FILE);
@@ -130,7 +130,7 @@ impl Marks {
         let mut read_mark = || {
             let id = entry::decode_optional_id(&mut from)?;
             let position = OffsetAndEpoch { end: Offset(from.i64()?), epoch: LeaderEpoch(from.i32()?) };
-            Ok(Mark { id, position, members: entry::decode_members(&mut from)? })
+            Ok(RaftMark { id, position, members: entry::decode_members(&mut from)? })
         };
         let (base, incoming) = (read_mark()?, if flags & 1 == 1 { Some(read_mark()?) } else { None });
         let replaces = match stage {
@@ -153,8 +153,8 @@ mod tests {
     #[test]
     fn marks_are_read_back_and_damage_is_detected() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(Marks::read(dir.path()).unwrap(), None);
-        let mark = |index| Mark {
+        assert_eq!(RaftMarks::read(dir.path()).unwrap(), None);
+        let mark = |index| RaftMark {
             id: Some(log_id(3, index)),
             position: OffsetAndEpoch { end: Offset(99), epoch: LeaderEpoch(3) },
             members: members(&[model::NodeId(1), model::NodeId(2)]),
@@ -168,12 +168,12 @@ mod tests {
             (Some(mark(9)), replaced(ReplacementStage::Confirmed)),
         ];
         for (incoming, replaces) in all {
-            let marks = Marks { base: mark(5), incoming, replaces };
+            let marks = RaftMarks { base: mark(5), incoming, replaces };
             marks.write(dir.path()).unwrap();
-            assert_eq!(Marks::read(dir.path()).unwrap(), Some(marks.clone()));
+            assert_eq!(RaftMarks::read(dir.path()).unwrap(), Some(marks.clone()));
             let bytes = marks.to_bytes();
             for cut in 0..bytes.len() {
-                assert!(Marks::parse(&bytes[..cut]).is_err());
+                assert!(RaftMarks::parse(&bytes[..cut]).is_err());
             }
         }
     }

@@ -7,7 +7,7 @@ use openraft::{EntryPayload, Membership};
 
 use super::entry::{Entry, Members, Proposal, log_id};
 use super::journal::Journal;
-use super::mark::{Mark, Marks, ReplacedLog, ReplacementStage};
+use super::mark::{RaftMark, RaftMarks, ReplacedLog, ReplacementStage};
 use super::position::OffsetAndEpoch;
 use crate::tests::hex;
 use crate::voter::raft::members;
@@ -53,13 +53,13 @@ fn marks_have_the_bytes_of_released_versions() {
     let position = |end, epoch| OffsetAndEpoch { end: Offset(end), epoch: LeaderEpoch(epoch) };
     let voters = members(&[NodeId(1), NodeId(2)]);
     let changed = Members::new(Some(log_id(1, 2)), voters.membership().clone());
-    let marks = Marks {
-        base: Mark { id: Some(log_id(2, 5)), position: position(9, 2), members: voters },
-        incoming: Some(Mark { id: Some(log_id(3, 8)), position: position(9, 2), members: changed }),
+    let marks = RaftMarks {
+        base: RaftMark { id: Some(log_id(2, 5)), position: position(9, 2), members: voters },
+        incoming: Some(RaftMark { id: Some(log_id(3, 8)), position: position(9, 2), members: changed }),
         replaces: Some(ReplacedLog { position: position(4, 1), stage: ReplacementStage::Pending }),
     };
     let dir = tempfile::tempdir().unwrap();
     marks.write(dir.path()).unwrap();
     assert_eq!(host::fs::read(dir.path().join("raft-mark")).unwrap(), hex(MARKS));
-    assert_eq!(Marks::read(dir.path()).unwrap(), Some(marks));
+    assert_eq!(RaftMarks::read(dir.path()).unwrap(), Some(marks));
 }

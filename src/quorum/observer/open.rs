@@ -8,7 +8,7 @@ use model::Timestamp;
 use super::ObserverConfig;
 use crate::error::StartError;
 use crate::files::log::MetadataLog;
-use crate::files::mark::Mark;
+use crate::files::mark::RaftMark;
 use crate::files::position::OffsetAndEpoch;
 use crate::files::quorum_state::QuorumState;
 use crate::files::snapshot::SnapshotId;
@@ -50,7 +50,7 @@ fn load(
         load::replay_snapshot(dir, latest)?;
     let position = latest.map_or_else(OffsetAndEpoch::default, |id| OffsetAndEpoch { end: id.end, epoch: id.epoch });
     let snapshots = Snapshots::new(dir, &config.log, snapshots, host::clock::monotonic());
-    let mark = Mark { position, ..Mark::default() };
+    let mark = RaftMark { position, ..RaftMark::default() };
     let loaded = LoadedState {
         log,
         image,

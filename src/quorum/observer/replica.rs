@@ -12,7 +12,7 @@ use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
 use super::error::{ApplyError, BadResponse, ObserverFailure};
 use super::{MetadataFetchResponse, committed};
 use crate::fetch::Fetched;
-use crate::files::mark::Mark;
+use crate::files::mark::RaftMark;
 use crate::files::position::OffsetAndEpoch;
 use crate::files::quorum_state::QuorumState;
 use crate::files::snapshot::SnapshotId;
@@ -212,7 +212,7 @@ impl LogReplica {
     pub(super) fn begin(&self, id: SnapshotId) -> io::Result<SnapshotDownload> {
         let dir = self.state_machine.lock().dir().to_owned();
         let position = OffsetAndEpoch { end: id.end, epoch: id.epoch };
-        SnapshotDownload::begin(&dir, Mark { position, ..Mark::default() })
+        SnapshotDownload::begin(&dir, RaftMark { position, ..RaftMark::default() })
     }
 
     /// Replaces the log with a fully downloaded snapshot.

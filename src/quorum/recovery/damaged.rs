@@ -15,7 +15,7 @@ use super::backup::fetch_all;
 use super::copy::MetadataCopy;
 use super::node::ignored_path;
 use crate::files::format::METADATA_DIR;
-use crate::files::mark::Marks;
+use crate::files::mark::RaftMarks;
 use crate::files::position::OffsetAndEpoch;
 use crate::files::quorum_state::QuorumState;
 use crate::files::snapshot::{Kind, SnapshotId};
@@ -78,7 +78,7 @@ impl Remains {
             vote => vote.unwrap_or_default(),
         };
         let mut reached = Vec::from_iter(committed::read(&dir));
-        if let Ok(Some(marks)) = Marks::read(&dir) {
+        if let Ok(Some(marks)) = RaftMarks::read(&dir) {
             reached.push(marks.base.position);
         }
         for file in host::fs::list_dir(&dir)? {

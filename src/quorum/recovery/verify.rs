@@ -11,7 +11,7 @@ use super::copy::MetadataCopy;
 use crate::error::StartError;
 use crate::files::format::BOOTSTRAP_FILE;
 use crate::files::journal;
-use crate::files::mark::{self, Marks};
+use crate::files::mark::{self, RaftMarks};
 use crate::files::quorum_state::{self, QuorumState};
 use crate::files::snapshot::{self, Kind, SnapshotId};
 use crate::observer::committed;
@@ -26,7 +26,7 @@ pub fn verify(dir: &Path) -> io::Result<Vec<Problem>> {
     problems.extend(QuorumState::read(dir).err().map(|error| problem(dir.join(quorum_state::FILE_NAME), error)));
     problems.extend(committed::read(dir).err().map(|error| problem(dir.join(committed::FILE), error)));
     problems.extend(check_snapshots(dir)?);
-    let marks = match Marks::read(dir) {
+    let marks = match RaftMarks::read(dir) {
         Ok(marks) => marks.unwrap_or_default(),
         Err(error) => return Ok([problems, vec![problem(dir.join(mark::FILE), error)]].concat()),
     };

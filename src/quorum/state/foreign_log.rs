@@ -28,7 +28,7 @@ use model::{Offset, Timestamp};
 use super::metadata_state_machine::{MetadataSnapshot, StateMachineError};
 use crate::files::journal::Journal;
 use crate::files::log::MetadataLog;
-use crate::files::mark::{Mark, Marks, ReplacedLog, ReplacementStage};
+use crate::files::mark::{RaftMark, RaftMarks, ReplacedLog, ReplacementStage};
 use crate::files::position::OffsetAndEpoch;
 use crate::files::snapshot::{SUFFIX, SnapshotError, SnapshotId};
 
@@ -53,17 +53,17 @@ pub(crate) fn offer_path(dir: &Path, id: SnapshotId) -> PathBuf {
 
 /// Records that a leader's log will replace the local one, which ends at `log_end`. From now on, the leader's log
 /// counts as this voter's own in elections.
-pub(crate) fn begin_replacement(dir: &Path, base: Mark, log_end: OffsetAndEpoch) -> io::Result<()> {
-    let before = Marks::read(dir)?.and_then(|marks| marks.replaces);
+pub(crate) fn begin_replacement(dir: &Path, base: RaftMark, log_end: OffsetAndEpoch) -> io::Result<()> {
+    let before = RaftMarks::read(dir)?.and_then(|marks| marks.replaces);
     let position = before.map_or(log_end, |replaced| replaced.position);
     let marks =
-        Marks { base, incoming: None, replaces: Some(ReplacedLog { position, stage: ReplacementStage::Started }) };
+        RaftMarks { base, incoming: None, replaces: Some(ReplacedLog { position, stage: ReplacementStage::Started }) };
     marks.write(dir)
 }
 
 /// Replaces the local log with the leader's log, which must already be confirmed. Every step is idempotent.
 pub(crate) fn replace_log(dir: &Path, log: &MetadataLog, now: Timestamp) -> Result<(), StateMachineError> {
-    let Some(mut marks) = Marks::read(dir)? else { return Ok(()) };
+    let Some(mut marks) = RaftMarks::read(dir)? else { return Ok(()) };
     let Some(replaced) = marks.replaces else { return Ok(()) };
     let id = marks.base.position.id();
     if replaced.stage != ReplacementStage::Confirmed {
@@ -89,8 +89,8 @@ pub(crate) fn resume_replacement(
     dir: &Path,
     log: &MetadataLog,
     now: Timestamp,
-) -> Result<Option<Marks>, StateMachineError> {
-    let mut marks = Marks::read(dir)?;
+) -> Result<Option<RaftMarks>, StateMachineError> {
+    let mut marks = RaftMarks::read(dir)?;
     if let Some(marks) = &mut marks
         && let Some(replaced) = marks.replaces
     {
@@ -119,12 +119,12 @@ pub(crate) fn resume_replacement(
 
 /// Returns true if the local log is still waiting to be replaced. Returns false if `log_end` has moved since the
 /// replacement began: Apache Kafka has then written to the log, so it must be kept.
-pub(crate) fn is_pending(marks: &Marks, log_end: OffsetAndEpoch) -> bool {
+pub(crate) fn is_pending(marks: &RaftMarks, log_end: OffsetAndEpoch) -> bool {
     marks.replaces.is_some_and(|replaced| replaced.position == log_end)
 }
 
 /// Reads the log that was received from the leader. Returns `None` if that log has no records.
-pub(crate) fn read_replacement(dir: &Path, base: &Mark) -> Result<Option<MetadataSnapshot>, SnapshotError> {
+pub(crate) fn read_replacement(dir: &Path, base: &RaftMark) -> Result<Option<MetadataSnapshot>, SnapshotError> {
     if base.position.end == Offset(0) {
         return Ok(None);
     }

@@ -30,7 +30,7 @@ use crate::files::batches::{self, Damaged, Entry};
 use crate::files::control::{Control, Voter};
 use crate::files::entry::Members;
 use crate::files::log::{LogError, MetadataLog};
-use crate::files::mark::{Mark, Marks};
+use crate::files::mark::{RaftMark, RaftMarks};
 use crate::files::position::{ApplyResult, OffsetAndEpoch};
 use crate::files::snapshot::{self, KraftState, SnapshotError, SnapshotId};
 
@@ -91,7 +91,7 @@ pub(crate) enum StateMachineError {
 /// An in-memory snapshot of the state machine as of a Raft entry.
 #[derive(Clone, Debug)]
 pub(crate) struct MetadataSnapshot {
-    pub(crate) mark: Mark,
+    pub(crate) mark: RaftMark,
     pub(crate) image: Arc<Image>,
     pub(crate) kraft_state: KraftState,
     /// The timestamp of the last log record that the snapshot includes.
@@ -104,7 +104,7 @@ pub(crate) struct MetadataStateMachine {
     log: Arc<MetadataLog>,
     image: Image,
     /// The last applied entry, and the end of the log after it.
-    mark: Mark,
+    mark: RaftMark,
     kraft_state: KraftState,
     /// Offset of the latest VotersRecord; -1 if none was ever written to the log. If the voters were loaded from a
     /// snapshot, this is the snapshot's last offset.
@@ -137,7 +137,7 @@ pub(crate) struct Unconfirmed {
 pub(crate) struct LoadedState {
     pub(crate) log: MetadataLog,
     pub(crate) image: Image,
-    pub(crate) mark: Mark,
+    pub(crate) mark: RaftMark,
     pub(crate) kraft_state: KraftState,
     pub(crate) voters_offset: Offset,
     pub(crate) bytes_since_snapshot: u64,
@@ -276,7 +276,7 @@ impl MetadataStateMachine {
     }
 
     /// Returns the last applied entry's id, the log position after it, and the voters.
-    pub(crate) fn mark(&self) -> &Mark {
+    pub(crate) fn mark(&self) -> &RaftMark {
         &self.mark
     }
 
@@ -428,7 +428,7 @@ impl MetadataSnapshot {
     }
 
     /// Reads a snapshot file from the leader. `mark` identifies the last Raft entry that it includes.
-    pub(crate) fn read(path: &Path, mark: Mark) -> Result<Self, SnapshotError> {
+    pub(crate) fn read(path: &Path, mark: RaftMark) -> Result<Self, SnapshotError> {
         let mut image = Image::default();
         let head = snapshot::read(path, |at, bytes| {
             image.replay(&decode(at, bytes)?);
@@ -481,11 +481,11 @@ pub(crate) fn write_snapshot(
     Ok(dir.join(snapshot.id().file_name()))
 }
 
-/// Persists the [`Mark`] of a snapshot that is about to replace the log. Crash recovery needs it to find the last Raft
+/// Persists the [`RaftMark`] of a snapshot that is about to replace the log. Crash recovery needs it to find the last Raft
 /// entry that the snapshot includes.
-pub(crate) fn note_incoming(dir: &Path, incoming: &Mark) -> io::Result<()> {
-    let marks = Marks::read(dir)?.unwrap_or_default();
-    Marks { incoming: Some(incoming.clone()), ..marks }.write(dir)
+pub(crate) fn note_incoming(dir: &Path, incoming: &RaftMark) -> io::Result<()> {
+    let marks = RaftMarks::read(dir)?.unwrap_or_default();
+    RaftMarks { incoming: Some(incoming.clone()), ..marks }.write(dir)
 }
 
 /// Returns the log end offset and last epoch. If no record follows the latest snapshot, uses the snapshot's epoch.

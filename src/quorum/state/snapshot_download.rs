@@ -9,13 +9,13 @@ use host::sync::Mutex;
 
 use super::metadata_state_machine::{MetadataSnapshot, MetadataStateMachine};
 use crate::files::disk;
-use crate::files::mark::Mark;
+use crate::files::mark::RaftMark;
 use crate::files::snapshot::SUFFIX;
 
 /// A partly received snapshot. Dropping it removes its file. A file that a crash leaves behind is removed at the next
 /// startup.
 pub(crate) struct SnapshotDownload {
-    mark: Mark,
+    mark: RaftMark,
     path: PathBuf,
     file: Arc<host::fs::File>,
     received: u64,
@@ -23,7 +23,7 @@ pub(crate) struct SnapshotDownload {
 
 impl SnapshotDownload {
     /// Starts an empty download in the directory of the metadata log.
-    pub(crate) fn begin(dir: &Path, mark: Mark) -> io::Result<Self> {
+    pub(crate) fn begin(dir: &Path, mark: RaftMark) -> io::Result<Self> {
         // Use a unique name, so that dropping an earlier download of the same snapshot does not remove this file.
         let suffix = format!("-{}.checkpoint.part", host::random::below(u64::MAX));
         let path = dir.join(mark.position.id().file_name().replace(SUFFIX, &suffix));
@@ -32,7 +32,7 @@ impl SnapshotDownload {
     }
 
     /// Returns the point at which the snapshot was taken, both as a Raft entry and as a position in the metadata log.
-    pub(crate) fn mark(&self) -> &Mark {
+    pub(crate) fn mark(&self) -> &RaftMark {
         &self.mark
     }
 
@@ -62,7 +62,7 @@ impl SnapshotDownload {
     pub(crate) fn finish(
         self,
         state_machine: &Mutex<MetadataStateMachine>,
-        before_rename: impl FnOnce(&Path, &Mark) -> io::Result<()>,
+        before_rename: impl FnOnce(&Path, &RaftMark) -> io::Result<()>,
     ) -> io::Result<MetadataSnapshot> {
         self.file.sync_all()?;
         let snapshot = MetadataSnapshot::read(&self.path, self.mark.clone()).map_err(io::Error::other)?;
@@ -95,8 +95,8 @@ mod tests {
     #[test]
     fn an_abandoned_download_removes_only_its_own_file() {
         let dir = tempfile::tempdir().unwrap();
-        let first = SnapshotDownload::begin(dir.path(), Mark::default()).unwrap();
-        let second = SnapshotDownload::begin(dir.path(), Mark::default()).unwrap();
+        let first = SnapshotDownload::begin(dir.path(), RaftMark::default()).unwrap();
+        let second = SnapshotDownload::begin(dir.path(), RaftMark::default()).unwrap();
         let path = first.path.clone();
         drop(first);
         assert!(!host::fs::exists(path));

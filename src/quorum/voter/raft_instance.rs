@@ -17,7 +17,7 @@ use super::start;
 use crate::error::StartError;
 use crate::files::format::METADATA_DIR;
 use crate::files::journal::Journal;
-use crate::files::mark::Mark;
+use crate::files::mark::RaftMark;
 use crate::files::voter_set::VoterSet;
 use crate::settings::QuorumConfig;
 use crate::state::foreign_log;
@@ -108,7 +108,7 @@ impl RaftInstance {
 
     /// Stops openraft, and starts it again with the leader's log, which has already been downloaded. Keeps the local
     /// log if it already matches the leader's.
-    pub(crate) async fn restart(&self, shared: &Shared, vote: Vote, mark: Mark) -> Result<Self, StartError> {
+    pub(crate) async fn restart(&self, shared: &Shared, vote: Vote, mark: RaftMark) -> Result<Self, StartError> {
         let _ = self.raft.shutdown().await;
         let (config, state_machine) = (shared.config.clone(), shared.state_machine.clone());
         let publisher = shared.publisher.clone();

@@ -15,7 +15,7 @@ use crate::files::entry::{self, Members, term};
 use crate::files::format::KRAFT_VERSIONS;
 use crate::files::journal::{self, Journal};
 use crate::files::log::MetadataLog;
-use crate::files::mark::{Mark, Marks};
+use crate::files::mark::{RaftMark, RaftMarks};
 use crate::files::position::{ApplyResult, OffsetAndEpoch, synthetic_log_id};
 use crate::files::quorum_state::QuorumState;
 use crate::files::snapshot::{KraftState, SnapshotId};
@@ -58,7 +58,7 @@ pub(crate) fn start(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter
 fn restart_damaged_journal(config: &QuorumConfig, now: Timestamp) -> Result<bool, StartError> {
     let (_, dir) = check_dir(&config.dir, config.node_id)?;
     let found = journal::inspect(&dir)?;
-    if found.ends_in_damage || found.damage.is_empty() && Marks::read(&dir).is_ok() {
+    if found.ends_in_damage || found.damage.is_empty() && RaftMarks::read(&dir).is_ok() {
         return Ok(false);
     }
     let Some(last) = found.entries.values().rev().find_map(entry::records) else { return Ok(false) };
@@ -70,8 +70,8 @@ fn restart_damaged_journal(config: &QuorumConfig, now: Timestamp) -> Result<bool
     }
     log.flush()?;
     log.close()?;
-    let base = Mark { id: synthetic_log_id(position), position, ..Mark::default() };
-    Marks { base, incoming: None, replaces: None }.write(&dir)?;
+    let base = RaftMark { id: synthetic_log_id(position), position, ..RaftMark::default() };
+    RaftMarks { base, incoming: None, replaces: None }.write(&dir)?;
     journal::set_aside(&dir, now)?;
     Ok(true)
 }
@@ -89,7 +89,7 @@ fn load(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter, StartError
         .as_ref()
         .is_some_and(|marks| foreign_log::is_pending(marks, metadata_state_machine::log_end(&log, latest)));
     let (journal, mut mark) = match marks {
-        Some(Marks { base, .. }) if is_replacing => (Journal::open(&dir, (base.id, base.position))?, base),
+        Some(RaftMarks { base, .. }) if is_replacing => (Journal::open(&dir, (base.id, base.position))?, base),
         marks => reconcile(config, &dir, (&log, latest), marks, now)?,
     };
     let replayed = if is_replacing { replay_replacement(&dir, latest, &mark)? } else { replay(&dir, &log, latest)? };
@@ -123,7 +123,7 @@ fn load(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter, StartError
     Ok(LoadedVoter { state_machine: MetadataStateMachine::new(&dir, loaded), journal, cluster: meta.cluster_id, own })
 }
 
-/// Reconciles the journal (openraft's log) with the metadata log. Returns the journal and a [`Mark`]. The mark
+/// Reconciles the journal (openraft's log) with the metadata log. Returns the journal and a [`RaftMark`]. The mark
 /// identifies the last journal entry whose records are all in the metadata log, and the log position after them. If the
 /// metadata log has only some of an entry's records, those records are truncated.
 ///
@@ -133,14 +133,14 @@ fn reconcile(
     config: &QuorumConfig,
     dir: &Path,
     (log, latest): (&MetadataLog, Option<SnapshotId>),
-    marks: Option<Marks>,
+    marks: Option<RaftMarks>,
     now: Timestamp,
-) -> Result<(Journal, Mark), StartError> {
+) -> Result<(Journal, RaftMark), StartError> {
     let log_end = metadata_state_machine::log_end(log, latest);
     let restart_journal = |journal: Option<Journal>| {
-        let base = Mark { id: synthetic_log_id(log_end), position: log_end, ..Mark::default() };
+        let base = RaftMark { id: synthetic_log_id(log_end), position: log_end, ..RaftMark::default() };
         if base.id.is_some() {
-            Marks { base: base.clone(), incoming: None, replaces: None }.write(dir)?;
+            RaftMarks { base: base.clone(), incoming: None, replaces: None }.write(dir)?;
         }
         let start = (base.id, base.position);
         match journal {
@@ -223,7 +223,7 @@ fn replay(dir: &Path, log: &MetadataLog, latest: Option<SnapshotId>) -> Result<R
 
 /// Loads the snapshot that the leader sent to replace the local log. If the leader's log was empty, loads the latest
 /// local snapshot instead.
-fn replay_replacement(dir: &Path, latest: Option<SnapshotId>, mark: &Mark) -> Result<Replayed, StartError> {
+fn replay_replacement(dir: &Path, latest: Option<SnapshotId>, mark: &RaftMark) -> Result<Replayed, StartError> {
     let Some(MetadataSnapshot { image, kraft_state, last_contained, .. }) = foreign_log::read_replacement(dir, mark)?
     else {
         return replay_snapshot(dir, latest);

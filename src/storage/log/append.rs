@@ -11,7 +11,7 @@ use replication::head::{Beginning, Origin};
 use replication::producers::{BatchCheck, ProducerError};
 use replication::validate::{BatchInfo, Validated};
 
-use super::positions::Mark;
+use super::positions::Boundary;
 use super::{AppendError, Log, LogEnd, StorageError, Writer};
 
 /// Length of the batch prefix that a leader rewrites: the base offset, the batch length and the leader epoch. The magic
@@ -274,7 +274,7 @@ impl Log {
                 writer.bytes_since_index = 0;
             }
             position += batch.info.len as u64;
-            active.mark_end(Mark { offset: batch.last().plus(1), position });
+            active.mark_end(Boundary { offset: batch.last().plus(1), position });
             writer.bytes_since_index += batch.info.len as u64;
             if let Some(ended) = self.producers.change(|producers| producers.append(&batch.info, batch.base))
                 && ended.aborted

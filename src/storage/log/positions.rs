@@ -26,7 +26,7 @@ static BLOCKS: PerProcess<Mutex<VecDeque<Weak<Segment>>>> = PerProcess::new(Mute
 
 /// A position between two batches. The batches before it end below `offset`, and no later one does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Mark {
+pub(super) struct Boundary {
     pub(super) offset: Offset,
     pub(super) position: u64,
 }
@@ -34,17 +34,17 @@ pub(super) struct Mark {
 /// The known boundaries of one segment.
 #[derive(Debug, Default)]
 pub(super) struct Positions {
-    spaced: VecDeque<Mark>,
-    newest: VecDeque<Mark>,
+    spaced: VecDeque<Boundary>,
+    newest: VecDeque<Boundary>,
     /// The ends of reads, each with the number of readers that have yet to go on from there.
-    bookmarks: VecDeque<(Mark, u32)>,
+    bookmarks: VecDeque<(Boundary, u32)>,
     /// Changes with each truncation.
     version: u64,
 }
 
 impl Segment {
     /// Notes the end of an appended batch.
-    pub(super) fn mark_end(self: &Arc<Self>, end: Mark) {
+    pub(super) fn mark_end(self: &Arc<Self>, end: Boundary) {
         let fills_block = self.positions.lock().push(end);
         if !fills_block {
             return;
@@ -64,7 +64,7 @@ impl Segment {
 
 impl Positions {
     /// Returns true if `end` completes a block.
-    fn push(&mut self, end: Mark) -> bool {
+    fn push(&mut self, end: Boundary) -> bool {
         if self.newest.len() == NEWEST {
             self.newest.pop_front();
         }
@@ -101,24 +101,26 @@ impl Positions {
 
     /// Returns the position of `offset`, if one of the newest batches ends just before it.
     pub(super) fn of(&self, offset: Offset) -> Option<u64> {
-        self.newest.iter().rfind(|mark| mark.offset == offset).map(|mark| mark.position)
+        self.newest.iter().rfind(|boundary| boundary.offset == offset).map(|boundary| boundary.position)
     }
 
     /// Returns the last boundary at or before `position`. With `may_fall_short`, it may be one that is up to
     /// [`SPACING`] bytes before that.
-    pub(super) fn floor(&self, position: u64, may_fall_short: bool) -> Option<Mark> {
-        let floor = |marks: &VecDeque<Mark>| {
-            marks.get(marks.partition_point(|mark| mark.position <= position).checked_sub(1)?).copied()
+    pub(super) fn floor(&self, position: u64, may_fall_short: bool) -> Option<Boundary> {
+        let floor = |boundaries: &VecDeque<Boundary>| {
+            boundaries
+                .get(boundaries.partition_point(|boundary| boundary.position <= position).checked_sub(1)?)
+                .copied()
         };
         floor(&self.newest).or_else(|| floor(&self.spaced).filter(|_| may_fall_short))
     }
 
     /// Lets one more reader go on at `end`.
-    pub(super) fn leave_bookmark(&mut self, end: Mark, version: u64) {
+    pub(super) fn leave_bookmark(&mut self, end: Boundary, version: u64) {
         if version != self.version {
             return;
         }
-        if let Some((_, readers)) = self.bookmarks.iter_mut().find(|(mark, _)| *mark == end) {
+        if let Some((_, readers)) = self.bookmarks.iter_mut().find(|(boundary, _)| *boundary == end) {
             *readers = readers.saturating_add(1);
             return;
         }
@@ -130,8 +132,8 @@ impl Positions {
 
     /// Returns the position at which a read has ended before `offset`, once for each such read.
     pub(super) fn take_bookmark(&mut self, offset: Offset) -> Option<u64> {
-        let at = self.bookmarks.iter().position(|(mark, _)| mark.offset == offset)?;
-        let (Mark { position, .. }, ref mut readers) = *self.bookmarks.get_mut(at)?;
+        let at = self.bookmarks.iter().position(|(boundary, _)| boundary.offset == offset)?;
+        let (Boundary { position, .. }, ref mut readers) = *self.bookmarks.get_mut(at)?;
         *readers -= 1;
         if *readers == 0 {
             self.bookmarks.remove(at);

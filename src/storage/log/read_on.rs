@@ -10,7 +10,7 @@ use std::sync::Arc;
 use model::{Offset, Timestamp};
 
 use super::damage::Condition;
-use super::positions::{Mark, SPACING};
+use super::positions::{Boundary, SPACING};
 use super::read::{position_of, whole_batches};
 use super::segment::Segment;
 use super::{Log, ReadError, Slice};
@@ -59,7 +59,7 @@ impl Log {
         };
         let is_of_segment = slice.file.as_ref().zip(segment.file_if_open()).is_some_and(|(a, b)| Arc::ptr_eq(a, &b));
         if is_of_segment && !slice.ends_at_roll {
-            let end = Mark { offset: slice.next_offset, position: slice.position + u64::from(slice.len) };
+            let end = Boundary { offset: slice.next_offset, position: slice.position + u64::from(slice.len) };
             segment.positions.lock().leave_bookmark(end, version);
         }
         Ok(slice)
@@ -77,8 +77,8 @@ impl Log {
         let file = self.file_of(segment, log_end.base).ok()?;
         let is_active = segment.base == log_end.base;
         let segment_end = match is_active {
-            true => Mark { offset: log_end.end, position: log_end.size },
-            false => Mark { offset: next_base?, position: segment.size() },
+            true => Boundary { offset: log_end.end, position: log_end.size },
+            false => Boundary { offset: next_base?, position: segment.size() },
         };
         let max = position + (size.max_bytes as u64).min(i32::MAX as u64);
         let (known_limit, known_cut) = {
@@ -89,14 +89,14 @@ impl Log {
             segment_end
         } else {
             let position = known_limit.or_else(|| position_of(segment, &file, upto, segment_end.position).ok())?;
-            Mark { offset: upto, position }
+            Boundary { offset: upto, position }
         };
         let end = match known_cut {
             _ if limit.position <= max => limit,
             Some(cut) => cut,
             None => {
                 let (position, offset) = whole_batches(segment, &file, position, max, limit.position).ok()?;
-                Mark { offset, position }
+                Boundary { offset, position }
             }
         };
         let is_sound = position < end.position && from < end.offset && end.offset <= limit.offset;

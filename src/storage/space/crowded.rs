@@ -1,5 +1,5 @@
 //! Remembers that a node was set up on a file system that other files had nearly filled, as on a laptop or a CI runner.
-//! Its marks then follow the space that its logs can have, not the size of the disk.
+//! Its thresholds then follow the space that its logs can have, not the size of the disk.
 
 use std::io;
 use std::path::Path;

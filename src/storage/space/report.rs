@@ -101,7 +101,7 @@ fn describe(status: &Status, remedy: Option<&str>) -> String {
                 format!("the producers of {}", names.join(", "))
             }
         };
-        let lacking = Size(status.marks.end_of(Level::Tight).abs_diff(status.balance));
+        let lacking = Size(status.thresholds.end_of(Level::Tight).abs_diff(status.balance));
         let _ = write!(text, "; it refuses {refused}, and needs {lacking} more");
     } else if let Some(time) = status.full_in {
         let _ = write!(text, "; at this rate it refuses producers in {}", in_words(time));

@@ -7,7 +7,7 @@ const MIB: u64 = 1 << 20;
 /// Work that writes a known amount, and can wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
-    /// A repair, a move or an added replica. It keeps what it writes, so it must stay clear of the clients' marks.
+    /// A repair, a move or an added replica. It keeps what it writes, so it must stay clear of the clients' thresholds.
     Copy,
     /// A compaction. It frees space afterwards, so it may borrow nearly all that is left. A small one may use the
     /// reserve: nothing else frees a disk that coordinators have filled.
@@ -18,19 +18,19 @@ pub enum Work {
     NewLog(TopicKind),
 }
 
-/// The marks of one file system.
+/// The thresholds of one file system.
 ///
 /// They are compared with its *balance*: the free bytes, less what the reserve file lacks. It is negative while the
 /// node lives on the reserve.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Marks {
+pub(super) struct Thresholds {
     /// The distance between two levels, in bytes.
     pub step: i64,
     /// The size that the reserve file should have.
     pub reserve: i64,
 }
 
-impl Marks {
+impl Thresholds {
     /// Returns the balance at and below which a level holds.
     pub fn of(self, level: Level) -> i64 {
         match level {

@@ -1,4 +1,4 @@
-//! The marks, the growth of topics and the forecast. `broker/tests/full_disks.rs` fills the disks of whole nodes.
+//! The thresholds, the growth of topics and the forecast. `broker/tests/full_disks.rs` fills the disks of whole nodes.
 
 use model::Timestamp;
 
@@ -10,25 +10,25 @@ use super::*;
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
-fn marks(capacity: u64) -> Marks {
-    Marks { step: signed(default_min_free(capacity) / 2), reserve: signed(default_reserve(capacity, 0, 0)) }
+fn thresholds(capacity: u64) -> Thresholds {
+    Thresholds { step: signed(default_min_free(capacity) / 2), reserve: signed(default_reserve(capacity, 0, 0)) }
 }
 
 #[test]
 fn a_disk_that_is_97_percent_full_is_not_short_and_a_large_one_loses_little() {
     for capacity in [2 * GIB, 20 * GIB, 256 * GIB, 16_000 * GIB] {
-        assert_eq!(marks(capacity).level(signed(capacity * 3 / 100), Level::Full), Level::Ample, "{capacity}");
-        assert_eq!(marks(capacity).level(signed(3 * GIB), Level::Full), Level::Ample, "{capacity}");
-        assert_eq!(marks(capacity).reserve, signed(4 * MIB));
+        assert_eq!(thresholds(capacity).level(signed(capacity * 3 / 100), Level::Full), Level::Ample, "{capacity}");
+        assert_eq!(thresholds(capacity).level(signed(3 * GIB), Level::Full), Level::Ample, "{capacity}");
+        assert_eq!(thresholds(capacity).reserve, signed(4 * MIB));
     }
 }
 
 #[test]
 fn a_level_ends_only_half_way_to_the_next_mark() {
-    let marks = Marks { step: 100, reserve: 80 };
+    let thresholds = Thresholds { step: 100, reserve: 80 };
     let mut level = Level::Ample;
     let levels = [501, 400, 450, 451, 200, 0, -20, -40, -30, -29, 551].map(|balance| {
-        level = marks.level(balance, level);
+        level = thresholds.level(balance, level);
         level
     });
     use Level::*;

@@ -14,7 +14,7 @@ use super::crowded::began_crowded;
 use super::forecast::Forecast;
 use super::growth::{GrowingTopic, Growth};
 use super::report::Reporter;
-use super::rule::{Marks, default_min_free, default_reserve, roll_from_bytes};
+use super::rule::{Thresholds, default_min_free, default_reserve, roll_from_bytes};
 use super::{Level, RESERVE_FILE, Shortage, SpaceConfig, Status, TopicUse, UNLIMITED, Volume, signed};
 
 /// The longest time between two looks at the sizes of all logs, while the node writes or is short of space.
@@ -141,14 +141,14 @@ impl Volume {
         reporter.update(self, survey.remedy.as_deref());
     }
 
-    /// Returns true more often the nearer the marks come, so that the fastest topics are known in time.
+    /// Returns true more often the nearer the thresholds come, so that the fastest topics are known in time.
     fn is_survey_due(&self, last: &Survey, written: u64) -> bool {
         let Some(at) = last.at else { return true };
         let status = self.status.load();
         let grown = signed(written.saturating_sub(last.written));
-        let room = status.balance - status.marks.of(Level::Low);
+        let room = status.balance - status.thresholds.of(Level::Low);
         let interval_ms = if grown > 0 || self.is_short() { SURVEY_MS } else { IDLE_SURVEY_MS };
-        grown > room.max(status.marks.step) / 4 || host::clock::uptime().ms_since(at) >= interval_ms
+        grown > room.max(status.thresholds.step) / 4 || host::clock::uptime().ms_since(at) >= interval_ms
     }
 
     fn note_sizes(&self, watch: &mut Watch, sizes: LogSizes, written: u64) {
@@ -157,7 +157,7 @@ impl Volume {
         let LogSizes { logs, active_bytes, .. } = sizes;
         let is_refusing = status.shortage.level >= Level::Tight;
         let largest = sizes.by_topic.iter().max_by_key(|(_, size)| **size).map(|(name, _)| name.clone());
-        watch.growth.update(sizes.by_topic, status.marks.step.unsigned_abs(), is_refusing);
+        watch.growth.update(sizes.by_topic, status.thresholds.step.unsigned_abs(), is_refusing);
         let growing = watch.growth.leading();
         watch.survey = Survey {
             at: Some(host::clock::uptime()),
@@ -180,27 +180,27 @@ impl Volume {
         let reserve_bytes = self.reserves.iter().map(|reserve| reserve.measure()).sum();
         let space = if watch.began_crowded { capacity.min(free + watch.survey.log_bytes) } else { capacity };
         let min_free = watch.config.min_free_bytes.unwrap_or_else(|| default_min_free(space));
-        let mut marks = Marks { step: signed(min_free) / 2, reserve: 0 };
-        // Far from the marks, this is not worth a look at each log.
-        if signed(free) < 4 * marks.of(Level::Low) && self.dirs().any(host::fs::allocates_ahead) {
+        let mut thresholds = Thresholds { step: signed(min_free) / 2, reserve: 0 };
+        // Far from the thresholds, this is not worth a look at each log.
+        if signed(free) < 4 * thresholds.of(Level::Low) && self.dirs().any(host::fs::allocates_ahead) {
             free += logs.map_or(0, Logs::allocated_ahead);
         }
         if let Some((total, free)) = self.dirs().find_map(host::fs::total_and_free_inodes) {
             self.inodes.note(total, free);
         }
-        let spare = free.saturating_sub(marks.end_of(Level::Low).unsigned_abs());
+        let spare = free.saturating_sub(thresholds.end_of(Level::Low).unsigned_abs());
         watch.reserve_target = self.reserve_target(watch, capacity, reserve_bytes, spare);
-        marks.reserve = signed(watch.reserve_target);
+        thresholds.reserve = signed(watch.reserve_target);
 
         // A little free space after a failed write is what the reserve has given up. Much of it is a quota's illusion.
         let believed = if watch.is_doubted && free > SLACK_BYTES + PROBE_BYTES { 0 } else { free };
-        let balance = signed(believed) + signed(reserve_bytes) - marks.reserve;
-        let level = marks.level(balance, self.status.load().shortage.level);
+        let balance = signed(believed) + signed(reserve_bytes) - thresholds.reserve;
+        let level = thresholds.level(balance, self.status.load().shortage.level);
         let lacks_inodes = self.inodes.are_short();
         let level = if lacks_inodes { level.max(Level::Critical) } else { level };
         let shortage = Shortage { level, fastest: watch.growth.fastest.clone() };
         let refusing = shortage.first_refusing_level();
-        let forecast = watch.forecast.update(host::clock::uptime(), balance, marks.of(refusing));
+        let forecast = watch.forecast.update(host::clock::uptime(), balance, thresholds.of(refusing));
         let Survey { logs, log_bytes, active_bytes, .. } = watch.survey;
         self.status.store(Arc::new(Status {
             shortage,
@@ -212,12 +212,12 @@ impl Volume {
             lacks_inodes,
             log_bytes,
             balance,
-            marks,
+            thresholds,
             written,
         }));
-        let ample_until = if level == Level::Ample { written + balance.abs_diff(marks.of(Level::Low)) } else { 0 };
+        let ample_until = if level == Level::Ample { written + balance.abs_diff(thresholds.of(Level::Low)) } else { 0 };
         self.ample_until.store(ample_until, Relaxed);
-        self.max_segment_bytes.store(marks.max_segment_bytes(balance), Relaxed);
+        self.max_segment_bytes.store(thresholds.max_segment_bytes(balance), Relaxed);
         if has_run_out {
             // Only now, so that writers never see the old status without the flag.
             self.reserves.iter().for_each(|reserve| reserve.clear_run_out());

@@ -14,7 +14,7 @@ use crate::files::codec::{Malformed, Reader, Writer};
 use crate::files::control::{Endpoint, Voter};
 use crate::files::entry::{self, Entry, LogId};
 use crate::files::journal::Point;
-use crate::files::mark::Mark;
+use crate::files::mark::RaftMark;
 use crate::files::position::OffsetAndEpoch;
 use crate::voter::transport::{Address, Channel};
 
@@ -88,7 +88,7 @@ pub(crate) enum Message {
     /// A chunk of a snapshot, from byte `at` on.
     Snapshot {
         vote: Vote,
-        mark: Mark,
+        mark: RaftMark,
         at: u64,
         bytes: Bytes,
         done: bool,
@@ -451,20 +451,20 @@ fn decode_point(from: &mut Reader<'_>) -> Result<Point, Malformed> {
     Ok(Point { id, position, timestamp: model::Timestamp(from.i64()?) })
 }
 
-fn encode_mark(mark: &Mark, out: &mut Writer) {
+fn encode_mark(mark: &RaftMark, out: &mut Writer) {
     entry::encode_optional_id(mark.id.as_ref(), out);
     out.i64(mark.position.end.0);
     out.i32(mark.position.epoch.0);
     entry::encode_members(&mark.members, out);
 }
 
-fn decode_mark(from: &mut Reader<'_>) -> Result<Mark, Malformed> {
+fn decode_mark(from: &mut Reader<'_>) -> Result<RaftMark, Malformed> {
     let id = entry::decode_optional_id(from)?;
     let position = OffsetAndEpoch { end: model::Offset(from.i64()?), epoch: model::LeaderEpoch(from.i32()?) };
     if position.end.0 < 0 || position.epoch.0 < 0 {
         return Err(Malformed);
     }
-    Ok(Mark { id, position, members: entry::decode_members(from)? })
+    Ok(RaftMark { id, position, members: entry::decode_members(from)? })
 }
 
 fn encode_introduction(Introduction { voter, is_dynamic, auto_join, leader }: &Introduction, out: &mut Writer) {

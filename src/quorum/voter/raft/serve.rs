@@ -16,7 +16,7 @@ use super::{ElectionTimer, Envelope, Message, MessageError, Peers, Probes, Raft,
 use crate::files::disk;
 use crate::files::entry::{LogId, Members, term};
 use crate::files::journal::Journal;
-use crate::files::mark::Mark;
+use crate::files::mark::RaftMark;
 use crate::files::voter_set::{self, ReplicaKey};
 use crate::state::foreign_log;
 use crate::state::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
@@ -44,7 +44,7 @@ pub(crate) struct Server {
 pub(crate) struct RestartRequest {
     /// The leader's term and node id, which openraft calls a vote.
     pub(crate) vote: Vote,
-    pub(crate) mark: Mark,
+    pub(crate) mark: RaftMark,
     /// Completed after the restart.
     pub(crate) done: oneshot::Sender<()>,
 }
@@ -263,7 +263,7 @@ impl Server {
 
     async fn receive_snapshot(
         &self,
-        (vote, mark): (Vote, Mark),
+        (vote, mark): (Vote, RaftMark),
         at: u64,
         bytes: Bytes,
         done: bool,
@@ -330,7 +330,7 @@ impl Server {
     async fn adopt_log(
         &self,
         vote: Vote,
-        mark: Mark,
+        mark: RaftMark,
         download: Option<SnapshotDownload>,
     ) -> Result<Message, MessageError> {
         if let Some(newer) = self.probes.accept(vote).await? {

@@ -15,7 +15,7 @@ use super::{Types, Vote, epoch_of, node_id, raft_id};
 use crate::files::disk;
 use crate::files::entry::{Entry, LogId, term};
 use crate::files::journal::Journal;
-use crate::files::mark::{Mark, Marks};
+use crate::files::mark::{RaftMark, RaftMarks};
 use crate::files::quorum_state::QuorumState;
 use crate::state::metadata_state_machine::MetadataStateMachine;
 
@@ -97,10 +97,10 @@ impl Store {
     }
 
     fn purge_upto(&self, upto: LogId) -> io::Result<()> {
-        // Hold the state machine's lock while rewriting the `Marks` file, because receiving a snapshot also updates
+        // Hold the state machine's lock while rewriting the `RaftMarks` file, because receiving a snapshot also updates
         // that file under this lock.
         let state_machine = self.state_machine.lock();
-        let marks = Marks::read(&self.dir)?.unwrap_or_default();
+        let marks = RaftMarks::read(&self.dir)?.unwrap_or_default();
         let still_incoming = marks.incoming.clone().filter(|mark| mark.id > Some(upto));
         let incoming = marks.incoming.filter(|mark| mark.id == Some(upto));
         let known_position = self.journal.position_of(upto).or(incoming.as_ref().map(|mark| mark.position));
@@ -108,8 +108,8 @@ impl Store {
         let members = incoming.map_or_else(|| state_machine.mark().members.clone(), |mark| mark.members);
         // Flush the metadata log first: after the purge it holds the only local copy of these entries' records.
         state_machine.flush().map_err(io::Error::other)?;
-        let base = Mark { id: Some(upto), position, members };
-        Marks { base, incoming: still_incoming, replaces: marks.replaces }.write(&self.dir)?;
+        let base = RaftMark { id: Some(upto), position, members };
+        RaftMarks { base, incoming: still_incoming, replaces: marks.replaces }.write(&self.dir)?;
         drop(state_machine);
         self.journal.purge_upto((upto, position))
     }

@@ -16,7 +16,7 @@ use crate::files::control::Control;
 use crate::files::entry::{Entry, log_id, term};
 use crate::files::journal::Journal;
 use crate::files::log::MetadataLog;
-use crate::files::mark::Mark;
+use crate::files::mark::RaftMark;
 use crate::files::position::OffsetAndEpoch;
 use crate::files::quorum_state::QuorumState;
 use crate::settings::MetadataLogConfig;
@@ -34,7 +34,7 @@ fn state_machine(dir: &std::path::Path) -> MetadataStateMachine {
     let loaded = LoadedState {
         log,
         image: Default::default(),
-        mark: Mark::default(),
+        mark: RaftMark::default(),
         kraft_state: Default::default(),
         voters_offset: Offset(-1),
         bytes_since_snapshot: 0,

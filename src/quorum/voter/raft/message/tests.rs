@@ -19,7 +19,7 @@ fn all() -> Vec<Message> {
         Entry { log_id: log_id(3, 7), payload: EntryPayload::Blank },
     ];
     let prev_log_id = Some(log_id(2, 5));
-    let mark = Mark {
+    let mark = RaftMark {
         id: prev_log_id,
         position: OffsetAndEpoch { end: Offset(9), epoch: LeaderEpoch(2) },
         members: members(&[NodeId(1), NodeId(2)]),
