@@ -296,7 +296,7 @@ impl HeartbeatSender {
         };
         let mut unknown_tags = Default::default();
         own_fields::insert_tag(&mut unknown_tags, &state);
-        if let Some(short) = own_fields::ShortDirectories::of(self.logs.shortages()) {
+        if let Some(short) = own_fields::DirectoryShortages::of(self.logs.shortages()) {
             own_fields::insert_tag(&mut unknown_tags, &short);
         }
         if let Some(doubts) = self.doubts.report() {

@@ -90,16 +90,17 @@ impl Controller {
     pub(crate) fn balance_leaders(&mut self, image: &Image, records: &mut Vec<Record>) -> bool {
         let defaults = self.effective_config.election_defaults(image);
         let initial_len = records.len();
-        let short = self.reports.short_of_space(image);
+        let low_on_space = self.reports.low_on_space(image);
         for topic in image.topics() {
             for (index, partition) in topic.partitions.iter().filter(|(_, it)| !it.has_preferred_leader()) {
                 if records.len() - initial_len >= MAX_ELECTIONS {
                     return true;
                 }
                 // It would refuse the producers, and hand the partition back.
-                let is_short = |id: &NodeId| short.contains(id) || self.sessions.shortage(partition, *id).is_some();
-                let is_preferred_short = partition.replicas.first().is_some_and(is_short);
-                if is_preferred_short && partition.leader != NodeId::NONE && !is_short(&partition.leader) {
+                let is_low_on_space =
+                    |id: &NodeId| low_on_space.contains(id) || self.sessions.shortage(partition, *id).is_some();
+                let is_preferred_low = partition.replicas.first().is_some_and(is_low_on_space);
+                if is_preferred_low && partition.leader != NodeId::NONE && !is_low_on_space(&partition.leader) {
                     continue;
                 }
                 let (min_isr, _) = defaults.for_topic(image, topic);

@@ -78,7 +78,7 @@ impl Reports {
     }
 
     /// Returns the brokers whose disks are all short of space.
-    pub(crate) fn short_of_space(&self, image: &Image) -> BTreeSet<NodeId> {
+    pub(crate) fn low_on_space(&self, image: &Image) -> BTreeSet<NodeId> {
         let is_short = |id: &NodeId| self.of(image, *id).is_some_and(|report| report.usable_bytes == Some(0));
         self.by_broker.keys().copied().filter(is_short).collect_set()
     }

@@ -197,7 +197,7 @@ impl Registry {
         let now = 1 + self.started.elapsed_ms();
         self.now.store(now, Relaxed);
         let limits = self.limits.load_full();
-        let memory_is_short = self.large.has_waiters()
+        let lacks_memory = self.large.has_waiters()
             || self.small.has_waiters()
             || self.partial_bytes.load(Relaxed) > self.max_partial_bytes;
         let mut excess_response_bytes = self.response_bytes.load(Relaxed).saturating_sub(limits.response_bytes);
@@ -209,7 +209,7 @@ impl Registry {
             let is_slow = activity.frame_is_slow(now, &limits);
             let reason = if activity.is_idle(now, in_flight > 0, &limits) {
                 "idle"
-            } else if memory_is_short && is_slow {
+            } else if lacks_memory && is_slow {
                 "request memory is exhausted and the client is sending too slowly"
             } else {
                 if excess_response_bytes > 0

@@ -129,7 +129,7 @@ async fn work(
 
 /// Waits, but not while a disk fills up.
 async fn back_off(replicas: &ReplicaManager, time: Duration, stop: &StopSignal) {
-    let is_filling = || replicas.logs.volumes().iter().any(|volume| volume.is_short());
+    let is_filling = || replicas.logs.volumes().iter().any(|volume| volume.is_low_on_space());
     let until_filling = async { while stop.sleep_about(SPACE_CHECK).await && !is_filling() {} };
     let _ = host::task::timeout(time, until_filling).await;
 }

@@ -130,7 +130,7 @@ impl Handovers {
     /// A follower frees its disk only as far as its leader's start has moved.
     fn expire_for_followers(&self, replicas: &ReplicaManager) {
         for partition in replicas.partitions.all() {
-            if self.has(&partition) && replicas.partitions.room.has_short_follower(&partition) {
+            if self.has(&partition) && replicas.partitions.room.has_follower_low_on_space(&partition) {
                 partition.log().ask_for_retention();
             }
         }

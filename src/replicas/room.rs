@@ -15,7 +15,7 @@ use metadata::Partition as PartitionRegistration;
 use model::NodeId;
 use model::space::{Shortage, Shortages, Writer, replicas_needed};
 use storage::manager::LogManager;
-use wire::own_fields::{self, ShortDirectories, TaggedFields};
+use wire::own_fields::{self, DirectoryShortages, TaggedFields};
 
 use crate::metadata_cache::MetadataCache;
 use crate::partition::Partition;
@@ -48,7 +48,7 @@ impl Room {
 
     /// Takes the tagged fields of a Fetch request from an authorized follower.
     pub fn note_fetch(&self, follower: NodeId, fields: &TaggedFields) {
-        let reported = own_fields::get(fields).map(ShortDirectories::into_shortages);
+        let reported = own_fields::get(fields).map(DirectoryShortages::into_shortages);
         if self.followers.load().get(&follower) == reported.as_ref() {
             return;
         }
@@ -99,10 +99,10 @@ impl Room {
     }
 
     /// Returns true if this broker leads the partition, and one of its followers is short of space.
-    pub(crate) fn has_short_follower(&self, partition: &Partition) -> bool {
-        let is_short =
+    pub(crate) fn has_follower_low_on_space(&self, partition: &Partition) -> bool {
+        let is_low_on_space =
             |replicas: &Replicas<'_>| replicas.registered.replicas.iter().any(|id| replicas.shortage(*id).is_some());
-        partition.is_leader() && self.look(partition, is_short) == Some(true)
+        partition.is_leader() && self.look(partition, is_low_on_space) == Some(true)
     }
 
     fn look<T>(&self, partition: &Partition, look: impl FnOnce(&Replicas<'_>) -> T) -> Option<T> {
@@ -161,5 +161,5 @@ impl Replicas<'_> {
 
 /// Returns the tagged fields for this broker's Fetch requests.
 pub(crate) fn fetch_fields(logs: &LogManager) -> TaggedFields {
-    ShortDirectories::of(logs.shortages()).map(|short| own_fields::with(&short)).unwrap_or_default()
+    DirectoryShortages::of(logs.shortages()).map(|low_on_space| own_fields::with(&low_on_space)).unwrap_or_default()
 }

@@ -116,18 +116,18 @@ impl Volume {
     }
 
     /// Returns true if the level is not [`Level::Ample`]. Takes no lock.
-    pub fn is_short(&self) -> bool {
-        self.written.load(Relaxed) >= self.ample_until.load(Relaxed) || self.has_run_out() || self.inodes.are_short()
+    pub fn is_low_on_space(&self) -> bool {
+        self.written.load(Relaxed) >= self.ample_until.load(Relaxed) || self.has_run_out() || self.inodes.are_scarce()
     }
 
     /// Returns the level at this moment.
     pub fn level(&self) -> Level {
-        if !self.is_short() {
+        if !self.is_low_on_space() {
             return Level::Ample;
         }
         let status = self.status.load();
         let level = status.thresholds.level(self.balance_after(&status), status.shortage.level);
-        if self.inodes.are_short() { level.max(Level::Critical) } else { level }
+        if self.inodes.are_scarce() { level.max(Level::Critical) } else { level }
     }
 
     /// Returns the shortage at this moment.
@@ -137,7 +137,7 @@ impl Volume {
 
     /// Returns true if a writer may append to a topic.
     pub fn admits(&self, writer: Writer, topic: &TopicName) -> bool {
-        if !self.is_short() {
+        if !self.is_low_on_space() {
             return true;
         }
         let status = self.status.load();
@@ -153,7 +153,7 @@ impl Volume {
         let status = self.status.load();
         let needed = status.thresholds.needed_for(work, signed(done), signed(left));
         let balance = self.balance_after(&status);
-        let lacks_inodes = self.inodes.are_short() && matches!(work, Work::Copy | Work::NewLog(TopicKind::Ordinary));
+        let lacks_inodes = self.inodes.are_scarce() && matches!(work, Work::Copy | Work::NewLog(TopicKind::Ordinary));
         if left == 0 || (balance >= needed && !lacks_inodes) {
             return Ok(());
         }
@@ -179,7 +179,7 @@ impl Volume {
 
     /// Returns the bytes that must be freed before the level is [`Level::Ample`].
     pub fn lacking_bytes(&self) -> u64 {
-        if !self.is_short() {
+        if !self.is_low_on_space() {
             return 0;
         }
         let status = self.status.load();

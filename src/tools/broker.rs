@@ -172,7 +172,7 @@ pub async fn log_dirs(
     let request = DescribeLogDirsRequest::default().with_topics(None);
     let mut request = request.with_unknown_tagged_fields(own_fields::request::<RemoteLog>());
     request.unknown_tagged_fields.extend(own_fields::request::<own_fields::NodeTroubles>());
-    request.unknown_tagged_fields.extend(own_fields::request::<own_fields::ShortDirectories>());
+    request.unknown_tagged_fields.extend(own_fields::request::<own_fields::DirectoryShortages>());
     own_fields::insert(&mut request.unknown_tagged_fields, &own_fields::ReplicaQuery::default());
     cluster.call_each(ids, &request, |response| response.error_code).await.collect_map()
 }

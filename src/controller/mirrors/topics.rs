@@ -118,9 +118,10 @@ impl Controller {
                 count: topic.partitions.min(current + STEP),
                 assignments: None,
             };
-            let short = self.reports.short_of_space(image);
+            let low_on_space = self.reports.low_on_space(image);
             let mut random = Random::new(seed);
-            let new = new_partitions(image, &short, &wanted, MAX_RECORDS, &mut random, &mut self.partition_quota)?;
+            let new =
+                new_partitions(image, &low_on_space, &wanted, MAX_RECORDS, &mut random, &mut self.partition_quota)?;
             return Ok(new.into_iter().map(Record::from).collect());
         }
         let changes = topic

@@ -133,8 +133,8 @@ impl Controller {
             -1 => i16::try_from(defaults.default_replication_factor).unwrap_or(i16::MAX),
             factor => factor,
         };
-        let short = self.reports.short_of_space(image);
-        let placed = place(image, &short, count as usize, factor, random).map_err(|error| {
+        let low_on_space = self.reports.low_on_space(image);
+        let placed = place(image, &low_on_space, count as usize, factor, random).map_err(|error| {
             let why = error.message.unwrap_or_default();
             ApiError::new(error.code, format!("Unable to replicate the partition {factor} time(s): {why}"))
         })?;

@@ -15,7 +15,7 @@ use crate::{ApiError, Controller, CreatePartitions, Decision, NewPartitions, Rep
 impl Controller {
     pub(crate) fn create_partitions(&mut self, image: &Image, request: CreatePartitions) -> Decision {
         let duplicates = repeated(request.topics.iter().map(|topic| topic.topic.as_str()));
-        let short = self.reports.short_of_space(image);
+        let low_on_space = self.reports.low_on_space(image);
         let mut random = Random::new(request.seed);
         let mut below_cap = self.partition_room(image);
         let mut records = Vec::new();
@@ -24,7 +24,9 @@ impl Controller {
             let room = MAX_RECORDS.saturating_sub(records.len());
             let result = crate::mirrors::check_growth(image, &topic.topic)
                 .and_then(|()| self.check_growth(image, topic))
-                .and_then(|()| new_partitions(image, &short, topic, room, &mut random, &mut self.partition_quota))
+                .and_then(|()| {
+                    new_partitions(image, &low_on_space, topic, room, &mut random, &mut self.partition_quota)
+                })
                 .and_then(|new| below_cap.take(&topic.topic, new.len()).map(|()| new))
                 .map(|new| records.extend(new.into_iter().map(Record::from)));
             results.push((topic.topic.clone(), result));
@@ -55,7 +57,7 @@ impl Controller {
 
 pub(crate) fn new_partitions(
     image: &Image,
-    short: &BTreeSet<NodeId>,
+    low_on_space: &BTreeSet<NodeId>,
     request: &NewPartitions,
     room: usize,
     random: &mut Random,
@@ -97,7 +99,7 @@ pub(crate) fn new_partitions(
             }
             given.clone()
         }
-        None => place(image, short, additional, i16::try_from(factor).unwrap_or(i16::MAX), random)?,
+        None => place(image, low_on_space, additional, i16::try_from(factor).unwrap_or(i16::MAX), random)?,
     };
     let partition = |(index, replicas): (usize, Vec<_>)| {
         let isr = assignment::active_replicas(image, &replicas);

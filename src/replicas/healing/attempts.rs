@@ -54,7 +54,7 @@ impl Healing {
         let mut next_round = monotonic();
         let mut lacked_space = false;
         while dir.is_online() {
-            let lacks_space = dir.disk().volume.is_short();
+            let lacks_space = dir.disk().volume.is_low_on_space();
             let is_round = monotonic() >= next_round || (lacks_space && !lacked_space);
             lacked_space = lacks_space;
             if is_round {

@@ -45,7 +45,7 @@ impl Partition {
             let log = self.log();
             if !fetched.bytes.is_empty() {
                 // The start first, so that the new records do not go into a segment that could be deleted whole.
-                if log.disk().volume.is_short() {
+                if log.disk().volume.is_low_on_space() {
                     log.follow(fetched.log_start, log.high_watermark())?;
                 }
                 log.set_mirrored_tail(self.is_compacted_copy(&log))?;

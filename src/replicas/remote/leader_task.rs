@@ -51,7 +51,7 @@ async fn rest(leadership: &Leadership, failures: u32) {
     let mut left = leadership.tier.pause(failures);
     while leadership.sleep(left.min(URGENT_PAUSE)).await {
         left = left.saturating_sub(URGENT_PAUSE);
-        if left.is_zero() || (failures == 0 && leadership.partition.log().disk().volume.is_short()) {
+        if left.is_zero() || (failures == 0 && leadership.partition.log().disk().volume.is_low_on_space()) {
             return;
         }
     }

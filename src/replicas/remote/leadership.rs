@@ -58,7 +58,7 @@ impl Leadership {
     /// Returns how long copies are put off; `None` if none are made.
     pub fn copy_lag(&self) -> Option<CopyLag> {
         let config = self.partition.log().config().tier.filter(|tier| !tier.is_copy_disabled)?;
-        if self.partition.log().disk().volume.is_short() {
+        if self.partition.log().disk().volume.is_low_on_space() {
             return Some(CopyLag { ms: 0, bytes: 0 });
         }
         Some(CopyLag { ms: config.copy_lag_ms, bytes: config.copy_lag_bytes })

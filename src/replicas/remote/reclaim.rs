@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn run(tier: &Tier) {
     loop {
         host::task::sleep_about(INTERVAL).await;
-        for volume in tier.partitions.logs.volumes().iter().filter(|volume| volume.is_short()) {
+        for volume in tier.partitions.logs.volumes().iter().filter(|volume| volume.is_low_on_space()) {
             reclaim(tier, volume).await;
         }
     }

@@ -40,7 +40,7 @@ impl Log {
         let volume = &self.disk.volume;
         let new_files = if self.config.load().compact { Work::Compaction } else { Work::NewLog(TopicKind::Ordinary) };
         if self.active_bytes() < min_bytes
-            || volume.inodes.are_short()
+            || volume.inodes.are_scarce()
             || volume.check_room(new_files, 0, BYTES_PER_LOG).is_err()
         {
             return Ok(());
@@ -73,7 +73,7 @@ impl Log {
         let is_index_full = size > 0 && active.is_index_full(config.segment_index_bytes);
         // One new record would keep a trimmed segment on the disk.
         let volume = &self.disk.volume;
-        let lacks_space = size > volume.max_segment_bytes() || (volume.is_short() && self.is_active_trimmed());
+        let lacks_space = size > volume.max_segment_bytes() || (volume.is_low_on_space() && self.is_active_trimmed());
         if size + bytes > config.segment_bytes || is_old || is_index_full || offset_overflows || lacks_space {
             // Start the new segment at the log end offset even if `first` is higher, because recovery would mistake a
             // gap between segments for lost records. The exception: start at `first` if `last` would still be too far

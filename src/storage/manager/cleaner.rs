@@ -120,7 +120,7 @@ impl LogManager {
             };
             max_dirty_ratio = range.ratio().max(max_dirty_ratio);
             let is_worse = filthiest.as_ref().is_none_or(|(.., worst)| range.ratio() > worst.ratio());
-            let is_for_space = allowed == Allowed::Any && hosted.log.disk().volume.is_short();
+            let is_for_space = allowed == Allowed::Any && hosted.log.disk().volume.is_low_on_space();
             let min_ratio = if is_for_space { 0.0 } else { hosted.log.config().min_cleanable_ratio };
             if is_worse && range.is_due(min_ratio) {
                 filthiest = Some((at, hosted, range));

@@ -48,7 +48,7 @@ impl Pause {
         let volume = &log.disk().volume;
         match &self.refused {
             Some(refused) => log.config().compact && !volume.has_room_for(refused),
-            None => volume.is_short(),
+            None => volume.is_low_on_space(),
         }
     }
 

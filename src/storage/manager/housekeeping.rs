@@ -14,7 +14,7 @@ use crate::log::{Log, StorageError};
 use crate::space::{Level, MIN_ROLLED_BYTES};
 
 /// The time between two runs of retention on a disk that is short of space.
-const SHORT_RETENTION_MS: i64 = 5_000;
+const URGENT_RETENTION_MS: i64 = 5_000;
 
 /// The time between two attempts to remove a deleted log.
 const REMOVAL_RETRY_MS: i64 = 10_000;
@@ -23,7 +23,7 @@ const REMOVAL_RETRY_MS: i64 = 10_000;
 #[derive(Debug)]
 pub(super) struct Schedule {
     retention: Timestamp,
-    retention_if_short: Timestamp,
+    urgent_retention: Timestamp,
     flush: Timestamp,
     recovery_point: Timestamp,
     log_start: Timestamp,
@@ -37,7 +37,7 @@ impl Schedule {
         let first = now.plus_ms(config.initial_task_delay_ms);
         Self {
             retention: first,
-            retention_if_short: now,
+            urgent_retention: now,
             flush: first,
             recovery_point: first,
             log_start: first,
@@ -76,7 +76,7 @@ impl LogManager {
         let Some(directory) = self.directory(dir) else { return false };
         let disk = dir.disk();
         let has_hint = disk.has_chores.is_set() || disk.has_new_starts.is_set() || disk.has_urgent_retention.is_set();
-        let lacks_space = disk.volume.is_short() || disk.volume.status().roll_from_bytes.is_some();
+        let lacks_space = disk.volume.is_low_on_space() || disk.volume.status().roll_from_bytes.is_some();
         let is_stale = directory.checkpoints_stale.load(Ordering::Acquire);
         if has_hint || is_stale || lacks_space || !dir.is_online() || self.has_unstored_intact(dir) {
             return true;
@@ -109,8 +109,8 @@ impl LogManager {
         }
         self.write_checkpoints_if_stale(directory);
         let level = dir.disk().volume.level();
-        let is_short = level > Level::Ample;
-        let is_urgent = is_short && is_due(&mut schedule.retention_if_short, SHORT_RETENTION_MS, 0, now);
+        let is_low_on_space = level > Level::Ample;
+        let is_urgent = is_low_on_space && is_due(&mut schedule.urgent_retention, URGENT_RETENTION_MS, 0, now);
         if let Some(min_bytes) = dir.disk().volume.status().roll_from_bytes {
             self.for_each_log(dir, |log, _| log.roll_to_free_space(min_bytes, now));
         }
@@ -138,7 +138,7 @@ impl LogManager {
             self.for_logs(dir, is_due, |log, _| log.enforce_retention(now).map(drop));
         }
         self.store_starts(dir);
-        if is_short && (dir.disk().has_trimmed.take() || is_urgent) {
+        if is_low_on_space && (dir.disk().has_trimmed.take() || is_urgent) {
             self.for_logs(dir, Log::has_trimmed_segments, |log, _| log.delete_trimmed(now));
         }
         if due(&mut schedule.flush, config.flush_check_ms) {
@@ -164,7 +164,7 @@ impl LogManager {
             self.checkpoint_high_watermarks(dir);
         }
         // Readers keep deleted files open, so nothing depends on the delay.
-        let removed_until = if is_short { Timestamp(i64::MAX) } else { now };
+        let removed_until = if is_low_on_space { Timestamp(i64::MAX) } else { now };
         if has_chores || dir.disk().has_chores.is_set() {
             self.remove_deleted_segments(dir, removed_until);
         }

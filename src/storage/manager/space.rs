@@ -77,13 +77,13 @@ impl LogManager {
     pub fn room_for_replicas(&self) -> Option<u64> {
         let open = self.dirs().filter(|dir| dir.is_online() && !dir.is_cordoned());
         let volumes = open.map(|dir| &dir.disk().volume);
-        volumes.map(|volume| if volume.is_short() { 0 } else { volume.free_bytes() }).max()
+        volumes.map(|volume| if volume.is_low_on_space() { 0 } else { volume.free_bytes() }).max()
     }
 
     /// Returns the log directories that are short of space.
     pub fn shortages(&self) -> Shortages {
-        let short = self.dirs().filter(|dir| dir.disk().volume.is_short());
-        Shortages(short.map(|dir| (dir.id(), dir.disk().volume.shortage())).collect_map())
+        let low_on_space = self.dirs().filter(|dir| dir.disk().volume.is_low_on_space());
+        Shortages(low_on_space.map(|dir| (dir.id(), dir.disk().volume.shortage())).collect_map())
     }
 
     /// Opens a log whose recovery has waited, if there is room by now. Does nothing for any other log.

@@ -31,7 +31,7 @@ impl Inodes {
         self.0.fetch_sub(FILES_PER_LOG, Relaxed);
     }
 
-    pub(crate) fn are_short(&self) -> bool {
+    pub(crate) fn are_scarce(&self) -> bool {
         self.0.load(Relaxed) <= 0
     }
 }

@@ -147,7 +147,7 @@ impl Volume {
         let status = self.status.load();
         let grown = signed(written.saturating_sub(last.written));
         let room = status.balance - status.thresholds.of(Level::Low);
-        let interval_ms = if grown > 0 || self.is_short() { SURVEY_MS } else { IDLE_SURVEY_MS };
+        let interval_ms = if grown > 0 || self.is_low_on_space() { SURVEY_MS } else { IDLE_SURVEY_MS };
         grown > room.max(status.thresholds.step) / 4 || host::clock::uptime().ms_since(at) >= interval_ms
     }
 
@@ -196,7 +196,7 @@ impl Volume {
         let believed = if watch.is_doubted && free > SLACK_BYTES + PROBE_BYTES { 0 } else { free };
         let balance = signed(believed) + signed(reserve_bytes) - thresholds.reserve;
         let level = thresholds.level(balance, self.status.load().shortage.level);
-        let lacks_inodes = self.inodes.are_short();
+        let lacks_inodes = self.inodes.are_scarce();
         let level = if lacks_inodes { level.max(Level::Critical) } else { level };
         let shortage = Shortage { level, fastest: watch.growth.fastest.clone() };
         let refusing = shortage.first_refusing_level();

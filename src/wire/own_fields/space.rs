@@ -10,13 +10,13 @@ use crate::schema;
 schema! {
     /// The log directories of a broker that are short of space, in its Fetch requests and heartbeats. In a
     /// DescribeLogDirs response, each directory has its own. Absent if there is none.
-    message ShortDirectories versions 0-0, flexible 0+ {
+    message DirectoryShortages versions 0-0, flexible 0+ {
         /// The directories.
-        directories: Vec<ShortDirectory>, 0+;
+        directories: Vec<DirectoryShortage>, 0+;
     }
 
     /// A log directory that is short of space.
-    struct ShortDirectory {
+    struct DirectoryShortage {
         /// The directory id.
         id: DirectoryId, 0+;
         /// The number of a `model::space::Level`.
@@ -26,17 +26,17 @@ schema! {
     }
 }
 
-impl OwnField for ShortDirectories {
+impl OwnField for DirectoryShortages {
     const TAG: i32 = 0x4f8a;
 }
 
-impl ShortDirectories {
+impl DirectoryShortages {
     /// Returns `None` if no directory is short of space.
     pub fn of(shortages: Shortages) -> Option<Self> {
         let mut directories = Vec::new();
         for (id, Shortage { level, fastest }) in shortages.0 {
             let fastest = fastest.iter().map(ToString::to_string).collect();
-            directories.push(ShortDirectory { id, level: level as i8, fastest, ..Default::default() });
+            directories.push(DirectoryShortage { id, level: level as i8, fastest, ..Default::default() });
         }
         if directories.is_empty() { None } else { Some(Self { directories, ..Default::default() }) }
     }

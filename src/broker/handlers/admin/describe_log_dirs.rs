@@ -11,7 +11,7 @@ use replicas::ReplicaManager;
 use requests::FileSlice;
 use requests::text::{text, topic_name};
 use wire::log_dirs::{DescribeLogDirs, Dir, Response};
-use wire::own_fields::{self, RemoteLog, ReplicaQuery, ShortDirectories, TaggedFields};
+use wire::own_fields::{self, DirectoryShortages, RemoteLog, ReplicaQuery, TaggedFields};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -78,7 +78,7 @@ impl Handle<DescribeLogDirs> for Node {
                 DescribeLogDirsTopic::default().with_name(topic_name(&name)).with_partitions(partitions)
             });
             let mut described = described.with_topics(topics.collect());
-            if own_fields::is_requested::<ShortDirectories>(&request.0.unknown_tagged_fields) {
+            if own_fields::is_requested::<DirectoryShortages>(&request.0.unknown_tagged_fields) {
                 described.unknown_tagged_fields = shortage_in(&self.replicas, &dir.path);
             }
             results.push(described.with_total_bytes(dir.total_bytes).with_usable_bytes(dir.usable_bytes));
@@ -109,5 +109,5 @@ fn shortage_in(replicas: &ReplicaManager, path: &std::path::Path) -> TaggedField
     let id = replicas.logs.dirs().find(|dir| dir.path() == path).map(|dir| dir.id());
     let mut shortages = replicas.logs.shortages();
     shortages.0.retain(|other, _| Some(*other) == id);
-    ShortDirectories::of(shortages).map(|short| own_fields::with(&short)).unwrap_or_default()
+    DirectoryShortages::of(shortages).map(|short| own_fields::with(&short)).unwrap_or_default()
 }

@@ -30,8 +30,8 @@ impl Handle<DescribeProducersRequest> for Node {
             let is_authorized = name_check.is_err() || rights.topic(AclOperation::Read, &topic.name);
             // If the request lists a partition twice, describe it twice, as Apache Kafka does. But if the partition
             // list is long, skip the duplicates to limit the response size: a partition may have many producers.
-            let (is_short, mut seen) = (topic.partition_indexes.len() <= LONG_REQUEST_ENTRIES, BTreeSet::new());
-            let indexes = topic.partition_indexes.iter().filter(|index| is_short || seen.insert(**index));
+            let (has_few, mut seen) = (topic.partition_indexes.len() <= LONG_REQUEST_ENTRIES, BTreeSet::new());
+            let indexes = topic.partition_indexes.iter().filter(|index| has_few || seen.insert(**index));
             let mut metrics = None;
             let partitions = indexes.map(|index| {
                 let response = PartitionResponse::default().with_partition_index(*index);
@@ -43,7 +43,7 @@ impl Handle<DescribeProducersRequest> for Node {
                     let code = ErrorCode::InvalidTopicException.code();
                     // Omit the error message if the partition list is long. The message is repeated for each partition,
                     // and it may contain a huge topic name.
-                    let message = is_short.then(|| text(error.to_string()));
+                    let message = has_few.then(|| text(error.to_string()));
                     return response.with_error_code(code).with_error_message(message);
                 }
                 if !is_authorized {

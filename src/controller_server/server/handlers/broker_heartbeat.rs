@@ -116,7 +116,7 @@ fn report(request: &BrokerHeartbeatRequest) -> Option<BrokerReport> {
         epoch: request.broker_epoch,
         leaderless: state.leaderless.iter().map(|log| (log.id.key(), (log.leader_epoch, log.summary()))).collect_map(),
         usable_bytes: state.usable_bytes.try_into().ok(),
-        shortages: own_fields::get(&fields).map(own_fields::ShortDirectories::into_shortages).unwrap_or_default(),
+        shortages: own_fields::get(&fields).map(own_fields::DirectoryShortages::into_shortages).unwrap_or_default(),
         wanted_replicas: wanted
             .filter_map(|it| {
                 let topic = InternalTopic::named_or_schemas(&it.name)?;

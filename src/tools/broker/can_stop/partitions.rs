@@ -11,7 +11,7 @@ use model::space::{Writer, replicas_needed};
 use model::{ErrorCode, InternalTopic};
 use regex::Regex;
 use sorting::Collect as _;
-use wire::own_fields::{self, ShortDirectories};
+use wire::own_fields::{self, DirectoryShortages};
 
 use super::Obstacle;
 use crate::configs::{self, Resource};
@@ -49,7 +49,7 @@ struct Brokers<'a> {
 impl Brokers<'_> {
     fn note_full_disks(&mut self, id: i32, dirs: &DescribeLogDirsResponse) {
         for dir in &dirs.results {
-            let shortages = own_fields::get(&dir.unknown_tagged_fields).map(ShortDirectories::into_shortages);
+            let shortages = own_fields::get(&dir.unknown_tagged_fields).map(DirectoryShortages::into_shortages);
             let Some(shortage) = shortages.as_ref().and_then(|it| it.of(None)) else { continue };
             for topic in dir.topics.iter().filter(|it| !shortage.admits(Writer::Client, &it.name.as_str().into())) {
                 let current = topic.partitions.iter().filter(|partition| !partition.is_future_key);
