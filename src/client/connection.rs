@@ -14,7 +14,7 @@ use crate::frames::{RequestSender, ResponseReceiver, open};
 use crate::{ChannelBuilder, Login};
 
 /// The least time for which a connection is kept although its peer may be the wrong one.
-const DOUBT_MS: u64 = 10_000;
+const UNCONFIRMED_MS: u64 = 10_000;
 
 /// A connection to another node. The connection must be replaced after an I/O error or an invalid response. If a call
 /// is cancelled or reaches its deadline while waiting for the response, the connection stays usable: the next call
@@ -123,11 +123,11 @@ impl Connection {
 
     /// Returns true if the connection should be replaced after this response, which looks the peer's name up again: the
     /// peer has not said which node it is, and does not lead what it was asked for.
-    pub fn is_doubted_after(&self, response: &FetchResponse) -> bool {
+    pub fn may_be_wrong_node_after(&self, response: &FetchResponse) -> bool {
         use ErrorCode::{NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition};
         let not_led = [NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition].map(ErrorCode::code);
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-        self.unconfirmed_since.is_some_and(|since| since.elapsed_ms() >= DOUBT_MS)
+        self.unconfirmed_since.is_some_and(|since| since.elapsed_ms() >= UNCONFIRMED_MS)
             && partitions.any(|partition| not_led.contains(&partition.error_code))
     }
 

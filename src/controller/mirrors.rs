@@ -41,7 +41,7 @@ impl Controller {
     pub(crate) fn change_mirror(&mut self, image: &Image, request: ChangeMirror) -> Decision {
         let mut failures = Changed::new();
         // A topic must not exist without its tag, a definition without its certificates, or a second-hand copy without
-        // its first doubts.
+        // its first marks.
         let atomic = matches!(request.change, Change::Copy { .. } | Change::Define { .. } | Change::SecondHand { .. });
         match self.mirror_records(image, request, &mut failures) {
             Ok(records) => Decision { records, reply: Reply::ChangeMirror(Ok(failures)), atomic },
@@ -72,7 +72,9 @@ impl Controller {
                 Ok(records)
             }
             Change::Skip { mirror, starts, ends } => Ok(marks::skip(image, &mirror, &starts, &ends)),
-            Change::Doubt { mirror, by, below } => Ok(marks::doubt(image, &mirror, &by, below)),
+            Change::MayLackTombstones { mirror, by, below } => {
+                Ok(marks::require_comparison(image, &mirror, &by, below))
+            }
             Change::Trust { mirror, sieved } => Ok(marks::trust(image, &mirror, &sieved)),
             Change::Orphan { mirror, topic_ids } => {
                 Ok(topic_ids.iter().filter_map(|id| orphan(image, &mirror, id)).collect())
@@ -151,7 +153,7 @@ fn orphan(image: &Image, mirror: &str, topic_id: &str) -> Option<Record> {
     Some(tag_record(&topic.name, Some(Tag { is_orphan: true, ..tag })))
 }
 
-/// Fetchers doubt the gaps that they pass from now on. One comparison deals with the earlier ones.
+/// Fetchers mark the gaps that they pass from now on. One comparison deals with the earlier ones.
 fn second_hand(image: &Image, mirror: &str, topic_id: &str, compares: bool) -> Vec<Record> {
     let Some(topic) = topic_id.parse().ok().and_then(|id| image.topic_by_id(id)) else { return Vec::new() };
     let Some(tag) = Tag::of(image, &topic.name) else { return Vec::new() };
@@ -160,7 +162,7 @@ fn second_hand(image: &Image, mirror: &str, topic_id: &str, compares: bool) -> V
     }
     let mut records = vec![tag_record(&topic.name, Some(Tag { is_second_hand: true, ..tag }))];
     if compares {
-        records.extend(marks::doubt_all(image, topic));
+        records.extend(marks::require_comparison_of_all(image, topic));
     }
     records
 }
@@ -261,12 +263,12 @@ fn open(
     if !is_stopping || !has_same_leaders {
         return Vec::new();
     }
-    // Nothing is compared with the source after the stop, so a doubt that is left stays for good.
-    let may_lack_deletes = tag.may_lack_deletes || !Mark::Doubt.all_of(image, name).is_empty();
+    // Nothing is compared with the source after the stop, so a mark that is left stays for good.
+    let may_lack_deletes = tag.may_lack_deletes || !Mark::MayLackTombstones.all_of(image, name).is_empty();
     let mut records = marks::end(image, &topic.name, ends, aborted);
     records.push(tag_record(name, Some(Tag { state: State::Stopped, may_lack_deletes, ..tag })));
     // The seals are committed, so no leader needs the starts any more.
-    records.extend(marks::forget(image, name, &[Mark::Start, Mark::Doubt]));
+    records.extend(marks::forget(image, name, &[Mark::Start, Mark::MayLackTombstones]));
     records
 }
 

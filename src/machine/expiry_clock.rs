@@ -15,7 +15,7 @@ const PROBATION_MS: i64 = 66 * 60_000;
 pub struct ExpiryClock {
     /// How far the wall clock is believed to be ahead of the steady clock.
     believed_ms: i64,
-    doubted: Option<Lead>,
+    unconfirmed: Option<Lead>,
     now: Option<Timestamp>,
 }
 
@@ -30,18 +30,18 @@ impl ExpiryClock {
     /// Takes note of the clocks. Call it for each event.
     pub fn observe(&mut self, at: EventContext) {
         let lead_ms = at.wall.ms_since(at.now).max(0);
-        if let Some(doubted) = &mut self.doubted {
-            doubted.ms = doubted.ms.min(lead_ms);
-            if at.now.ms_since(doubted.since) >= PROBATION_MS {
-                self.believed_ms = doubted.ms;
-                self.doubted = None;
+        if let Some(unconfirmed) = &mut self.unconfirmed {
+            unconfirmed.ms = unconfirmed.ms.min(lead_ms);
+            if at.now.ms_since(unconfirmed.since) >= PROBATION_MS {
+                self.believed_ms = unconfirmed.ms;
+                self.unconfirmed = None;
             }
         }
         if lead_ms <= self.believed_ms {
             self.believed_ms = lead_ms;
-            self.doubted = None;
-        } else if self.doubted.is_none() {
-            self.doubted = Some(Lead { ms: lead_ms, since: at.now });
+            self.unconfirmed = None;
+        } else if self.unconfirmed.is_none() {
+            self.unconfirmed = Some(Lead { ms: lead_ms, since: at.now });
         }
         self.now = Some(at.wall.min(at.now.plus_ms(self.believed_ms)));
     }

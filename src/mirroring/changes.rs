@@ -26,13 +26,14 @@ pub enum Change {
         #[serde(default)]
         ends: Vec<i64>,
     },
-    /// Stores a [`Mark::Doubt`](crate::Mark::Doubt).
-    Doubt { mirror: String, by: Leadership, below: i64 },
-    /// Removes the doubts that all replicas have dealt with.
+    /// Stores a [`Mark::MayLackTombstones`](crate::Mark::MayLackTombstones).
+    #[serde(rename = "doubt")]
+    MayLackTombstones { mirror: String, by: Leadership, below: i64 },
+    /// Removes the marks that all replicas have dealt with.
     Trust { mirror: String, sieved: Vec<Sieved> },
     /// Sets [`Tag::is_orphan`](crate::Tag::is_orphan) for the topics with these ids here.
     Orphan { mirror: String, topic_ids: Vec<String> },
-    /// Sets [`Tag::is_second_hand`](crate::Tag::is_second_hand) for the topic with this id here, and doubts what it has
+    /// Sets [`Tag::is_second_hand`](crate::Tag::is_second_hand) for the topic with this id here, and marks what it has
     /// copied so far.
     SecondHand { mirror: String, topic_id: String },
     /// Stores that a partition is about to pass a gap that may have held tombstones or markers.

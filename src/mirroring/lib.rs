@@ -33,7 +33,7 @@ pub use orders::{
 };
 pub use rhythm::{Rhythm, sampled_ages_ms};
 pub use rules::{forbidding_rule, protecting_rule};
-pub use second_hand::{describe_copy, is_compacted_copy, is_doubted_at_source};
+pub use second_hand::{describe_copy, is_compacted_copy, source_awaits_comparison};
 pub use tag::{State, Tag};
 
 /// The `client.id` of a mirror at its own cluster, and by default at its source.

@@ -23,7 +23,7 @@ pub enum Mark {
     Skipped,
     /// The offset below which the copy may have missed tombstones or markers, until all replicas have been compared
     /// with the source.
-    Doubt,
+    MayLackTombstones,
     /// From the stop on, the offset at which the copied records end.
     End,
     /// From the stop on, the first offset of the transactions that it has aborted. The source may have committed them.
@@ -35,13 +35,13 @@ pub type MarkConfig = (TopicName, String, Option<String>);
 
 impl Mark {
     /// All kinds.
-    pub const ALL: [Self; 5] = [Self::Start, Self::Skipped, Self::Doubt, Self::End, Self::Aborted];
+    pub const ALL: [Self; 5] = [Self::Start, Self::Skipped, Self::MayLackTombstones, Self::End, Self::Aborted];
 
     fn prefix(self) -> String {
         let kind = match self {
             Self::Start => "",
             Self::Skipped => "skipped.",
-            Self::Doubt => "doubts.",
+            Self::MayLackTombstones => "doubts.",
             Self::End => "ends.",
             Self::Aborted => "aborted.",
         };

@@ -154,7 +154,7 @@ pub struct MirrorStatus {
     /// What will not be as at the source after a stop.
     #[serde(default)]
     pub warnings: Vec<Notice>,
-    /// The replicas of doubted partitions that have been compared with the source.
+    /// The replicas of marked partitions that have been compared with the source.
     #[serde(default)]
     pub sieved: Vec<Sieved>,
     /// Only if it was asked for.
@@ -203,9 +203,10 @@ pub struct Progress {
     pub has_failed: bool,
     /// As in the topic's [`Tag`](crate::Tag).
     pub may_lack_deletes: bool,
-    /// True while it has a [`Mark::Doubt`](crate::Mark::Doubt).
+    /// True while it has a [`Mark::MayLackTombstones`](crate::Mark::MayLackTombstones).
     #[serde(default)]
-    pub is_doubted: bool,
+    #[serde(rename = "is_doubted")]
+    pub awaits_comparison: bool,
     /// Its [`Mark::Skipped`](crate::Mark::Skipped).
     #[serde(default)]
     pub skipped: i64,
@@ -231,7 +232,7 @@ impl PartitionStatus {
             None if self.end < end => format!("{} offsets are left to copy", end - self.end),
             None if self.end > end => "producers still write to the source".to_owned(),
             None if self.progress.source_end.is_none() => "its leader has not heard from the source yet".to_owned(),
-            None if self.progress.is_doubted => {
+            None if self.progress.awaits_comparison => {
                 "not all of its replicas have dropped the records that the source has compacted away".to_owned()
             }
             None if !is_stable => "a transaction is open at the source".to_owned(),

@@ -16,7 +16,7 @@ use sorting::Collect as _;
 use tokio::sync::watch;
 
 use crate::fetcher::{self, Assignment, Route, Shared};
-use crate::source::{Listing, Obstacle, doubt};
+use crate::source::{Listing, Obstacle, sign_of_split};
 use crate::{Mirror, RETRY_PAUSE, Result};
 
 /// The longest pause between two lookups while a partition is not being copied.
@@ -150,17 +150,17 @@ impl Copier {
         let orphans = unfit.iter().filter(|(led, _)| led.tag.source_id.is_zero() && !led.tag.is_orphan);
         let orphans = orphans.map(|(led, _)| led.partition.topic_id.to_string()).collect_set();
         let have_failed = unfit.iter().all(|(led, _)| notes.with(led.partition.key(), |it| it.progress.has_failed));
-        let doubt = match have_failed && orphans.is_empty() {
+        let split = match have_failed && orphans.is_empty() {
             true => None,
-            false => doubt(self.mirror.source(&mut self.source).await?, listing.received_at).await?,
+            false => sign_of_split(self.mirror.source(&mut self.source).await?, listing.received_at).await?,
         };
         for (led, misfit) in unfit {
-            match &doubt {
-                Some(doubt) => notes.hinder(led.partition.key(), doubt),
+            match &split {
+                Some(split) => notes.hinder(led.partition.key(), split),
                 None => notes.fail(&led.partition, misfit),
             }
         }
-        if doubt.is_none() && !orphans.is_empty() {
+        if split.is_none() && !orphans.is_empty() {
             let change = Change::Orphan { mirror: self.mirror.name.clone(), topic_ids: Vec::from_iter(orphans) };
             self.mirror.all.change(change).await?;
         }

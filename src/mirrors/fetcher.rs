@@ -207,7 +207,7 @@ impl Task {
         let request = self.topics.fetch(connection, request, limit);
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(format!("{}: {error}", self.job.address)))?;
-        let is_doubted = connection.is_doubted_after(&response);
+        let may_be_wrong_node = connection.may_be_wrong_node_after(&response);
         let (heard_at, throttled_ms) = (monotonic(), u64::try_from(response.throttle_time_ms).unwrap_or(0));
         let error = ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError);
         if self.session.on_response(SessionStatus { error, session_id: response.session_id }).is_err() {
@@ -238,7 +238,7 @@ impl Task {
                 self.rest(key, &obstacle);
             }
         }
-        if is_doubted {
+        if may_be_wrong_node {
             *slot = None;
             self.session.restart_session();
         }

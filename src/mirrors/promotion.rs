@@ -12,7 +12,7 @@ use model::{ErrorCode, TopicName, TopicPartition};
 use sorting::Collect as _;
 
 use crate::groups::{Ends, Outcome, Pass, Purpose};
-use crate::source::{Listing, doubt};
+use crate::source::{Listing, sign_of_split};
 use crate::{Mirror, Result, refused, rhythm, status};
 
 /// The time for which no record may arrive at the source.
@@ -56,8 +56,8 @@ impl Mirror {
         let mut slot = None;
         let source = self.source(&mut slot).await?;
         let listing = self.list(source, None).await?;
-        if let Some(doubt) = doubt(source, listing.received_at).await? {
-            return Ok(Answer::Waiting(vec![doubt]));
+        if let Some(split) = sign_of_split(source, listing.received_at).await? {
+            return Ok(Answer::Waiting(vec![split]));
         }
         let mut reasons = self.copy_topics(source, &listing, &names, is_dry_run).await?;
         let partitions = self.partitions_at_source(&listing, &topics)?;
@@ -95,7 +95,7 @@ impl Mirror {
             }
         }
         // A leader that is cut off from its cluster stands still too. If it is back by now, the leaders have changed.
-        reasons.extend(doubt(source, listing.received_at).await?);
+        reasons.extend(sign_of_split(source, listing.received_at).await?);
         let last_listing = self.list(source, None).await?;
         let has_new_topics = names.is_empty() && !self.survey(source, &last_listing, false).await?.changes.is_empty();
         if has_new_topics

@@ -14,7 +14,7 @@ use host::clock::{monotonic, now};
 use host::task::sleep;
 use host::troubles::Trouble;
 use metadata::Image;
-use mirroring::{Change, Contents, Mark, Notice, State, Tag, is_doubted_at_source};
+use mirroring::{Change, Contents, Mark, Notice, State, Tag, source_awaits_comparison};
 use model::batch::BatchError;
 use model::{ErrorCode, Offset, PartitionIndex};
 use sorting::Collect as _;
@@ -52,7 +52,7 @@ enum SieveError {
     #[error("it lags, or is being repaired or moved")]
     Busy,
     #[error("that is a copy too, and must be compared with its own source first")]
-    SourceInDoubt,
+    SourceNotCompared,
     #[error(
         "the source no longer has offset {0}; if a rule protects the copy, it keeps that until its own retention ends"
     )]
@@ -63,7 +63,7 @@ pub async fn run(mirror: Mirror) {
     let mut trouble = None;
     loop {
         let published = mirror.all.metadata.published();
-        let (has_doubts, replicas) = doubted(&mirror, &published.image);
+        let (has_marks, replicas) = marked(&mirror, &published.image);
         let keys = replicas.iter().map(|(replica, below)| (replica.partition.key(), *below)).collect_map();
         mirror.notes.sieved.lock().retain(|key, done| keys.get(key).is_some_and(|below| *done >= *below));
         let began = monotonic();
@@ -93,7 +93,7 @@ pub async fn run(mirror: Mirror) {
         // Work that fails takes at most half of the time.
         let pause = if problems.is_empty() { PAUSE } else { PAUSE.max(monotonic().duration_since(began)) };
         *mirror.notes.sieve_problems.lock() = problems;
-        if !has_doubts {
+        if !has_marks {
             mirror.all.until_newer(&published).await;
             continue;
         }
@@ -104,22 +104,22 @@ pub async fn run(mirror: Mirror) {
     }
 }
 
-/// Returns true if any running partition has a doubt, and this broker's replicas of those, each with the doubt.
-fn doubted<'a>(mirror: &Mirror, image: &'a Image) -> (bool, Vec<(Led<'a>, Offset)>) {
-    let mut has_doubts = false;
+/// Returns true if any running partition has a mark, and this broker's replicas of those, each with the mark.
+fn marked<'a>(mirror: &Mirror, image: &'a Image) -> (bool, Vec<(Led<'a>, Offset)>) {
+    let mut has_marks = false;
     let mut replicas = Vec::new();
     for (topic, tag) in Tag::all_of(image, &mirror.name) {
         if tag.state != State::Mirroring {
             continue;
         }
-        for (index, below) in Mark::Doubt.all_of(image, &topic.name) {
-            has_doubts = true;
+        for (index, below) in Mark::MayLackTombstones.all_of(image, &topic.name) {
+            has_marks = true;
             if let Some(partition) = mirror.all.partitions.get(topic.id, PartitionIndex(index)) {
                 replicas.push((Led { epoch: partition.leader_epoch(), partition, tag }, Offset(below)));
             }
         }
     }
-    (has_doubts, replicas)
+    (has_marks, replicas)
 }
 
 /// Tells the controller which replicas are done. The next round does so again.
@@ -128,7 +128,7 @@ async fn report(mirror: &Mirror) {
     if !sieved.is_empty()
         && let Err(error) = mirror.all.change(Change::Trust { mirror: mirror.name.clone(), sieved }).await
     {
-        tracing::debug!(mirror = mirror.name, %error, "the mirror's doubts cannot be ended yet");
+        tracing::debug!(mirror = mirror.name, %error, "the mirror's marks cannot be ended yet");
     }
 }
 
@@ -223,11 +223,11 @@ impl Original {
         let (leader, route) = route(&listing, replica).map_err(SieveError::Obstacle)?;
         let mut connection = source.connect_to(leader).await?;
         if replica.tag.is_second_hand {
-            // The leader has stored its doubt before it has served the gap. Another broker may not know of it yet.
+            // The leader has stored its mark before it has served the gap. Another broker may not know of it yet.
             let id = &replica.partition.id;
             let configs = configs_at(&mut connection, &id.topic).await?;
-            if is_doubted_at_source(&configs, id.partition.0) {
-                return Err(SieveError::SourceInDoubt);
+            if source_awaits_comparison(&configs, id.partition.0) {
+                return Err(SieveError::SourceNotCompared);
             }
         }
         let mut topics = Topics::default();

@@ -68,8 +68,8 @@ impl Listing {
 }
 
 /// Says why the source's answers from `since` on may be those of a broker that is cut off from the others.
-pub async fn doubt(source: &mut Cluster, since: Instant) -> Result<Option<String>> {
-    Ok(source.doubt_of_metadata(since).await?.map(|doubt| format!("the source may be split: {doubt}")))
+pub async fn sign_of_split(source: &mut Cluster, since: Instant) -> Result<Option<String>> {
+    Ok(source.sign_of_split(since).await?.map(|split| format!("the source may be split: {split}")))
 }
 
 impl Mirror {

@@ -21,9 +21,10 @@ use crate::{Mirror, Mirrors};
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 const LACKS_DELETES: &str = "the mirror may have skipped tombstones or markers, so deleted keys and aborted records may \
                              live on in the copy: `ottla mirror refill` copies it anew";
-const IS_DOUBTED: &str = "it may have missed tombstones or markers, and is being compared with the source: after a \
+const AWAITS_COMPARISON: &str = "it may have missed tombstones or markers, and is being compared with the source: after a \
                           failover before that has ended, deleted keys and aborted records may live on";
-const WAS_DOUBTED: &str = "it may have missed tombstones or markers, so deleted keys and aborted records may live on";
+const NEVER_COMPARED: &str =
+    "it may have missed tombstones or markers, so deleted keys and aborted records may live on";
 
 impl Mirror {
     /// Returns what this broker knows.
@@ -32,11 +33,11 @@ impl Mirror {
         let mut topics = Vec::new();
         for (topic, tag) in Tag::all_of(&published.image, &self.name) {
             let skipped = Mark::Skipped.all_of(&published.image, &topic.name);
-            let doubts = Mark::Doubt.all_of(&published.image, &topic.name);
+            let marks = Mark::MayLackTombstones.all_of(&published.image, &topic.name);
             let partitions = topic.partitions.keys().map(|index| {
                 let mut status = self.status_of(&*self.all.partitions.get(topic.id, *index)?, tag)?;
                 status.progress.skipped = skipped.get(&index.0).copied().unwrap_or(0);
-                status.progress.is_doubted = doubts.contains_key(&index.0);
+                status.progress.awaits_comparison = marks.contains_key(&index.0);
                 Some(status)
             });
             topics.push(TopicStatus {
@@ -105,10 +106,10 @@ impl Mirror {
         status.warnings.extend(skips(&status.topics));
         for topic in &status.topics {
             let has = |is_so: fn(&Progress) -> bool| topic.partitions.iter().flatten().any(|it| is_so(&it.progress));
-            if topic.state.has_ended() && has(|it| it.is_doubted || it.may_lack_deletes) {
-                status.warnings.push(Notice::topic(&topic.name, WAS_DOUBTED));
-            } else if has(|it| it.is_doubted) {
-                status.warnings.push(Notice::topic(&topic.name, IS_DOUBTED));
+            if topic.state.has_ended() && has(|it| it.awaits_comparison || it.may_lack_deletes) {
+                status.warnings.push(Notice::topic(&topic.name, NEVER_COMPARED));
+            } else if has(|it| it.awaits_comparison) {
+                status.warnings.push(Notice::topic(&topic.name, AWAITS_COMPARISON));
             }
         }
         status

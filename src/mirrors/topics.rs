@@ -13,7 +13,7 @@ use model::acl::AclOperation;
 use model::{InternalTopic, TopicId, TopicName};
 use sorting::Collect as _;
 
-use crate::source::{Listing, doubt};
+use crate::source::{Listing, sign_of_split};
 use crate::source_configs::configs_of;
 use crate::{Mirror, Result, refused};
 
@@ -82,9 +82,9 @@ impl Mirror {
         }
         // An outdated retention would delete records.
         if survey.changes.iter().any(|it| !it.configs.is_empty() && image.topic(&it.name).is_some())
-            && let Some(doubt) = doubt(source, listing.received_at).await?
+            && let Some(split) = sign_of_split(source, listing.received_at).await?
         {
-            return Err(ClientError::Connection(doubt));
+            return Err(ClientError::Connection(split));
         }
         Ok(survey)
     }
@@ -168,8 +168,8 @@ impl Mirror {
                 copies.push((TopicCopy { replaces: Some(here.id.to_string()), ..copy }, here.id));
             }
         }
-        if let Some(doubt) = doubt(source, listing.received_at).await? {
-            return Err(ClientError::Connection(doubt));
+        if let Some(split) = sign_of_split(source, listing.received_at).await? {
+            return Err(ClientError::Connection(split));
         }
         if is_dry_run {
             return Ok(());

@@ -84,7 +84,7 @@ impl TopicSettings {
             self.log.retention_bytes = -1;
         }
         // Without a marker that it has missed, compaction would let an aborted record replace a committed one.
-        if !Mark::Doubt.all_of(image, topic).is_empty() {
+        if !Mark::MayLackTombstones.all_of(image, topic).is_empty() {
             self.log.min_compaction_lag_ms = i64::MAX / 2;
         }
     }

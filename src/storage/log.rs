@@ -265,8 +265,8 @@ impl Log {
         // Read the high watermark first. A transaction that begins after this read starts at or above that offset, so
         // it cannot lower the result.
         let high_watermark = self.high_watermark().0;
-        let doubted = self.repair().producers_doubted_from().map_or(i64::MAX, |from| from.0);
-        let unstable = self.producers.first_unstable().min(doubted).max(self.start_offset().0);
+        let invalid_from = self.repair().producers_invalid_from().map_or(i64::MAX, |from| from.0);
+        let unstable = self.producers.first_unstable().min(invalid_from).max(self.start_offset().0);
         Offset(unstable.min(high_watermark))
     }
 

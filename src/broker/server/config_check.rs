@@ -78,9 +78,11 @@ pub fn login_warnings(config: &NodeConfig) -> Vec<String> {
 pub fn certificate_warnings(config: NodeConfig) -> anyhow::Result<Vec<String>> {
     let mut warnings = Vec::new();
     for listener in ListenerTls::of_node(&Arc::new(ArcSwap::from_pointee(config)))? {
-        let doubt = listener.check_as_renewal().map_err(|reason| anyhow!("listener {}: {reason}", listener.name()))?;
-        warnings
-            .extend(doubt.map(|doubt| format!("listener {}: {doubt}, unless the clients trust that", listener.name())));
+        let warning =
+            listener.check_as_renewal().map_err(|reason| anyhow!("listener {}: {reason}", listener.name()))?;
+        warnings.extend(
+            warning.map(|warning| format!("listener {}: {warning}, unless the clients trust that", listener.name())),
+        );
         for (_, cause) in listener.examine() {
             warnings.push(format!("listener {}: {cause}", listener.name()));
         }

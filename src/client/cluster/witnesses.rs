@@ -67,7 +67,7 @@ impl Cluster {
     /// # Errors
     /// As for [`Cluster::call`].
     #[compiled_once]
-    pub async fn doubt_of_metadata(&mut self, since: Instant) -> Result<Option<String>, ClientError> {
+    pub async fn sign_of_split(&mut self, since: Instant) -> Result<Option<String>, ClientError> {
         let response = self.metadata(&without_topics()).await?;
         if self.changed_at > Some(since) {
             return Ok(Some(format!("the connection has just moved to {}", self.bootstrap.0)));

@@ -46,7 +46,7 @@ pub(super) struct ReadyBatch {
     /// The numbers of its records; never empty.
     pub numbers: Vec<u64>,
     /// True if an attempt may have written it. It must then stay as it is, for the leader to recognize it.
-    pub is_in_doubt: bool,
+    pub may_be_written: bool,
 }
 
 impl ReadyBatch {
@@ -68,7 +68,7 @@ impl ReadyBatch {
         let [head, tail] = parts;
         let (head, bytes) = (head.build()?, tail.build()?);
         self.bytes = head;
-        Ok(Self { bytes, numbers: self.numbers.split_off(at), is_in_doubt: false })
+        Ok(Self { bytes, numbers: self.numbers.split_off(at), may_be_written: false })
     }
 }
 
@@ -241,16 +241,16 @@ impl Accumulator {
 
     /// Returns the sorted numbers of the records that are left: those that are not written, and those that may be.
     pub(super) fn into_rest(self) -> (Vec<u64>, Vec<u64>) {
-        let (mut unwritten, mut in_doubt) = (Vec::new(), Vec::new());
+        let (mut unwritten, mut maybe_written) = (Vec::new(), Vec::new());
         for partition in self.partitions {
             unwritten.extend(partition.numbers);
             for batch in partition.ready {
-                if batch.is_in_doubt { &mut in_doubt } else { &mut unwritten }.extend(batch.numbers);
+                if batch.may_be_written { &mut maybe_written } else { &mut unwritten }.extend(batch.numbers);
             }
         }
         unwritten.order();
-        in_doubt.order();
-        (unwritten, in_doubt)
+        maybe_written.order();
+        (unwritten, maybe_written)
     }
 
     /// Returns the total size of all batches. Open batches are counted at their uncompressed size.
@@ -270,9 +270,9 @@ impl Partition {
         self.open.as_ref().is_some_and(|open| open.uncompressed_len() > max_open_len)
     }
 
-    /// Splits the first ready batch at the index that `at` chooses from its numbers, unless it is in doubt.
+    /// Splits the first ready batch at the index that `at` chooses from its numbers, unless it may be written.
     fn split_first(&mut self, settings: BatchSettings, at: impl FnOnce(&[u64]) -> usize) -> Result<(), BatchError> {
-        let Some(first) = self.ready.front_mut().filter(|first| !first.is_in_doubt) else { return Ok(()) };
+        let Some(first) = self.ready.front_mut().filter(|first| !first.may_be_written) else { return Ok(()) };
         let at = at(&first.numbers);
         if (1..first.numbers.len()).contains(&at) {
             let rest = first.split_off(at, settings)?;
@@ -287,7 +287,7 @@ impl Partition {
             self.ready.push_back(ReadyBatch {
                 bytes: open.build()?,
                 numbers: std::mem::take(&mut self.numbers),
-                is_in_doubt: false,
+                may_be_written: false,
             });
             // Clear the sign bit, so that sequence numbers wrap from 2^31-1 to 0.
             self.next_sequence = self.next_sequence.wrapping_add(count) & i32::MAX;
@@ -334,9 +334,9 @@ mod tests {
     fn a_batch_that_may_be_written_is_never_split() {
         let mut accumulator = accumulator(Some(0));
         (0..4).for_each(|_| append(&mut accumulator, b"a"));
-        for is_in_doubt in [false, true] {
+        for may_be_written in [false, true] {
             let batch = accumulator.take(0).unwrap().unwrap();
-            accumulator.put_back(0, ReadyBatch { is_in_doubt, ..batch });
+            accumulator.put_back(0, ReadyBatch { may_be_written, ..batch });
             accumulator.halve(0).unwrap();
         }
         assert_eq!(accumulator.into_rest(), (vec![1, 1], vec![1, 1]));

@@ -379,8 +379,9 @@ impl<I: Input> Sender<I> {
     /// A batch that is refused for its contents is halved until the halves fit, or one record is to blame.
     fn handle_failure(&mut self, partition: i32, mut batch: ReadyBatch, error: ClientError) {
         let is_bad_batch = BAD_BATCH.iter().any(|code| error.is(*code));
-        // Earlier attempts had the same contents, so a bad batch is not in doubt.
-        batch.is_in_doubt = !is_bad_batch && (batch.is_in_doubt || !NOT_APPENDED.iter().any(|code| error.is(*code)));
+        // Earlier attempts had the same contents, so a bad batch was never written.
+        batch.may_be_written =
+            !is_bad_batch && (batch.may_be_written || !NOT_APPENDED.iter().any(|code| error.is(*code)));
         let (first, count) = (batch.numbers[0], batch.numbers.len());
         self.accumulator.put_back(partition, batch);
         if !is_bad_batch {

@@ -58,10 +58,10 @@ async fn a_bootstrap_broker_that_others_no_longer_list_is_doubted_and_replaced()
     for host in ["127.0.0.1", "localhost"] {
         let began = monotonic();
         let mut cluster = through_first(host, &[&[1, 2, 3], &[2, 3], &[2, 3]]).await;
-        assert!(cluster.doubt_of_metadata(monotonic()).await.unwrap().unwrap().contains("lists broker 1, and"));
+        assert!(cluster.sign_of_split(monotonic()).await.unwrap().unwrap().contains("lists broker 1, and"));
         assert_eq!(cluster.current_metadata(&MetadataRequest::default()).await.unwrap().brokers.len(), 2);
-        assert!(cluster.doubt_of_metadata(began).await.unwrap().unwrap().contains("has just moved"));
-        assert_eq!(cluster.doubt_of_metadata(monotonic()).await.unwrap(), None);
+        assert!(cluster.sign_of_split(began).await.unwrap().unwrap().contains("has just moved"));
+        assert_eq!(cluster.sign_of_split(monotonic()).await.unwrap(), None);
     }
 }
 
@@ -69,14 +69,14 @@ async fn a_bootstrap_broker_that_others_no_longer_list_is_doubted_and_replaced()
 async fn a_bootstrap_broker_stays_if_others_lag_or_are_down() {
     let mut cluster = through_first("127.0.0.1", &[&[1, 2, 3], &[1, 2], &[]]).await;
     assert_eq!(cluster.current_metadata(&MetadataRequest::default()).await.unwrap().brokers.len(), 3);
-    assert_eq!(cluster.doubt_of_metadata(monotonic()).await.unwrap(), None);
+    assert_eq!(cluster.sign_of_split(monotonic()).await.unwrap(), None);
 }
 
 #[tokio::test]
 async fn a_broker_is_doubted_if_it_alone_answers_or_another_address_contradicts_it() {
     let mut alone = through_first("127.0.0.1", &[&[1, 2], &[]]).await;
-    assert_eq!(alone.doubt_of_metadata(monotonic()).await.unwrap().unwrap(), "only 1 of 2 brokers answer");
+    assert_eq!(alone.sign_of_split(monotonic()).await.unwrap().unwrap(), "only 1 of 2 brokers answer");
     let addresses = with_views(&[&[1], &[2]]).iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let mut split = Cluster::open(addresses, ChannelBuilder::default()).await.unwrap();
-    assert!(split.doubt_of_metadata(monotonic()).await.unwrap().unwrap().ends_with("does not"));
+    assert!(split.sign_of_split(monotonic()).await.unwrap().unwrap().ends_with("does not"));
 }

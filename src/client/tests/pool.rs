@@ -100,8 +100,8 @@ async fn a_peer_that_cannot_say_who_it_is_is_doubted_if_it_goes_on_denying_that_
     let (connection, _theirs) = tokio::join!(pool.connect(&peer.address, far()), peer.negotiate());
     let connection = connection.unwrap();
     tokio::time::pause();
-    assert!(!connection.is_doubted_after(&denial));
+    assert!(!connection.may_be_wrong_node_after(&denial));
     tokio::time::advance(TIMEOUT).await;
-    assert!(connection.is_doubted_after(&denial));
-    assert!(!connection.is_doubted_after(&response(model::ErrorCode::None)));
+    assert!(connection.may_be_wrong_node_after(&denial));
+    assert!(!connection.may_be_wrong_node_after(&response(model::ErrorCode::None)));
 }

@@ -35,23 +35,27 @@ pub(super) fn skip(image: &Image, mirror: &str, starts: &[(Leadership, i64)], en
     records
 }
 
-pub(super) fn doubt(image: &Image, mirror: &str, by: &Leadership, below: i64) -> Vec<Record> {
+pub(super) fn require_comparison(image: &Image, mirror: &str, by: &Leadership, below: i64) -> Vec<Record> {
     match copied(image, mirror, by) {
-        Some((partition, _)) if Mark::Doubt.of(image, &partition) < Some(below) => {
-            set(image, Mark::Doubt, vec![(partition, Some(below))])
+        Some((partition, _)) if Mark::MayLackTombstones.of(image, &partition) < Some(below) => {
+            set(image, Mark::MayLackTombstones, vec![(partition, Some(below))])
         }
         _ => Vec::new(),
     }
 }
 
 /// Has each replica of a topic compared with the source, as far as it has got by then.
-pub(super) fn doubt_all(image: &Image, topic: &Topic) -> Vec<Record> {
-    let known = Mark::Doubt.all_of(image, &topic.name);
+pub(super) fn require_comparison_of_all(image: &Image, topic: &Topic) -> Vec<Record> {
+    let known = Mark::MayLackTombstones.all_of(image, &topic.name);
     let others = topic.partitions.keys().filter(|index| !known.contains_key(&index.0));
-    set(image, Mark::Doubt, others.map(|index| (TopicPartition::new(topic.name.clone(), index.0), Some(0))).collect())
+    set(
+        image,
+        Mark::MayLackTombstones,
+        others.map(|index| (TopicPartition::new(topic.name.clone(), index.0), Some(0))).collect(),
+    )
 }
 
-/// Any replica may become the leader, so a doubt ends only when all have been sieved.
+/// Any replica may become the leader, so a mark ends only when all have been sieved.
 pub(super) fn trust(image: &Image, mirror: &str, sieved: &[Sieved]) -> Vec<Record> {
     let mut by_partition = BTreeMap::<(&str, i32), Vec<&Sieved>>::new();
     for replica in sieved {
@@ -62,14 +66,14 @@ pub(super) fn trust(image: &Image, mirror: &str, sieved: &[Sieved]) -> Vec<Recor
         let Some(topic) = topic_id.parse().ok().and_then(|id| image.topic_by_id(id)) else { continue };
         let Some(registered) = topic.partitions.get(&PartitionIndex(index)) else { continue };
         let partition = TopicPartition::new(topic.name.clone(), index);
-        let Some(below) = Mark::Doubt.of(image, &partition) else { continue };
+        let Some(below) = Mark::MayLackTombstones.of(image, &partition) else { continue };
         let is_done = |broker: i32| done.iter().any(|it| it.broker == broker && it.below >= below);
         let is_own = Tag::of(image, &topic.name).is_some_and(|tag| tag.mirror == mirror);
         if is_own && registered.replicas.iter().all(|replica| is_done(replica.0)) {
             trusted.push((partition, None));
         }
     }
-    set(image, Mark::Doubt, trusted)
+    set(image, Mark::MayLackTombstones, trusted)
 }
 
 pub(super) fn end(image: &Image, topic: &TopicName, ends: &[i64], aborted: &[(i32, i64)]) -> Vec<Record> {

@@ -186,22 +186,26 @@ fn skipped_offsets_are_counted_once_and_not_before_the_first_record() {
 }
 
 #[test]
-fn a_doubt_lasts_until_all_replicas_are_sieved_beyond_it() {
+fn a_mark_lasts_until_all_replicas_are_compared_beyond_it() {
     let script = &mut mirrored_on(2);
     let trust = |belows: &[i64]| {
         let replica = |(broker, below)| Sieved { topic_id: id(1).to_string(), partition: 0, broker, below };
         Change::Trust { mirror: mirror(), sieved: (1..).zip(belows.iter().copied()).map(replica).collect() }
     };
-    let doubt = |below| Change::Doubt { mirror: mirror(), by: leadership(), below };
+    let mark = |below| Change::MayLackTombstones { mirror: mirror(), by: leadership(), below };
     for (next, expected) in [
-        (doubt(50), Some(50)),
-        (doubt(40), Some(50)),
+        (mark(50), Some(50)),
+        (mark(40), Some(50)),
         (trust(&[50]), Some(50)),
         (trust(&[50, 49]), Some(50)),
         (trust(&[50, 60]), None),
     ] {
         change(script, next.clone());
-        assert_eq!(Mark::Doubt.of(script.shard.latest(), &TopicPartition::new("t", 0)), expected, "{next:?}");
+        assert_eq!(
+            Mark::MayLackTombstones.of(script.shard.latest(), &TopicPartition::new("t", 0)),
+            expected,
+            "{next:?}"
+        );
     }
 }
 
@@ -220,16 +224,16 @@ fn a_bundle_of_authorities_is_stored_in_parts_and_leaves_none_behind() {
 }
 
 #[test]
-fn a_second_hand_copy_is_doubted_once() {
+fn a_second_hand_copy_is_marked_once() {
     let script = &mut mirrored();
-    let doubts = |script: &Script| Vec::from_iter(Mark::Doubt.all_of(script.shard.latest(), "t"));
+    let marks = |script: &Script| Vec::from_iter(Mark::MayLackTombstones.all_of(script.shard.latest(), "t"));
     let second_hand = Change::SecondHand { mirror: mirror(), topic_id: id(1).to_string() };
     change(script, second_hand.clone());
-    assert_eq!(doubts(script), [(0, 0)]);
+    assert_eq!(marks(script), [(0, 0)]);
     let sieved = vec![Sieved { topic_id: id(1).to_string(), partition: 0, broker: 1, below: 0 }];
     change(script, Change::Trust { mirror: mirror(), sieved });
     change(script, second_hand);
-    assert_eq!(doubts(script), []);
+    assert_eq!(marks(script), []);
     change(script, Change::Orphan { mirror: mirror(), topic_ids: vec![id(1).to_string()] });
     let tag = Tag::of(script.shard.latest(), "t").unwrap();
     assert!(tag.is_second_hand && tag.is_orphan);

@@ -97,7 +97,7 @@ impl Task {
         if next.base_offset() < position.from || Some(next.leader_epoch()) < position.last_epoch {
             return Ok(Err(Obstacle::Lasting(Misfit::Diverged)));
         }
-        let stored = self.store_doubt(&route, position.from, Offset(data.high_watermark)).await;
+        let stored = self.require_comparison(&route, position.from, Offset(data.high_watermark)).await;
         if stored.is_ok() {
             self.add(route, Position { last_epoch: None, ..position });
         }

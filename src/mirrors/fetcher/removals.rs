@@ -10,7 +10,7 @@ use model::{ErrorCode, Offset};
 
 use super::requests::{self, Position};
 use super::{Key, Route, Task};
-use crate::source::{Obstacle, doubt};
+use crate::source::{Obstacle, sign_of_split};
 use crate::{Result, TIMEOUT};
 
 fn leadership(Route { partition, epoch, .. }: &Route) -> Leadership {
@@ -94,7 +94,7 @@ impl Task {
 
     async fn explain_shorter_log(&self) -> Result<Obstacle> {
         let mut leader = Cluster::start(vec![self.job.address.clone()], self.job.dialer.clone(), TIMEOUT).await?;
-        Ok(doubt(&mut leader, monotonic()).await?.map_or_else(diverged, Obstacle::Passing))
+        Ok(sign_of_split(&mut leader, monotonic()).await?.map_or_else(diverged, Obstacle::Passing))
     }
 
     /// Has the controller store where logs are about to start over. A partition for which it does not, rests.
@@ -150,7 +150,7 @@ impl Task {
         if !mirror.definition.settings.skips_deleted {
             let batches = Batches::new(data.records.as_deref().unwrap_or_default()).map_while(Result::ok);
             let end = batches.last().map_or(position.from, |last| last.next_offset());
-            return self.store_doubt(route, end, Offset(data.high_watermark)).await;
+            return self.require_comparison(route, end, Offset(data.high_watermark)).await;
         }
         if !tag.may_lack_deletes {
             let change = Change::SkipDeletes { mirror: mirror.name.clone(), by: leadership(route) };
@@ -163,13 +163,23 @@ impl Task {
 
     /// Has the controller note that the copy may lack deletes below `end`, before it goes on. It notes the source's end,
     /// so that one change does for the whole backlog.
-    pub(super) async fn store_doubt(&self, route: &Route, end: Offset, source_end: Offset) -> Result<(), Obstacle> {
+    pub(super) async fn require_comparison(
+        &self,
+        route: &Route,
+        end: Offset,
+        source_end: Offset,
+    ) -> Result<(), Obstacle> {
         let mirror = &self.job.mirror;
-        let is_stored = || mirror.all.metadata.with_image(|it| Mark::Doubt.of(it, &route.partition.id)) >= Some(end.0);
+        let is_stored =
+            || mirror.all.metadata.with_image(|it| Mark::MayLackTombstones.of(it, &route.partition.id)) >= Some(end.0);
         if is_stored() {
             return Ok(());
         }
-        let change = Change::Doubt { mirror: mirror.name.clone(), by: leadership(route), below: end.max(source_end).0 };
+        let change = Change::MayLackTombstones {
+            mirror: mirror.name.clone(),
+            by: leadership(route),
+            below: end.max(source_end).0,
+        };
         let result = mirror.all.change(change).await;
         if !is_stored() {
             return Err(unstored(&result));

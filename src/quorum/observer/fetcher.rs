@@ -88,7 +88,7 @@ impl Fetcher {
 
     /// Runs until it is stopped. An error is fatal: the observer cannot continue.
     pub(super) async fn run(&mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), ObserverFailure> {
-        self.doubt_last_batch().await;
+        self.suspect_last_batch().await;
         loop {
             let source = self.source.clone();
             source.set_voters(self.replica.state_machine().lock().dynamic_voters());
@@ -109,7 +109,7 @@ impl Fetcher {
                 },
                 Ok(Response::FetchSnapshot(chunk)) => self.on_snapshot_chunk(chunk).await,
                 Err(error) => {
-                    self.doubt_last_batch().await;
+                    self.suspect_last_batch().await;
                     Err(BadResponse::Io(error).into())
                 }
             };
@@ -142,7 +142,7 @@ impl Fetcher {
                     return Err(failure.into());
                 }
                 self.source.seek_other_leader();
-                self.doubt_last_batch().await;
+                self.suspect_last_batch().await;
                 Err(BadResponse::Unconfirmed(Box::new(failure)).into())
             }
             Err(ApplyError::BadResponse(BadResponse::StaleEpoch { .. })) => {
@@ -153,7 +153,7 @@ impl Fetcher {
         }
     }
 
-    async fn doubt_last_batch(&mut self) {
+    async fn suspect_last_batch(&mut self) {
         let replica = self.replica.clone();
         self.unconfirmed = disk::blocking(move || replica.last_batch()).await.ok().flatten();
     }

@@ -28,12 +28,12 @@ pub(crate) struct Snapshots {
     ids: Vec<SnapshotId>,
     last: Instant,
     /// A snapshot that another node needs, for the [`super::scrubber`] to check.
-    pub(crate) doubted: Option<SnapshotId>,
+    pub(crate) suspect: Option<SnapshotId>,
 }
 
 impl Snapshots {
     pub(crate) fn new(dir: &Path, config: &MetadataLogConfig, ids: Vec<SnapshotId>, now: Instant) -> Self {
-        Self { dir: dir.to_owned(), config: config.clone(), ids, last: now, doubted: None }
+        Self { dir: dir.to_owned(), config: config.clone(), ids, last: now, suspect: None }
     }
 
     pub(crate) fn all(&self) -> &[SnapshotId] {

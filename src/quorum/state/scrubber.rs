@@ -104,7 +104,7 @@ impl Scrubber {
         }
     }
 
-    /// Begins a pass if one is due, and adds a snapshot that is in doubt.
+    /// Begins a pass if one is due, and adds a snapshot that may be damaged.
     fn plan(&mut self, state_machine: &mut MetadataStateMachine) {
         let interval_ms = state_machine.snapshots.scrub_interval_ms();
         let began = *self.pass_began.get_or_insert_with(clock::monotonic);
@@ -113,7 +113,7 @@ impl Scrubber {
             self.snapshots = state_machine.snapshots.all().to_vec();
             self.log_from = Some(state_machine.log().start());
         }
-        self.snapshots.extend(state_machine.snapshots.doubted.take());
+        self.snapshots.extend(state_machine.snapshots.suspect.take());
     }
 
     fn renew(&mut self, state_machine: &Mutex<MetadataStateMachine>, occasion: Occasion) {

@@ -77,7 +77,7 @@ impl Quorum {
             if !state_machine.snapshots.has(id) {
                 return Err(FetchError::NoSnapshot);
             }
-            state_machine.snapshots.doubted = Some(id);
+            state_machine.snapshots.suspect = Some(id);
             state_machine.dir().to_owned()
         };
         debug_assert!(dir.ends_with(METADATA_DIR));

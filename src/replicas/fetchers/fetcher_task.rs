@@ -109,7 +109,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             Some(Ok(response)) => {
                 leader.link.end_waiting();
                 (failing, errors) = (None, 0);
-                let is_doubted = connection.as_ref().is_some_and(|it| it.is_doubted_after(&response));
+                let may_be_wrong_node = connection.as_ref().is_some_and(|it| it.may_be_wrong_node_after(&response));
                 let out_of_range = leader.handle_response(&local, response).await;
                 if let Some(connection) = &mut connection {
                     for (key, epoch, next) in out_of_range {
@@ -119,7 +119,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
                         }
                     }
                 }
-                if is_doubted {
+                if may_be_wrong_node {
                     connection = None;
                     leader.fetcher.lock().restart_session();
                 }

@@ -114,8 +114,8 @@ impl Healing {
 
         let stays_unfit = match outcome {
             Outcome::Done => false,
-            // A leader takes no idempotent write while its producer state is in doubt.
-            Outcome::Failed(_) => earlier.is_some() && log.repair().producers_doubted_from().is_some(),
+            // A leader takes no idempotent write while its producer state is invalid.
+            Outcome::Failed(_) => earlier.is_some() && log.repair().producers_invalid_from().is_some(),
             Outcome::NoRoom(..) | Outcome::GivenUp(_) => true,
         };
         if (stays_unfit || partition.is_blocked_by_damage()) && partition.is_leader() {

@@ -69,7 +69,7 @@ impl Healing {
         }
     }
 
-    /// Replays the producer state if it is in doubt. What lies below the local log comes from a peer, and the tier.
+    /// Replays the producer state if it is invalid. What lies below the local log comes from a peer, and the tier.
     async fn restore_producers(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {
         let Some(from) = restorable_from(log) else { return Ok(()) };
         let own = log.clone();
@@ -102,7 +102,7 @@ impl Healing {
         }
         let own = log.clone();
         on_disk(move || Ok(own.repair().restore_producers(&below_start, in_tier, now())?)).await?;
-        if log.repair().producers_doubted_from().is_none() {
+        if log.repair().producers_invalid_from().is_none() {
             info!(partition = %partition.id, %from, "restored the producer state after a repair");
         }
         Ok(())
@@ -142,9 +142,9 @@ impl Healing {
     }
 }
 
-/// Returns the offset from which the producer state is in doubt, unless records above it are still awaited.
+/// Returns the offset from which the producer state is invalid, unless records above it are still awaited.
 pub(super) fn restorable_from(log: &Log) -> Option<Offset> {
-    let from = log.repair().producers_doubted_from()?;
+    let from = log.repair().producers_invalid_from()?;
     let awaits_records = log.repair().holes().iter().any(|hole| hole.offsets.end > from && hole.search != Search::Lost);
     if awaits_records { None } else { Some(from) }
 }

@@ -37,7 +37,7 @@ impl Partition {
     pub(crate) fn is_blocked_by_damage(&self) -> bool {
         let log = self.log();
         let needed_from =
-            log.repair().producers_doubted_from().map_or(log.high_watermark(), |it| it.min(log.high_watermark()));
+            log.repair().producers_invalid_from().map_or(log.high_watermark(), |it| it.min(log.high_watermark()));
         log.repair().holes().iter().any(|hole| hole.search != Search::New && hole.offsets.end > needed_from)
     }
 }

@@ -61,7 +61,7 @@ impl Partition {
         skipped_to: Offset,
         now: Timestamp,
     ) -> Result<(LeaderAppend, usize), LeaderAppendError> {
-        if self.log().repair().producers_doubted_from().is_some() {
+        if self.log().repair().producers_invalid_from().is_some() {
             return Err(LeaderAppendError::Rejected(ErrorCode::KafkaStorageError));
         }
         let (end, mut aborted) = (self.log().end_offset(), 0);

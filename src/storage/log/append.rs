@@ -71,7 +71,7 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         for info in &validated.batches {
-            if info.has_producer() && self.repair().producers_doubted_from().is_some() {
+            if info.has_producer() && self.repair().producers_invalid_from().is_some() {
                 return Err(ProducerError::NotYet { id: info.producer_id }.into());
             }
             let mut producers = self.producers.lock();

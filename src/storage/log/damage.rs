@@ -157,7 +157,7 @@ pub struct Repair<'a> {
 impl Repair<'_> {
     /// Returns true if a segment is suspect, the log has a hole, or its producer state must be restored.
     pub fn has_damage(&self) -> bool {
-        self.has_suspects() || !self.holes().is_empty() || self.producers_doubted_from().is_some()
+        self.has_suspects() || !self.holes().is_empty() || self.producers_invalid_from().is_some()
     }
 
     /// Returns true if a segment waits for [`Mending::begin`].

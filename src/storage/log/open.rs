@@ -302,7 +302,7 @@ impl Log {
                 .limit_checkpoints(Limit { recovery_point: log.recovery_checkpoint(), end: Offset(i64::MAX) });
             writer.has_pending_limit = true;
         }
-        if log.repair().producers_doubted_from().is_some()
+        if log.repair().producers_invalid_from().is_some()
             || !log.view.segments().iter().all(|segment| segment.is_sound())
         {
             log.repair().announce_damage();

@@ -98,7 +98,7 @@ impl Log {
     /// An uncommitted batch may be in no other log. Whoever learned of it would drop its retry as a duplicate.
     pub fn sure_producers_below(&self, offset: Offset) -> Option<Producers> {
         let committed = self.high_watermark();
-        let is_complete = self.repair().producers_doubted_from().is_none_or(|from| from >= offset);
+        let is_complete = self.repair().producers_invalid_from().is_none_or(|from| from >= offset);
         is_complete.then(|| self.producers_below(offset)).filter(|it| it.last_offsets().all(|last| last < committed))
     }
 

@@ -305,7 +305,7 @@ impl Log {
         let segments = self.view.segments_from(from);
         let mut found = Vec::new();
         for segment in segments {
-            if !segment.is_sound() || self.repair().producers_doubted_from().is_some() {
+            if !segment.is_sound() || self.repair().producers_invalid_from().is_some() {
                 let message = format!("an abort marker may be missing after offset {}", segment.base);
                 return Err(StorageError::Corrupt(message).into());
             }

@@ -110,8 +110,8 @@ impl Log {
         }
         let mut producers = self.repair().stored_producers(&mut writer, base, now, i64::MAX)?;
         let lacking = self.repair().first_base_if_lacks_tier(&producers);
-        self.repair().doubt_producers(lacking)?;
-        if lacking.is_some() || self.repair().producers_doubted_from().is_some_and(|from| from < base) {
+        self.repair().invalidate_producers(lacking)?;
+        if lacking.is_some() || self.repair().producers_invalid_from().is_some_and(|from| from < base) {
             return Err(StorageError::Corrupt(format!("the producer state at offset {base} waits for its repair")));
         }
         if writer.snapshots.has_any(base, base) {

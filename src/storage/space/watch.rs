@@ -60,7 +60,7 @@ pub(super) struct Watch {
     /// The size that the reserve files should have together.
     reserve_target: u64,
     /// True after a write has found no space, until a test succeeds. The free space does not show a user's quota.
-    is_doubted: bool,
+    may_overstate_free: bool,
 }
 
 /// The last look at the sizes of all logs.
@@ -122,8 +122,8 @@ impl Volume {
             self.note_sizes(&mut watch, sizes, written);
         }
         self.measure(&mut watch, Some(logs));
-        if watch.is_doubted || self.status().reserve_bytes != watch.reserve_target {
-            watch.is_doubted = match self.refill(&watch) {
+        if watch.may_overstate_free || self.status().reserve_bytes != watch.reserve_target {
+            watch.may_overstate_free = match self.refill(&watch) {
                 Ok(()) => false,
                 Err(error) => {
                     tracing::debug!(%error, "the reserve file cannot be filled");
@@ -175,7 +175,7 @@ impl Volume {
     fn measure(&self, watch: &mut Watch, logs: Option<&dyn Logs>) {
         let written = self.written.load(Relaxed);
         let has_run_out = self.has_run_out();
-        watch.is_doubted |= has_run_out;
+        watch.may_overstate_free |= has_run_out;
         let (capacity, mut free) = self.capacity_and_free();
         let reserve_bytes = self.reserves.iter().map(|reserve| reserve.measure()).sum();
         let space = if watch.began_crowded { capacity.min(free + watch.survey.log_bytes) } else { capacity };
@@ -193,7 +193,7 @@ impl Volume {
         thresholds.reserve = signed(watch.reserve_target);
 
         // A little free space after a failed write is what the reserve has given up. Much of it is a quota's illusion.
-        let believed = if watch.is_doubted && free > SLACK_BYTES + PROBE_BYTES { 0 } else { free };
+        let believed = if watch.may_overstate_free && free > SLACK_BYTES + PROBE_BYTES { 0 } else { free };
         let balance = signed(believed) + signed(reserve_bytes) - thresholds.reserve;
         let level = thresholds.level(balance, self.status.load().shortage.level);
         let lacks_inodes = self.inodes.are_scarce();
@@ -245,7 +245,7 @@ impl Volume {
         // One file serves the whole file system. Others are left from an earlier order of `log.dirs`.
         let Some(reserve) = self.reserves.iter().rev().max_by_key(|reserve| reserve.measure()) else { return Ok(()) };
         let size = reserve.measure();
-        let must_probe = watch.is_doubted && usable > PROBE_BYTES;
+        let must_probe = watch.may_overstate_free && usable > PROBE_BYTES;
         if must_probe {
             reserve.resize(size + PROBE_BYTES)?;
         }

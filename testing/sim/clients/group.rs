@@ -24,7 +24,7 @@ pub struct Record {
     /// The member that has sent each offset. Every commit has the next offset, so later ones have higher offsets.
     senders: Vec<String>,
     /// The offsets whose commits had no clear result.
-    in_doubt: BTreeSet<usize>,
+    maybe_written: BTreeSet<usize>,
     /// The offsets whose commits have failed for certain.
     refused: BTreeSet<usize>,
     /// The highest offset of each partition whose commit has succeeded.
@@ -117,7 +117,7 @@ impl Member {
             first_error(response.topics.iter().flat_map(|it| &it.partitions).map(|it| it.error_code))
         });
         let Some(code) = reply.await.map(|reply| reply.code) else {
-            self.with_record(client, |record| record.in_doubt.insert(offset));
+            self.with_record(client, |record| record.maybe_written.insert(offset));
             // The coordinator may have moved.
             self.has_offsets = false;
             return false;
@@ -161,8 +161,9 @@ async fn check_offset(client: &mut Client, group: &str, partition: i32) {
     let highest = client.all.groups.lock()[group].acknowledged.get(&partition).copied();
     let found = usize::try_from(committed_offset(client, group, partition).await).ok();
     let groups = client.all.groups.lock();
-    let Record { senders, in_doubt, refused, .. } = &groups[group];
-    let is_late = |(found, highest): (usize, usize)| in_doubt.contains(&found) && senders[found] == senders[highest];
+    let Record { senders, maybe_written, refused, .. } = &groups[group];
+    let is_late =
+        |(found, highest): (usize, usize)| maybe_written.contains(&found) && senders[found] == senders[highest];
     let witness = format!("{group} has {found:?} for partition {partition}; {highest:?} was acknowledged");
     if found < highest && found.zip(highest).is_some_and(is_late) {
         client.all.journal.count(Rare::LateOffsetCommit);

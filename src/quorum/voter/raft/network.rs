@@ -99,7 +99,7 @@ impl Network {
         let file =
             host::task::blocking(move || snapshot_file(&state_machine, &to_write)).await.map_err(io::Error::other);
         let file = Arc::new(file.and_then(|file| file).map_err(SendError::Local)?);
-        self.state_machine.lock().snapshots.doubted = Some(snapshot.id());
+        self.state_machine.lock().snapshots.suspect = Some(snapshot.id());
         let peers = &self.peers;
         let (mut at, mut failures) = (0, 0);
         loop {

@@ -110,8 +110,8 @@ fn producers_at(
         producers = saved;
     }
     // From below the first segment, at whose base offset the truncation may take a snapshot.
-    log.repair().doubt_producers(log.repair().first_base_if_lacks_tier(&producers).map(|base| base.plus(-1)))?;
-    log.repair().doubt_producers(advance(&mut producers, segments, end, |_| Ok(()))?)?;
+    log.repair().invalidate_producers(log.repair().first_base_if_lacks_tier(&producers).map(|base| base.plus(-1)))?;
+    log.repair().invalidate_producers(advance(&mut producers, segments, end, |_| Ok(()))?)?;
     Ok(producers)
 }
 

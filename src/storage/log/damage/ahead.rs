@@ -18,7 +18,7 @@ pub(super) const MAX_NOISE: u64 = 2 << 20;
 /// A run of intact batches with rising offsets, which is read ahead of a walk.
 pub(super) struct Ahead {
     window: Window,
-    /// True if doubtful batches can be fetched again.
+    /// True if suspect batches can be fetched again.
     is_replicated: bool,
     /// The position after the run.
     end: u64,
@@ -41,7 +41,7 @@ impl Ahead {
         Self { window, is_replicated, end: 0, last: Offset(0)..Offset(0), stop: Stop::NotYet }
     }
 
-    /// If the batches from `position` on only feign the `gap` before them, returns where the doubtful bytes end.
+    /// If the batches from `position` on only feign the `gap` before them, returns where the suspect bytes end.
     /// Positions must rise from call to call.
     pub(super) fn disproves(&mut self, gap: Range<Offset>, position: u64) -> io::Result<Option<u64>> {
         if position >= self.end {

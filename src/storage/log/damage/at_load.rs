@@ -38,9 +38,10 @@ impl Damage {
     pub(in crate::log) fn new(gaps: GapFile, found: &[DirEntryInfo]) -> Self {
         let set_aside = Vec::from_iter(found.iter().filter_map(SetAside::of));
         // The gap file of an earlier repair may have said that the snapshots lack the batches of a hole.
-        let may_have_lost_doubt = !gaps.is_stored && !set_aside.is_empty();
+        let may_have_lost_invalidation = !gaps.is_stored && !set_aside.is_empty();
         Self {
-            may_have_replayed_holes: (may_have_lost_doubt || set_aside.iter().any(SetAside::was_unreadable)).into(),
+            may_have_replayed_holes: (may_have_lost_invalidation || set_aside.iter().any(SetAside::was_unreadable))
+                .into(),
             replay_from: gaps.replay_from.map_or(i64::MAX, |from| from.0).into(),
             gaps: host::sync::Mutex::new(gaps),
             set_aside: host::sync::Mutex::new(set_aside),

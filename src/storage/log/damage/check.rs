@@ -123,7 +123,7 @@ impl Repair<'_> {
         let between =
             Vec::from_iter(self.log.view.segments_from(from).into_iter().take_while(|segment| segment.base < base));
         let is_far = between.iter().map(|segment| segment.size()).sum::<u64>() > self.log.config.load().segment_bytes;
-        if is_far || from < self.log.first_segment_base() || self.producers_doubted_from().is_some_and(|it| it < base) {
+        if is_far || from < self.log.first_segment_base() || self.producers_invalid_from().is_some_and(|it| it < base) {
             return Ok(None);
         }
         let stored = snapshot.map_or(Ok(Some(Producers::default())), |offset| self.read_snapshot(offset))?;

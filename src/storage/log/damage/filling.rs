@@ -41,7 +41,7 @@ impl Repair<'_> {
         let stored = snapshot.map(|offset| self.read_snapshot(offset)).transpose()?.flatten();
         let mut producers = stored.unwrap_or_default();
         let segments = self.log.view.segments();
-        self.doubt_producers(self.first_base_if_lacks_tier(&producers))?;
+        self.invalidate_producers(self.first_base_if_lacks_tier(&producers))?;
         advance(&mut producers, &segments, base, |_| Ok(()))?;
         Ok(producers)
     }
@@ -162,7 +162,7 @@ impl Filling {
         self.correct_epochs()?;
         // The other replica may have compacted less.
         log.compaction().lower_checkpoint(self.empty.base);
-        self.doubt_later_state()?;
+        self.invalidate_later_state()?;
         self.output.swap_in(&log, vec![self.empty.clone()], &new, self.no_cleaning.generation)?;
         log.repair().note_repair();
         Ok(log.repair().retire_unreadable_files()?)
@@ -183,7 +183,7 @@ impl Filling {
     }
 
     /// Has all checked again that may have been worked out without the new batches.
-    fn doubt_later_state(&self) -> io::Result<()> {
+    fn invalidate_later_state(&self) -> io::Result<()> {
         let log = &self.log;
         let has_open_transactions = self.aborted.has_open_transactions();
         if has_open_transactions {
@@ -194,7 +194,7 @@ impl Filling {
         let may_lack_aborted = has_open_transactions && !log.repair().is_dense();
         let was_given_up = self.has_producers && log.damage.may_have_replayed_holes.load(SeqCst);
         if may_lack_aborted || was_given_up {
-            log.damage.doubt_producers(&log.partition_dir, self.empty.base)?;
+            log.damage.invalidate_producers(&log.partition_dir, self.empty.base)?;
         }
         Ok(())
     }

@@ -93,7 +93,7 @@ impl GapFile {
     }
 
     /// Notes that the producer state lacks batches of the segment at `base`.
-    pub(in crate::log) fn doubt_producers(&mut self, base: Offset) {
+    pub(in crate::log) fn invalidate_producers(&mut self, base: Offset) {
         self.replay_from = Some(self.replay_from.map_or(base, |from| from.min(base)));
     }
 

@@ -194,7 +194,7 @@ impl Mending {
         }
         // The new `.txnindex` may lack the beginning of a transaction.
         if self.check.lacks_producers && survey.has_wrong_aborted(true) {
-            log.repair().doubt_producers(Some(old.base))?;
+            log.repair().invalidate_producers(Some(old.base))?;
         }
         if survey.has_unreadable_bytes() || has_damaged_bytes {
             log.damage.set_damaged_aside(&log.partition_dir, survey, Some(offsets.end), now)?;

@@ -24,23 +24,23 @@ use crate::log::{AbortedTxn, StorageError, Writer};
 
 impl Damage {
     /// Call this before a snapshot is taken of a state that lacks batches of the segment at `base`.
-    pub(in crate::log) fn doubt_producers(&self, dir: &PartitionDir, base: Offset) -> io::Result<()> {
-        self.store_gaps(dir, |gaps| gaps.doubt_producers(base))
+    pub(in crate::log) fn invalidate_producers(&self, dir: &PartitionDir, base: Offset) -> io::Result<()> {
+        self.store_gaps(dir, |gaps| gaps.invalidate_producers(base))
     }
 }
 
 impl Repair<'_> {
     /// The offset from which the producer state may be wrong, until [`Repair::restore_producers`].
-    pub fn producers_doubted_from(&self) -> Option<Offset> {
+    pub fn producers_invalid_from(&self) -> Option<Offset> {
         Some(Offset(self.log.damage.replay_from.load(SeqCst))).filter(|from| from.0 != i64::MAX)
     }
 
     /// Notes that the producer state or the aborted transactions may be wrong from the segment at `base` on.
-    pub(in crate::log) fn doubt_producers(&self, base: Option<Offset>) -> io::Result<()> {
+    pub(in crate::log) fn invalidate_producers(&self, base: Option<Offset>) -> io::Result<()> {
         if let Some(base) = base
             && self.log.durability.has_checkpoints()
         {
-            self.log.damage.doubt_producers(&self.log.partition_dir, base)?;
+            self.log.damage.invalidate_producers(&self.log.partition_dir, base)?;
             self.announce_damage();
         }
         Ok(())
@@ -75,7 +75,7 @@ impl Repair<'_> {
     }
 
     fn needed_from_tier(&self, writer: &mut Writer, now: Timestamp) -> io::Result<Option<Offset>> {
-        let Some(from) = self.producers_doubted_from() else { return Ok(None) };
+        let Some(from) = self.producers_invalid_from() else { return Ok(None) };
         let base = self.log.view.segment_with(from).0.base.min(from);
         let stored = writer.snapshots.load(&self.log.partition_dir, Offset(0), base, now, i64::MAX)?;
         Ok(self.first_base_if_lacks_tier(&stored))
@@ -93,7 +93,7 @@ impl Repair<'_> {
     ) -> Result<(), StorageError> {
         let mut writer = self.log.writer.lock();
         self.log.check(&writer)?;
-        let Some(mut from) = self.producers_doubted_from() else { return Ok(()) };
+        let Some(mut from) = self.producers_invalid_from() else { return Ok(()) };
         let dir = &self.log.partition_dir;
         let start = self.log.start_offset();
         let end = self.log.end_offset();
@@ -105,14 +105,14 @@ impl Repair<'_> {
         let all = self.log.view.segments();
         let segments = self.log.view.segments_from(from);
         let base = segments.first().map_or(end, |first| first.base);
-        // Every later state was derived from the doubted one.
+        // Every later state was derived from the invalid one.
         writer.savepoints = Default::default();
         writer.snapshots.remove(dir, |offset| offset > from.min(base))?;
         let expiration_ms = self.log.config.load().producer_expiration_ms;
         let mut producers = self.stored_producers(&mut writer, base, now, expiration_ms)?;
         if let Some(earlier) = advance(&mut producers, &all, base, |_| Ok(()))? {
             // That segment is damaged too. The next attempt begins there.
-            return Ok(self.doubt_producers(Some(earlier))?);
+            return Ok(self.invalidate_producers(Some(earlier))?);
         }
         self.log.damage.may_have_replayed_holes.fetch_or(!self.holes().is_empty(), SeqCst);
         // True while batches before the next segment are deleted, so that no replay can see them.

@@ -29,7 +29,7 @@ pub(super) struct Expected {
     pub(super) boundary: Offset,
     /// True while there is no sign of compaction.
     pub(super) is_dense: bool,
-    /// True if a doubtful batch can be fetched again.
+    /// True if a suspect batch can be fetched again.
     pub(super) is_replicated: bool,
 }
 
@@ -48,7 +48,7 @@ enum Placed {
     /// It has this base offset.
     At(Offset),
     /// It is garbage, as are all bytes up to this position.
-    DoubtfulUpto(u64),
+    SuspectUpto(u64),
 }
 
 /// A pass over a segment, from one batch to the next.
@@ -58,8 +58,8 @@ pub(super) struct Walk {
     pub(super) position: u64,
     /// The offset after the last good batch.
     pub(super) next: Offset,
-    /// The offset after a later batch that is in its place, but whose records are in doubt.
-    after_doubted: Option<Offset>,
+    /// The offset after a later batch that is in its place, but whose records are suspect.
+    after_suspect: Option<Offset>,
     /// The leader epoch of the last good batch.
     pub(super) epoch: LeaderEpoch,
     is_after_garbage: bool,
@@ -76,7 +76,7 @@ impl Walk {
             expected,
             position,
             next,
-            after_doubted: None,
+            after_suspect: None,
             epoch: LeaderEpoch::NONE,
             is_after_garbage: false,
             is_after_noise: false,
@@ -133,7 +133,7 @@ impl Walk {
         } else {
             match self.place(batch, highest_base)? {
                 Placed::At(base) => base,
-                Placed::DoubtfulUpto(position) => return Ok(self.garbage(position)),
+                Placed::SuspectUpto(position) => return Ok(self.garbage(position)),
             }
         };
         debug_assert!(
@@ -149,13 +149,13 @@ impl Walk {
         self.epoch = epoch;
         self.is_after_garbage = false;
         // A header that recovery finds above the recovery point may only be torn.
-        let may_doubt = self.expected.is_replicated && end < self.expected.stale_epochs_from;
-        if may_doubt && self.is_before_stranger(bytes.end, end)? {
-            self.after_doubted = Some(end);
+        let may_suspect = self.expected.is_replicated && end < self.expected.stale_epochs_from;
+        if may_suspect && self.is_before_stranger(bytes.end, end)? {
+            self.after_suspect = Some(end);
             return Ok(Found::Garbage(bytes));
         }
         self.next = end;
-        self.after_doubted = None;
+        self.after_suspect = None;
         let is_intact = base == batch.base && epoch == batch.epoch;
         Ok(if is_intact { Found::Batch(bytes) } else { Found::Mendable(bytes, base, epoch) })
     }
@@ -163,7 +163,7 @@ impl Walk {
     /// Asks the neighbours of a batch that follows a gap or garbage, or whose base offset is impossible.
     fn place(&mut self, batch: Intact, highest_base: Offset) -> io::Result<Placed> {
         let believed = Placed::At(batch.base);
-        let doubted = Placed::DoubtfulUpto(batch.end_position);
+        let suspect = Placed::SuspectUpto(batch.end_position);
         let is_last = batch.end_position == self.window.size;
         let after = self.window.intact_at(batch.end_position)?;
         let after_base = if is_last { self.expected.end } else { after.map(|after| after.base) };
@@ -174,12 +174,12 @@ impl Walk {
         // Both neighbours leave exactly the room for it.
         let end_without_gap = self.due().plus(batch.width);
         if is_dense && !is_after_garbage && after_base == Some(end_without_gap) && self.due() <= highest_base {
-            return Ok(if self.has_flipped(batch, highest_base) { Placed::At(self.due()) } else { doubted });
+            return Ok(if self.has_flipped(batch, highest_base) { Placed::At(self.due()) } else { suspect });
         }
         // Garbage has had at least one offset.
         let lowest_base = self.due().plus(is_after_garbage.into());
         if !(lowest_base..=highest_base).contains(&batch.base) {
-            return Ok(doubted);
+            return Ok(suspect);
         }
 
         let end = batch.base.plus(batch.width);
@@ -187,17 +187,17 @@ impl Walk {
         let ends_at_checkpoint = end == self.expected.boundary || end == self.expected.stale_epochs_from;
         Ok(match after {
             // Either of two batches that overlap may have moved.
-            Some(after) if overlap.contains(&after.base) => Placed::DoubtfulUpto(after.end_position),
+            Some(after) if overlap.contains(&after.base) => Placed::SuspectUpto(after.end_position),
             // After damage, what follows must confirm the offset.
-            _ if may_share_noise && after_base.is_some_and(|base| base != end) => doubted,
-            Some(after) if is_dense && is_after_garbage && after.base != end => doubted,
+            _ if may_share_noise && after_base.is_some_and(|base| base != end) => suspect,
+            Some(after) if is_dense && is_after_garbage && after.base != end => suspect,
             None if is_last && ends_at_checkpoint => believed,
             // The first gap of a log needs a witness.
-            None if is_dense && !is_after_garbage && after_base != Some(end) => doubted,
+            None if is_dense && !is_after_garbage && after_base != Some(end) => suspect,
             // It would have jumped over an offset at which a batch has ended.
-            None if is_last && !is_after_garbage && overlap.contains(&self.expected.boundary) => doubted,
+            None if is_last && !is_after_garbage && overlap.contains(&self.expected.boundary) => suspect,
             _ => match self.ahead.disproves(self.due()..batch.base, self.position)? {
-                Some(position) => Placed::DoubtfulUpto(position),
+                Some(position) => Placed::SuspectUpto(position),
                 None => believed,
             },
         })
@@ -267,7 +267,7 @@ impl Walk {
 
     /// Returns the base offset of the next batch, if no gap comes first.
     fn due(&self) -> Offset {
-        self.after_doubted.unwrap_or(self.next)
+        self.after_suspect.unwrap_or(self.next)
     }
 
     fn offset_limit(&self) -> Offset {

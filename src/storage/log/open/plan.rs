@@ -169,7 +169,7 @@ impl Findings {
             }
             if !self.is_flushed(found) {
                 // The producers will be replayed across this hole.
-                gaps.doubt_producers(found.base);
+                gaps.invalidate_producers(found.base);
             }
         }
         steps

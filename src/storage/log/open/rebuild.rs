@@ -43,7 +43,7 @@ impl Opening<'_> {
     fn replay_upto(&mut self, base: Offset, replayed: Option<Producers>) -> io::Result<Producers> {
         let stored = self.load_producers(self.log.segments[0].base, base)?;
         let mut producers = replayed.filter(|replayed| replayed.end_offset() > stored.end_offset()).unwrap_or(stored);
-        self.doubt_producers(advance(&mut producers, &self.log.segments, base, |_| Ok(()))?)?;
+        self.invalidate_producers(advance(&mut producers, &self.log.segments, base, |_| Ok(()))?)?;
         Ok(producers)
     }
 
@@ -115,7 +115,7 @@ impl Opening<'_> {
     pub(super) fn carry_producers_to(&mut self, start: Offset) -> io::Result<()> {
         if self.options.config.is_replicated {
             // Another replica may know the batches in between.
-            self.doubt_producers(Some(start.plus(-1)))?;
+            self.invalidate_producers(Some(start.plus(-1)))?;
         }
         let Some(recovered) = self.log.producers.take() else { return Ok(()) };
         let committed = recovered.below(self.options.high_watermark);
@@ -139,7 +139,7 @@ impl Opening<'_> {
                 let is_wanted = bases.iter().rev().take(2).any(|base| *base == producers.end_offset());
                 if is_wanted { self.log.snapshots.take(self.dir, producers) } else { Ok(()) }
             })?;
-            self.doubt_producers(incomplete)?;
+            self.invalidate_producers(incomplete)?;
             self.log.producers = Some(producers);
         }
         self.log.producers.iter().try_for_each(|producers| self.log.snapshots.take(self.dir, producers))
@@ -157,14 +157,14 @@ impl Opening<'_> {
             let deleted = (had_first && self.options.config.is_replicated).then(|| start.plus(-1));
             // From below the first segment: this start may take a snapshot at its base offset, which is wrong too.
             let in_tier = self.log.start.tier_end().map(|end| end.plus(-1));
-            self.doubt_producers(in_tier.or(deleted))?;
+            self.invalidate_producers(in_tier.or(deleted))?;
         }
         Ok(producers)
     }
 
     /// Notes that the producer state lacks batches of the segment at `base`.
-    fn doubt_producers(&self, base: Option<Offset>) -> io::Result<()> {
+    fn invalidate_producers(&self, base: Option<Offset>) -> io::Result<()> {
         let base = base.filter(|_| self.options.checkpoints.is_some());
-        base.map_or(Ok(()), |base| self.log.damage.doubt_producers(self.dir, base))
+        base.map_or(Ok(()), |base| self.log.damage.invalidate_producers(self.dir, base))
     }
 }

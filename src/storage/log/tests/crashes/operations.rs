@@ -118,7 +118,7 @@ pub(super) static ALL: &[Operation] = &[
     Operation::new("mend", &[Plain, Replicated, Compacted, Tiered], &[], Replica::mend).after(Replica::damage),
     Operation::new("fill a hole", &[Holed], &[], Replica::heal).after(Replica::mend),
     Operation::new("restore the producers", &[Holed], &[], Replica::heal).after(|replica| {
-        replica.log.repair().doubt_producers(Some(Offset(HOLE.start))).unwrap();
+        replica.log.repair().invalidate_producers(Some(Offset(HOLE.start))).unwrap();
     }),
     Operation {
         name: "skip a hole",

@@ -23,7 +23,7 @@ pub(super) struct Outline {
     pub(super) has_damage: bool,
     /// Each leader epoch, and where it starts.
     pub(super) epochs: Vec<(i32, i64)>,
-    /// The offset of each producer's last record, unless the log doubts them.
+    /// The offset of each producer's last record, unless their state is invalid.
     pub(super) producers: Option<BTreeMap<i64, i64>>,
 }
 
@@ -41,7 +41,7 @@ impl Outline {
             holes: log.repair().holes().iter().map(|hole| hole.offsets.start.0..hole.offsets.end.0).collect(),
             has_damage: log.repair().has_damage(),
             epochs: log.leader_epochs().entries().map(|(epoch, start)| (epoch.0, start.0)).collect(),
-            producers: log.repair().producers_doubted_from().is_none().then(|| producers.collect()),
+            producers: log.repair().producers_invalid_from().is_none().then(|| producers.collect()),
         }
     }
 }
