@@ -75,7 +75,7 @@ impl Controller {
             Change::MayLackTombstones { mirror, by, below } => {
                 Ok(marks::require_comparison(image, &mirror, &by, below))
             }
-            Change::Trust { mirror, sieved } => Ok(marks::trust(image, &mirror, &sieved)),
+            Change::Trust { mirror, compared } => Ok(marks::trust(image, &mirror, &compared)),
             Change::Orphan { mirror, topic_ids } => {
                 Ok(topic_ids.iter().filter_map(|id| orphan(image, &mirror, id)).collect())
             }

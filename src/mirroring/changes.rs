@@ -30,7 +30,11 @@ pub enum Change {
     #[serde(rename = "doubt")]
     MayLackTombstones { mirror: String, by: Leadership, below: i64 },
     /// Removes the marks that all replicas have dealt with.
-    Trust { mirror: String, sieved: Vec<Sieved> },
+    Trust {
+        mirror: String,
+        #[serde(rename = "sieved")]
+        compared: Vec<ComparedReplica>,
+    },
     /// Sets [`Tag::is_orphan`](crate::Tag::is_orphan) for the topics with these ids here.
     Orphan { mirror: String, topic_ids: Vec<String> },
     /// Sets [`Tag::is_second_hand`](crate::Tag::is_second_hand) for the topic with this id here, and marks what it has
@@ -55,7 +59,7 @@ pub enum Change {
 
 /// A replica that has been compared with the source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sieved {
+pub struct ComparedReplica {
     /// The id of the topic here.
     pub topic_id: String,
     /// The index.

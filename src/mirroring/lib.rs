@@ -4,6 +4,7 @@
 //! it. The tools send an [`Order`] to a broker, and brokers send a [`Change`] to the controller.
 
 mod changes;
+mod comparison;
 mod configs;
 mod definition;
 mod deletes;
@@ -13,12 +14,13 @@ mod marks;
 mod notices;
 mod offsets;
 mod orders;
-mod rhythm;
 mod rules;
 mod second_hand;
 mod tag;
+mod write_pauses;
 
-pub use changes::{Change, Changed, Leadership, Sieved, TopicCopy};
+pub use changes::{Change, Changed, ComparedReplica, Leadership, TopicCopy};
+pub use comparison::Comparison;
 pub use configs::{SourceConfigs, config_changes, independent_changes};
 pub use definition::{Definition, Filter, Selection, Settings, check_name};
 pub use deletes::{Backlog, DELETE_RETENTION, has_gaps};
@@ -31,10 +33,10 @@ pub use orders::{
     Answer, MirrorStatus, Order, PartitionStatus, Plan, PlannedTopic, Progress, Remainder, SourceView, TopicStatus,
     Uncopied, Verdict,
 };
-pub use rhythm::{Rhythm, sampled_ages_ms};
 pub use rules::{forbidding_rule, protecting_rule};
 pub use second_hand::{describe_copy, is_compacted_copy, source_awaits_comparison};
 pub use tag::{State, Tag};
+pub use write_pauses::{FirstRecord, WritePauses, sampled_ages_ms};
 
 /// The `client.id` of a mirror at its own cluster, and by default at its source.
 pub const CLIENT_ID: &str = "ottla-mirror";

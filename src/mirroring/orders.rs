@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Notice, Settings, Sieved, State, Subject};
+use crate::{ComparedReplica, Notice, Settings, State, Subject};
 
 /// An order. Empty `topics` stand for the whole mirror. There is no `Debug`, because one has passwords.
 #[derive(Clone, Serialize, Deserialize)]
@@ -155,8 +155,8 @@ pub struct MirrorStatus {
     #[serde(default)]
     pub warnings: Vec<Notice>,
     /// The replicas of marked partitions that have been compared with the source.
-    #[serde(default)]
-    pub sieved: Vec<Sieved>,
+    #[serde(default, rename = "sieved")]
+    pub compared: Vec<ComparedReplica>,
     /// Only if it was asked for.
     #[serde(default)]
     pub at_source: Option<SourceView>,
@@ -257,7 +257,7 @@ impl MirrorStatus {
         self.problems.retain(|problem| self.subjects.get(problem).is_none_or(&may_see));
         self.subjects.retain(|_, subject| may_see(subject));
         self.warnings.retain(|warning| may_see(&warning.subject));
-        self.sieved.clear();
+        self.compared.clear();
         if let Some(view) = &mut self.at_source {
             view.uncopied.retain(|it| may_see_topic(&it.topic));
             view.remainders.retain(|it| may_see_topic(&it.topic));
@@ -279,7 +279,7 @@ impl MirrorStatus {
         self.warnings.extend(other.warnings);
         self.warnings.sort();
         self.warnings.dedup();
-        self.sieved.extend(other.sieved);
+        self.compared.extend(other.compared);
         self.problems.extend(other.problems);
         self.problems.sort();
         self.problems.dedup();

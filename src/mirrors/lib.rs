@@ -5,11 +5,12 @@
 //! | `copier` | each broker | finds the source's leaders for the partitions that it leads |
 //! | `fetcher` | each broker, for each of those leaders | fetches and appends |
 //! | `steward` | one broker | copies topics, configs, offsets and ACLs |
-//! | `sieve` | each broker | compares its replicas with the source, if they may have missed deletes |
+//! | `comparison` | each broker | compares its replicas with the source, if they may have missed deletes |
 //! | `stop` | each broker | seals the partitions of topics that are stopping; the steward then opens them |
 
 mod acls;
 mod calls;
+mod comparison;
 mod copier;
 mod fetcher;
 mod groups;
@@ -17,15 +18,14 @@ mod notes;
 mod orders;
 mod promotion;
 mod remainders;
-mod rhythm;
 mod secrets;
-mod sieve;
 mod source;
 mod source_configs;
 mod status;
 mod steward;
 mod stop;
 mod topics;
+mod write_pauses;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -166,7 +166,7 @@ impl Mirror {
         let all: [Task; 4] = [
             |it| Box::pin(copier::run(it)),
             |it| Box::pin(steward::run(it)),
-            |it| Box::pin(sieve::run(it)),
+            |it| Box::pin(comparison::run(it)),
             |it| Box::pin(stop::run(it)),
         ];
         let mut tasks = JoinSet::new();

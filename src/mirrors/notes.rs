@@ -22,9 +22,9 @@ pub struct OfMirror {
     /// What it has left as it is.
     pub warnings: Mutex<Vec<Notice>>,
     /// The replicas here that have been compared with the source, and the offsets below which they have.
-    pub sieved: Mutex<BTreeMap<TopicIdPartition, Offset>>,
+    pub compared: Mutex<BTreeMap<TopicIdPartition, Offset>>,
     /// Why others have not.
-    pub sieve_problems: Mutex<Vec<Notice>>,
+    pub comparison_problems: Mutex<Vec<Notice>>,
     pub offsets_copied_at: Mutex<Option<Instant>>,
     /// Held while offsets are read and committed, so that older ones do not overtake the last.
     pub copying_offsets: tokio::sync::Mutex<()>,

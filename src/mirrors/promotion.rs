@@ -13,7 +13,7 @@ use sorting::Collect as _;
 
 use crate::groups::{Ends, Outcome, Pass, Purpose};
 use crate::source::{Listing, sign_of_split};
-use crate::{Mirror, Result, refused, rhythm, status};
+use crate::{Mirror, Result, refused, status, write_pauses};
 
 /// The time for which no record may arrive at the source.
 const STILLNESS: Duration = Duration::from_secs(1);
@@ -74,7 +74,7 @@ impl Mirror {
 
         let here = &mut self.all.own_cluster().await?;
         let mut warnings = texts(status::lacking_deletes(&copies).chain(status::skips(&copies)));
-        warnings.extend(texts(rhythm::unproven(here, &copies).await));
+        warnings.extend(texts(write_pauses::warnings(here, &copies).await));
         let acls = self.copy_acls(source, here, &BTreeSet::new(), is_dry_run).await?;
         warnings.extend(texts(acls.withheld));
         warnings.extend(shortened(texts(acls.others)));

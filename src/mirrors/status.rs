@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use host::clock::now;
 use kafka_protocol::messages::DescribeClusterRequest;
 use mirroring::{
-    Answer, Definition, Mark, Message, MirrorStatus, Notice, Order, PartitionStatus, Progress, Refusal, Sieved, State,
-    Tag, TopicStatus,
+    Answer, ComparedReplica, Definition, Mark, Message, MirrorStatus, Notice, Order, PartitionStatus, Progress,
+    Refusal, State, Tag, TopicStatus,
 };
 use replicas::{BrokerAddress, Partition};
 use sorting::Order as _;
@@ -48,9 +48,9 @@ impl Mirror {
         }
         topics.order_by(|a, b| a.name.cmp(&b.name));
         let broker = self.all.metadata.id().0;
-        let mut sieved = Vec::new();
-        for ((topic, index), below) in self.notes.sieved.lock().iter() {
-            sieved.push(Sieved { topic_id: topic.to_string(), partition: index.0, broker, below: below.0 });
+        let mut compared = Vec::new();
+        for ((topic, index), below) in self.notes.compared.lock().iter() {
+            compared.push(ComparedReplica { topic_id: topic.to_string(), partition: index.0, broker, below: below.0 });
         }
         let Definition { settings, source_cluster_id, state, .. } = &*self.definition;
         let mut status = MirrorStatus {
@@ -63,10 +63,10 @@ impl Mirror {
             offsets_age_ms: self.notes.offsets_copied_at.lock().map(|at| at.elapsed_ms()),
             subjects: Default::default(),
             warnings: self.notes.warnings.lock().clone(),
-            sieved,
+            compared,
             at_source: None,
         };
-        for problems in [&self.notes.problems, &self.notes.sieve_problems] {
+        for problems in [&self.notes.problems, &self.notes.comparison_problems] {
             problems.lock().iter().for_each(|problem| status.add_problem(problem.clone()));
         }
         status

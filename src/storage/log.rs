@@ -71,7 +71,9 @@ use model::{LeaderEpoch, Offset, Timestamp, TopicId};
 use replication::head::Head;
 
 pub use append::LogAppendInfo;
-pub use cleaner::{CleanError, CleanStep, CleanableRange, CleanerConfig, CleanerStats, Cleaning, Compaction, Sieve};
+pub use cleaner::{
+    CleanError, CleanStep, CleanableRange, CleanerConfig, CleanerStats, Cleaning, Compaction, RecordRemoval,
+};
 pub use config::{LogConfig, TierConfig};
 pub use copy::{CopyError, CopyStep};
 pub use damage::{

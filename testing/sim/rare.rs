@@ -100,7 +100,7 @@ events! {
     Promoted "a mirror is promoted (--mirror)";
     FailedOver "a mirror fails over (--mirror)";
     MirrorSkipped "the source's log start overtakes a mirror (--mirror)", logged "the mirror skips";
-    CopySieved "the source's compaction overtakes a mirror (--mirror)", logged "compared a copy with its source";
+    CopyCompared "the source's compaction overtakes a mirror (--mirror)", logged "compared a copy with its source";
     CrashInStop "a node goes down while a mirror stops (--mirror)";
     TailReplaced "a follower's copy differs from its leader's (--mirror)", logged "replaced mirrored records";
     CopyHealed "a damaged replica at the destination heals (--mirror)";

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use metadata::{Image, Record, Topic};
-use mirroring::{Leadership, Mark, Sieved, Tag};
+use mirroring::{ComparedReplica, Leadership, Mark, Tag};
 use model::{PartitionIndex, TopicName, TopicPartition};
 
 use super::{copied, topic_record};
@@ -55,10 +55,10 @@ pub(super) fn require_comparison_of_all(image: &Image, topic: &Topic) -> Vec<Rec
     )
 }
 
-/// Any replica may become the leader, so a mark ends only when all have been sieved.
-pub(super) fn trust(image: &Image, mirror: &str, sieved: &[Sieved]) -> Vec<Record> {
-    let mut by_partition = BTreeMap::<(&str, i32), Vec<&Sieved>>::new();
-    for replica in sieved {
+/// Any replica may become the leader, so a mark ends only when all have been compared.
+pub(super) fn trust(image: &Image, mirror: &str, compared: &[ComparedReplica]) -> Vec<Record> {
+    let mut by_partition = BTreeMap::<(&str, i32), Vec<&ComparedReplica>>::new();
+    for replica in compared {
         by_partition.entry((&replica.topic_id, replica.partition)).or_default().push(replica);
     }
     let mut trusted = Vec::new();

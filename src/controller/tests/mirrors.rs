@@ -2,7 +2,7 @@
 
 use metadata::ConfigResource;
 use metadata::records::BrokerFeature;
-use mirroring::{Change, Definition, Leadership, Mark, Settings, Sieved, State, Tag, TopicCopy, skipped_to};
+use mirroring::{Change, ComparedReplica, Definition, Leadership, Mark, Settings, State, Tag, TopicCopy, skipped_to};
 use model::{LogSummary, NodeId, Offset, TopicPartition};
 
 use super::kit::*;
@@ -189,8 +189,8 @@ fn skipped_offsets_are_counted_once_and_not_before_the_first_record() {
 fn a_mark_lasts_until_all_replicas_are_compared_beyond_it() {
     let script = &mut mirrored_on(2);
     let trust = |belows: &[i64]| {
-        let replica = |(broker, below)| Sieved { topic_id: id(1).to_string(), partition: 0, broker, below };
-        Change::Trust { mirror: mirror(), sieved: (1..).zip(belows.iter().copied()).map(replica).collect() }
+        let replica = |(broker, below)| ComparedReplica { topic_id: id(1).to_string(), partition: 0, broker, below };
+        Change::Trust { mirror: mirror(), compared: (1..).zip(belows.iter().copied()).map(replica).collect() }
     };
     let mark = |below| Change::MayLackTombstones { mirror: mirror(), by: leadership(), below };
     for (next, expected) in [
@@ -230,8 +230,8 @@ fn a_second_hand_copy_is_marked_once() {
     let second_hand = Change::SecondHand { mirror: mirror(), topic_id: id(1).to_string() };
     change(script, second_hand.clone());
     assert_eq!(marks(script), [(0, 0)]);
-    let sieved = vec![Sieved { topic_id: id(1).to_string(), partition: 0, broker: 1, below: 0 }];
-    change(script, Change::Trust { mirror: mirror(), sieved });
+    let compared = vec![ComparedReplica { topic_id: id(1).to_string(), partition: 0, broker: 1, below: 0 }];
+    change(script, Change::Trust { mirror: mirror(), compared });
     change(script, second_hand);
     assert_eq!(marks(script), []);
     change(script, Change::Orphan { mirror: mirror(), topic_ids: vec![id(1).to_string()] });

@@ -21,9 +21,9 @@ mod handle;
 mod offset_map;
 mod range;
 mod record_filter;
+mod removal;
 mod rewrite;
 mod segment_reader;
-mod sieve;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -47,9 +47,9 @@ pub use handle::Compaction;
 use offset_map::OffsetMap;
 pub use range::CleanableRange;
 use record_filter::{LastRecord, RecordFilter};
+pub use removal::RecordRemoval;
 use rewrite::{Kept, filter_batch};
 use segment_reader::SegmentReader;
-pub use sieve::Sieve;
 pub(super) use state::CompactionState;
 use transactions::Transactions;
 

@@ -35,7 +35,7 @@ fn mirror(state: State, partitions: Vec<Option<PartitionStatus>>) -> MirrorStatu
         offsets_age_ms: Some(3_000),
         subjects: Default::default(),
         warnings: Vec::new(),
-        sieved: Vec::new(),
+        compared: Vec::new(),
         at_source: None,
     }
 }

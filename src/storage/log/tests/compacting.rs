@@ -5,7 +5,7 @@ use model::{Offset, ProducerId, Timestamp};
 
 use super::keyed::*;
 use super::kit::*;
-use crate::log::{Beginning, CleanError, CleanStep, CleanerConfig, Cleaning, Log, LogConfig, Sieve};
+use crate::log::{Beginning, CleanError, CleanStep, CleanerConfig, Cleaning, Log, LogConfig, RecordRemoval};
 
 /// Appends `count` batches of two records each, cycling through ten keys. Then rolls a new segment.
 fn fill(log: &Log, count: usize) {
@@ -394,7 +394,7 @@ fn a_hole_below_the_log_start_offset_does_not_stop_compaction() {
 }
 
 #[test]
-fn a_sieve_removes_only_the_given_records_and_keeps_transactions_as_they_are() {
+fn a_removal_takes_only_the_given_records_and_keeps_transactions_as_they_are() {
     let dir = tempfile::tempdir().unwrap();
     let log = fresh(&dir);
     put(&log, &[("a", "1"), ("b", "1")]);
@@ -403,10 +403,10 @@ fn a_sieve_removes_only_the_given_records_and_keeps_transactions_as_they_are() {
     end(&log, 1, false);
     let aborted = log.aborted_txns(Offset(0), Offset(5)).unwrap();
     let removed = [Offset(0)..Offset(1), Offset(2)..Offset(3)];
-    let mut sieve = Sieve::begin(&log, &removed, NOW).unwrap().unwrap();
-    assert!(Sieve::begin(&log, &removed, NOW).unwrap().is_none(), "only one rewrite should run at a time");
-    while sieve.step().unwrap() != CleanStep::Done(Offset(5)) {}
-    drop(sieve);
+    let mut removal = RecordRemoval::begin(&log, &removed, NOW).unwrap().unwrap();
+    assert!(RecordRemoval::begin(&log, &removed, NOW).unwrap().is_none(), "only one rewrite should run at a time");
+    while removal.step().unwrap() != CleanStep::Done(Offset(5)) {}
+    drop(removal);
     let log = reopen(dir.path(), false, &log);
     assert_eq!(one_line(&log), "1:b=1 2:empty 3:d=1 4:marker");
     assert_eq!(log.aborted_txns(Offset(0), Offset(5)).unwrap(), aborted);

@@ -8,7 +8,7 @@ use client::leaders::{self, Results};
 use client::protocol::topic_name;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
-use mirroring::{Notice, Rhythm, TopicStatus, sampled_ages_ms};
+use mirroring::{FirstRecord, Notice, TopicStatus, WritePauses, sampled_ages_ms};
 use model::{TopicName, TopicPartition};
 
 use crate::Result;
@@ -17,12 +17,12 @@ use crate::Result;
 const LIMIT: Duration = Duration::from_secs(2);
 
 /// Returns a warning for each such topic.
-pub async fn unproven(here: &mut Cluster, topics: &[TopicStatus]) -> Vec<Notice> {
-    let mut rhythms = BTreeMap::new();
-    let sampled = host::task::timeout(LIMIT, sample(here, topics, &mut rhythms)).await;
+pub async fn warnings(here: &mut Cluster, topics: &[TopicStatus]) -> Vec<Notice> {
+    let mut by_topic = BTreeMap::new();
+    let sampled = host::task::timeout(LIMIT, sample(here, topics, &mut by_topic)).await;
     let mut warnings = Vec::new();
-    for (topic, rhythm) in rhythms {
-        if let Some(ms) = rhythm.unproven_pause_ms() {
+    for (topic, pauses) in by_topic {
+        if let Some(ms) = pauses.unproven_pause_ms() {
             let finding =
                 format!("it has pauses of {} or more between records, and has not been still for longer", span(ms));
             let advice = "if a producer is still running, `ottla mirror describe` will name its records";
@@ -43,49 +43,37 @@ fn span(ms: i64) -> String {
     }
 }
 
-async fn sample(here: &mut Cluster, topics: &[TopicStatus], rhythms: &mut BTreeMap<TopicName, Rhythm>) -> Result<()> {
+async fn sample(
+    here: &mut Cluster,
+    topics: &[TopicStatus],
+    by_topic: &mut BTreeMap<TopicName, WritePauses>,
+) -> Result<()> {
     let mut all = Vec::new();
     for topic in topics {
         all.extend((0..topic.partitions.len() as i32).map(|index| TopicPartition::new(topic.name.as_str(), index)));
     }
     let oldest = first_records(here, all, 0).await?;
-    // Each topic's partitions that have records, with the first offsets. After a compaction, the log starts earlier.
-    let mut left = BTreeMap::<TopicName, Vec<(TopicPartition, i64)>>::new();
-    for (partition, (offset, _)) in leaders::tolerate(here, "timestamps", oldest)? {
-        if offset >= 0 {
-            left.entry(partition.topic.clone()).or_default().push((partition, offset));
-        }
+    for (partition, oldest) in leaders::tolerate(here, "timestamps", oldest)? {
+        by_topic.entry(partition.topic.clone()).or_default().add_partition(partition, oldest);
     }
     let now_ms = host::clock::now().0;
     for age_ms in sampled_ages_ms() {
-        let at_ms = now_ms - age_ms;
-        let asked = Vec::from_iter(left.values().flatten().map(|(partition, _)| partition.clone()));
-        let found = first_records(here, asked, at_ms).await?;
+        let asked = Vec::from_iter(by_topic.values().flat_map(WritePauses::partitions).cloned());
+        let found = first_records(here, asked, now_ms - age_ms).await?;
         let found = leaders::tolerate(here, "timestamps", found)?;
-        left.retain(|topic, partitions| {
-            let mut next_ms = None;
-            let mut has_earlier = false;
-            for (partition, start) in partitions {
-                let first = found.get(partition).filter(|(offset, _)| *offset >= 0);
-                has_earlier |= first.is_none_or(|(offset, _)| *offset > *start);
-                if let Some((_, timestamp)) = first {
-                    next_ms = Some(next_ms.unwrap_or(now_ms).min(*timestamp));
-                }
-            }
-            let rhythm = rhythms.entry(topic.clone()).or_default();
-            match next_ms {
-                None => rhythm.note_silence(age_ms),
-                Some(next_ms) if has_earlier => rhythm.note_pause(next_ms - at_ms),
-                Some(_) => {}
-            }
-            has_earlier
-        });
+        for pauses in by_topic.values_mut() {
+            pauses.on_sample(now_ms, age_ms, &found);
+        }
     }
     Ok(())
 }
 
-/// Returns the offset and the timestamp of each partition's first record from a time on.
-async fn first_records(here: &mut Cluster, partitions: Vec<TopicPartition>, at_ms: i64) -> Result<Results<(i64, i64)>> {
+/// Returns each partition's first record from a time on.
+async fn first_records(
+    here: &mut Cluster,
+    partitions: Vec<TopicPartition>,
+    at_ms: i64,
+) -> Result<Results<FirstRecord>> {
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let mut request = ListOffsetsRequest::default().with_replica_id((-1).into());
         for (name, indexes) in topics {
@@ -100,7 +88,7 @@ async fn first_records(here: &mut Cluster, partitions: Vec<TopicPartition>, at_m
         for topic in response.topics {
             for it in topic.partitions {
                 let partition = TopicPartition::new(topic.name.as_str(), it.partition_index);
-                results.push((partition, it.error_code, (it.offset, it.timestamp)));
+                results.push((partition, it.error_code, FirstRecord { offset: it.offset, timestamp: it.timestamp }));
             }
         }
         results

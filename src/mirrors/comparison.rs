@@ -14,11 +14,11 @@ use host::clock::{monotonic, now};
 use host::task::sleep;
 use host::troubles::Trouble;
 use metadata::Image;
-use mirroring::{Change, Contents, Mark, Notice, State, Tag, source_awaits_comparison};
+use mirroring::{Change, Comparison, Contents, Mark, Notice, State, Tag, source_awaits_comparison};
 use model::batch::BatchError;
 use model::{ErrorCode, Offset, PartitionIndex};
 use sorting::Collect as _;
-use storage::log::{CleanError, CleanStep, Log, ReadError, Sieve};
+use storage::log::{CleanError, CleanStep, Log, ReadError, RecordRemoval};
 
 use crate::copier::{Led, route};
 use crate::fetcher::Route;
@@ -28,15 +28,13 @@ use crate::source_configs::configs_at;
 use crate::{Mirror, RETRY_PAUSE};
 
 const READ_BYTES: usize = 4 << 20;
-/// So many ranges of offsets, 16 MiB, are collected before they are removed.
-const MAX_RANGES: usize = 1 << 20;
 /// How long a replica is waited for, before the others get their turn.
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Why a comparison has ended early. It is tried again.
 #[derive(Debug, thiserror::Error)]
-enum SieveError {
+enum ComparisonError {
     #[error("the source: {0}")]
     Source(#[from] ClientError),
     #[error("{}", .0.text())]
@@ -65,18 +63,18 @@ pub async fn run(mirror: Mirror) {
         let published = mirror.all.metadata.published();
         let (has_marks, replicas) = marked(&mirror, &published.image);
         let keys = replicas.iter().map(|(replica, below)| (replica.partition.key(), *below)).collect_map();
-        mirror.notes.sieved.lock().retain(|key, done| keys.get(key).is_some_and(|below| *done >= *below));
+        mirror.notes.compared.lock().retain(|key, done| keys.get(key).is_some_and(|below| *done >= *below));
         let began = monotonic();
         let mut source = None;
         let mut problems = Vec::new();
         for (replica, below) in replicas {
             let partition = &replica.partition;
-            let is_done = mirror.notes.sieved.lock().contains_key(&partition.key());
+            let is_done = mirror.notes.compared.lock().contains_key(&partition.key());
             if is_done || partition.log().high_watermark() < below {
                 continue;
             }
-            match sieve(&mirror, &mut source, &replica).await {
-                Ok(upto) => drop(mirror.notes.sieved.lock().insert(partition.key(), upto)),
+            match compare(&mirror, &mut source, &replica).await {
+                Ok(upto) => drop(mirror.notes.compared.lock().insert(partition.key(), upto)),
                 Err(error) => {
                     let which =
                         format!("partition {} on broker {}", partition.id.partition.0, mirror.all.metadata.id());
@@ -92,7 +90,7 @@ pub async fn run(mirror: Mirror) {
         }
         // Work that fails takes at most half of the time.
         let pause = if problems.is_empty() { PAUSE } else { PAUSE.max(monotonic().duration_since(began)) };
-        *mirror.notes.sieve_problems.lock() = problems;
+        *mirror.notes.comparison_problems.lock() = problems;
         if !has_marks {
             mirror.all.until_newer(&published).await;
             continue;
@@ -124,78 +122,78 @@ fn marked<'a>(mirror: &Mirror, image: &'a Image) -> (bool, Vec<(Led<'a>, Offset)
 
 /// Tells the controller which replicas are done. The next round does so again.
 async fn report(mirror: &Mirror) {
-    let sieved = mirror.status().await.sieved;
-    if !sieved.is_empty()
-        && let Err(error) = mirror.all.change(Change::Trust { mirror: mirror.name.clone(), sieved }).await
+    let compared = mirror.status().await.compared;
+    if !compared.is_empty()
+        && let Err(error) = mirror.all.change(Change::Trust { mirror: mirror.name.clone(), compared }).await
     {
         tracing::debug!(mirror = mirror.name, %error, "the mirror's marks cannot be ended yet");
     }
 }
 
 /// Returns the offset below which the replica has no value that the source lacks.
-async fn sieve(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_>) -> Result<Offset, SieveError> {
+async fn compare(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_>) -> Result<Offset, ComparisonError> {
     let id = &replica.partition.id;
     let log = replica.partition.log();
     let upto = log.high_watermark();
-    let mut original = Original::open(mirror, source, replica).await?;
+    let mut source_log = SourceLog::open(mirror, source, replica).await?;
     let mut next = Offset(0);
-    let mut stale = Vec::<Range<Offset>>::new();
-    let mut count = 0u64;
+    let mut comparison = Comparison::default();
     loop {
         next = next.max(log.start_offset()).max(log.first_segment_base());
         let own = if next < upto { read(&log, next..upto).await? } else { Contents::default() };
         for offset in own.values.into_iter().filter(|offset| (next..upto).contains(offset)) {
-            if original.has_value(offset).await? {
+            if comparison.try_compare(offset) {
                 continue;
             }
-            count += 1;
-            match stale.last_mut() {
-                Some(last) if last.end == offset => last.end = offset.plus(1),
-                _ => stale.push(offset..offset.plus(1)),
+            source_log.read_from(offset, &mut comparison).await?;
+            if !comparison.try_compare(offset) {
+                return Err(ClientError::Connection(format!("it sends no record from offset {offset} on")).into());
             }
         }
-        if own.end.is_none() || stale.len() >= MAX_RANGES {
-            remove(&log, std::mem::take(&mut stale), original.end).await?;
+        if own.end.is_none() || comparison.is_full() {
+            remove(&log, &mut comparison).await?;
         }
         let Some(end) = own.end else { break };
         next = end;
     }
     // A move to another directory may have copied the log before the records were removed.
     if !Arc::ptr_eq(&log, &replica.partition.log()) {
-        return Err(SieveError::Busy);
+        return Err(ComparisonError::Busy);
     }
-    tracing::info!(partition = %id, removed = count, "compared a copy with its source");
+    tracing::info!(partition = %id, removed = comparison.stale_count(), "compared a copy with its source");
     Ok(upto)
 }
 
-async fn read(log: &Log, offsets: Range<Offset>) -> Result<Contents, SieveError> {
+async fn read(log: &Log, offsets: Range<Offset>) -> Result<Contents, ComparisonError> {
     let turn = log.disk().reads.take().await;
     let bytes = log.read_checked(offsets, READ_BYTES)?.read_all()?;
     drop(turn);
     Ok(host::task::may_block(|| Contents::of(&bytes))?)
 }
 
-/// Removes records, once the log has reached `source_end`: what has replaced them at the source lies below that.
-async fn remove(log: &Arc<Log>, mut stale: Vec<Range<Offset>>, source_end: Offset) -> Result<(), SieveError> {
+/// Removes the stale records that were found so far.
+async fn remove(log: &Arc<Log>, comparison: &mut Comparison) -> Result<(), ComparisonError> {
     let mut deadline = monotonic().plus(PATIENCE);
     let mut done = Offset(0);
     loop {
         done = done.max(log.start_offset());
-        stale.retain(|offsets| offsets.end > done);
-        let Some(first) = stale.first_mut() else { return Ok(()) };
-        first.start = first.start.max(done);
-        let sieve = if log.high_watermark() < source_end { None } else { Sieve::begin(log, &stale, now())? };
-        let Some(mut sieve) = sieve else {
+        let may_remove = comparison.may_remove(log.high_watermark());
+        let stale = comparison.stale_from(done);
+        if stale.is_empty() {
+            return Ok(());
+        }
+        let removal = if may_remove { RecordRemoval::begin(log, stale, now())? } else { None };
+        let Some(mut removal) = removal else {
             if monotonic() >= deadline {
-                return Err(SieveError::Busy);
+                return Err(ComparisonError::Busy);
             }
             sleep(RETRY_PAUSE).await;
             continue;
         };
         done = loop {
-            let stepped = host::task::blocking(move || (sieve.step(), sieve)).await;
+            let stepped = host::task::blocking(move || (removal.step(), removal)).await;
             let (step, same) = stepped.map_err(|error| std::io::Error::other(error.to_string()))?;
-            sieve = same;
+            removal = same;
             if let CleanStep::Done(end) = step? {
                 break end;
             }
@@ -205,57 +203,47 @@ async fn remove(log: &Arc<Log>, mut stale: Vec<Range<Offset>>, source_end: Offse
 }
 
 /// Reads the source's log from left to right.
-struct Original {
+struct SourceLog {
     connection: Connection,
     topics: Topics,
     route: Route,
     max_bytes_per_second: Option<u64>,
-    /// Of the last response.
-    contents: Contents,
-    /// The source's high watermark.
-    end: Offset,
 }
 
-impl Original {
-    async fn open(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_>) -> Result<Self, SieveError> {
+impl SourceLog {
+    async fn open(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_>) -> Result<Self, ComparisonError> {
         let source = mirror.source(source).await?;
         let listing = mirror.list(source, Some(vec![replica.partition.id.topic.clone()])).await?;
-        let (leader, route) = route(&listing, replica).map_err(SieveError::Obstacle)?;
+        let (leader, route) = route(&listing, replica).map_err(ComparisonError::Obstacle)?;
         let mut connection = source.connect_to(leader).await?;
         if replica.tag.is_second_hand {
             // The leader has stored its mark before it has served the gap. Another broker may not know of it yet.
             let id = &replica.partition.id;
             let configs = configs_at(&mut connection, &id.topic).await?;
             if source_awaits_comparison(&configs, id.partition.0) {
-                return Err(SieveError::SourceNotCompared);
+                return Err(ComparisonError::SourceNotCompared);
             }
         }
         let mut topics = Topics::default();
         topics.add(&route);
         topics.choose_version(&mut connection);
         let max_bytes_per_second = mirror.definition.settings.max_bytes_per_second;
-        Ok(Self { connection, topics, route, max_bytes_per_second, contents: Contents::default(), end: Offset(0) })
+        Ok(Self { connection, topics, route, max_bytes_per_second })
     }
 
-    /// Only a batch beyond `offset` shows that the source has removed it. A log that ends earlier has lost it.
-    async fn has_value(&mut self, offset: Offset) -> Result<bool, SieveError> {
-        if self.contents.end <= Some(offset) {
-            let mut answers = self.topics.read(&mut self.connection, &[(&self.route, offset, READ_BYTES)]).await?;
-            let data = answers.remove(&self.route.partition.key()).ok_or_else(crate::calls::unanswered)?;
-            if data.error_code == ErrorCode::OffsetOutOfRange.code() {
-                return Err(SieveError::Deleted(offset));
-            }
-            client::error::check(data.error_code, None)?;
-            let bytes = data.records.unwrap_or_default();
-            self.contents = host::task::may_block(|| Contents::of(&bytes))?;
-            self.end = self.end.max(Offset(data.high_watermark));
-            if self.contents.end <= Some(offset) {
-                return Err(ClientError::Connection(format!("it sends no record from offset {offset} on")).into());
-            }
-            if let Some(limit) = self.max_bytes_per_second {
-                sleep(Duration::from_micros(bytes.len() as u64 * 1_000_000 / limit)).await;
-            }
+    async fn read_from(&mut self, offset: Offset, comparison: &mut Comparison) -> Result<(), ComparisonError> {
+        let mut answers = self.topics.read(&mut self.connection, &[(&self.route, offset, READ_BYTES)]).await?;
+        let data = answers.remove(&self.route.partition.key()).ok_or_else(crate::calls::unanswered)?;
+        if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+            return Err(ComparisonError::Deleted(offset));
         }
-        Ok(self.contents.values.binary_search(&offset).is_ok())
+        client::error::check(data.error_code, None)?;
+        let bytes = data.records.unwrap_or_default();
+        let contents = host::task::may_block(|| Contents::of(&bytes))?;
+        comparison.on_source(contents, Offset(data.high_watermark));
+        if let Some(limit) = self.max_bytes_per_second {
+            sleep(Duration::from_micros(bytes.len() as u64 * 1_000_000 / limit)).await;
+        }
+        Ok(())
     }
 }

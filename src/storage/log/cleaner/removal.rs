@@ -18,7 +18,7 @@ use crate::log::{AbortedTxn, Log};
 const READ_BYTES: usize = 1 << 20;
 
 /// The rewriting of one segment. It is aborted when dropped.
-pub struct Sieve {
+pub struct RecordRemoval {
     log: Arc<Log>,
     generation: u64,
     /// `None` before the first step, and after the last.
@@ -31,13 +31,17 @@ pub struct Sieve {
     now: Timestamp,
 }
 
-impl Sieve {
+impl RecordRemoval {
     /// Starts to remove the records at the ascending offsets `removed` from the segment that has the first of them.
     /// Returns `None` if that must wait: for a compaction, a repair, a move, or the high watermark.
     ///
     /// # Errors
     /// The active segment cannot be rolled.
-    pub fn begin(log: &Arc<Log>, removed: &[Range<Offset>], now: Timestamp) -> Result<Option<Sieve>, CleanError> {
+    pub fn begin(
+        log: &Arc<Log>,
+        removed: &[Range<Offset>],
+        now: Timestamp,
+    ) -> Result<Option<RecordRemoval>, CleanError> {
         let Some(first) = removed.first() else { return Ok(None) };
         let generation = log.compaction.generation();
         if log.view.segments_from(first.start).len() == 1 {
@@ -47,7 +51,7 @@ impl Sieve {
         if end > log.high_watermark() || log.compaction().is_blocked() || !log.compaction.claim() {
             return Ok(None);
         }
-        Ok(Some(Sieve {
+        Ok(Some(RecordRemoval {
             log: log.clone(),
             generation,
             group: None,
@@ -104,7 +108,7 @@ impl Sieve {
     }
 }
 
-impl Drop for Sieve {
+impl Drop for RecordRemoval {
     fn drop(&mut self) {
         // The unfinished files go first, because the next compaction may use their names.
         self.group = None;
