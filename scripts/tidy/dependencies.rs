@@ -51,7 +51,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("decoding", &["host", "schemas", "tls"]),
     ("storage", &["model", "config", "replication", "host"]),
     ("quorum", &["model", "wire", "machine", "metadata", "config", "controller", "storage", "host", "telemetry"]),
-    ("telemetry", &["model", "java_regex"]),
+    ("telemetry", &["model", "java_regex", "schemas"]),
     ("web", &["host"]),
     ("net", &["model", "host", "quotas", "telemetry", "tls"]),
     ("kerberos", &["host", "security"]),

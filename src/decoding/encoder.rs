@@ -12,7 +12,6 @@ use schemas::{Layout, avro_layout};
 use crate::output::{Detail, Output};
 use crate::schema::{Reference, SchemaError, layout};
 use crate::{Decoded, Stored, Types};
-use tree::Json;
 
 /// The maximum size of a value, as JSON and once encoded.
 const MAX_BYTES: usize = 16 << 20;
@@ -117,7 +116,7 @@ impl Encoder {
     fn encode_as(&self, text: &[u8], types: &Types) -> Encoded<Vec<u8>> {
         check_size(text)?;
         let text = str::from_utf8(text).map_err(|_| EncodeError::new("it is not UTF-8"))?;
-        let (json, mut out) = (Json::parse(text)?, self.prefix.clone());
+        let (json, mut out) = (tree::parse(text)?, self.prefix.clone());
         // Unions try their branches, and defaults expand, so the work is not bounded by the text alone.
         let max_steps = 100_000 + 16 * text.len();
         match &self.kind {

@@ -9,9 +9,12 @@ use sorting::Order as _;
 pub use numbers::double;
 pub use parser::{Dialect, parse};
 
+/// The members of an object, in their order.
 pub type Members = IndexMap<String, Json>;
 
+/// A JSON value.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the variants are the types of JSON")]
 pub enum Json {
     Null,
     Bool(bool),
@@ -23,41 +26,41 @@ pub enum Json {
 }
 
 impl Json {
-    pub fn get(&self, key: &str) -> Option<&Json> {
+    pub(crate) fn get(&self, key: &str) -> Option<&Json> {
         self.as_object()?.get(key)
     }
 
     /// Returns a member if it is a string.
-    pub fn get_str(&self, key: &str) -> Option<&str> {
+    pub(crate) fn get_str(&self, key: &str) -> Option<&str> {
         self.get(key)?.as_str()
     }
 
-    pub fn as_object(&self) -> Option<&Members> {
+    pub(crate) fn as_object(&self) -> Option<&Members> {
         if let Self::Object(members) = self { Some(members) } else { None }
     }
 
-    pub fn as_array(&self) -> Option<&[Json]> {
+    pub(crate) fn as_array(&self) -> Option<&[Json]> {
         if let Self::Array(items) = self { Some(items) } else { None }
     }
 
-    pub fn as_str(&self) -> Option<&str> {
+    pub(crate) fn as_str(&self) -> Option<&str> {
         if let Self::String(text) = self { Some(text) } else { None }
     }
 
-    pub fn as_strings(&self) -> Option<Vec<&str>> {
+    pub(crate) fn as_strings(&self) -> Option<Vec<&str>> {
         self.as_array()?.iter().map(Self::as_str).collect()
     }
 
-    pub fn as_bool(&self) -> Option<bool> {
+    pub(crate) fn as_bool(&self) -> Option<bool> {
         if let Self::Bool(value) = self { Some(*value) } else { None }
     }
 
-    pub fn as_number<T: std::str::FromStr>(&self) -> Option<T> {
+    pub(crate) fn as_number<T: std::str::FromStr>(&self) -> Option<T> {
         if let Self::Number(digits) = self { digits.parse().ok() } else { None }
     }
 
     /// Sorts the members of all objects, in the order of Java's strings.
-    pub fn sorted(mut self) -> Self {
+    pub(crate) fn sorted(mut self) -> Self {
         self.sort();
         self
     }
@@ -73,7 +76,7 @@ impl Json {
         }
     }
 
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let mut out = Writer::default();
         out.value(self);
         out.text

@@ -15,9 +15,11 @@ mod protobuf;
 mod tests;
 
 pub use avro::layout as avro_layout;
+pub use json::{Json, Members};
 use limits::{Budget, check_size};
 pub use limits::{MAX_DEPTH, MAX_PROBLEMS, MAX_PROTOBUF_DEPTH, MAX_STEPS, MAX_TEXT_BYTES, MAX_TOTAL_BYTES};
 pub use protobuf::layout as protobuf_layout;
+pub use protobuf::wire::{Item as ProtobufValue, field as protobuf_field};
 
 type Result<T, E = Invalid> = std::result::Result<T, E>;
 

@@ -19,7 +19,7 @@ mod parser;
 mod printer;
 mod tree;
 mod validate;
-mod wire;
+pub mod wire;
 
 use std::collections::BTreeSet;
 

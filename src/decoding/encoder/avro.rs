@@ -3,9 +3,10 @@
 mod logical;
 
 use indexmap::IndexMap;
+use schemas::Json;
 use schemas::avro_layout::{Field, Layout, Type};
 
-use super::tree::Json;
+use super::tree::{self, Expect as _};
 use super::{EncodeError, Encoded, check_size, write_zigzag};
 use crate::Types;
 use crate::output::MAX_DEPTH;
@@ -14,7 +15,7 @@ use crate::types::{Pointer, find_named};
 /// Reading this much text counts as one step.
 const STEP_BYTES: usize = 16;
 
-pub fn write(layout: &Layout, json: &Json<'_>, types: &Types, max_steps: usize, out: &mut Vec<u8>) -> Encoded {
+pub fn write(layout: &Layout, json: &Json, types: &Types, max_steps: usize, out: &mut Vec<u8>) -> Encoded {
     let pointer = Pointer::new(*types != Types::default());
     let mut writer = Writer { layout, types, pointer, out, steps_left: max_steps, is_in_default: false };
     let written = writer.value(&layout.root, json, 0);
@@ -47,7 +48,7 @@ impl<'a> Writer<'a> {
         if self.steps_left == 0 { Err(EncodeError::too_complex()) } else { check_size(self.out) }
     }
 
-    fn value(&mut self, of: &Type, json: &Json<'_>, depth: usize) -> Encoded {
+    fn value(&mut self, of: &Type, json: &Json, depth: usize) -> Encoded {
         self.spend(match json {
             _ if depth > MAX_DEPTH => usize::MAX,
             Json::String(text) => 1 + text.len() / STEP_BYTES,
@@ -84,14 +85,14 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes a field, an item or the value of an entry.
-    fn part(&mut self, step: impl std::fmt::Display, of: &Type, json: &Json<'_>, depth: usize) -> Encoded {
+    fn part(&mut self, step: impl std::fmt::Display, of: &Type, json: &Json, depth: usize) -> Encoded {
         self.pointer.enter(&step);
         let written = self.value(of, json, depth);
         self.pointer.leave();
         written.map_err(|error| error.within(step))
     }
 
-    fn record(&mut self, record: &str, fields: &IndexMap<String, Field>, json: &Json<'_>, depth: usize) -> Encoded {
+    fn record(&mut self, record: &str, fields: &IndexMap<String, Field>, json: &Json, depth: usize) -> Encoded {
         let members = json.object()?;
         self.spend(members.len().min(fields.len()))?;
         if let Some(name) = members.keys().find(|name| !fields.contains_key(*name)) {
@@ -109,7 +110,7 @@ impl<'a> Writer<'a> {
 
     fn default(&mut self, of: &Type, text: &str, depth: usize) -> Encoded {
         self.spend(text.len() / STEP_BYTES)?;
-        let json = Json::parse(text)?;
+        let json = tree::parse(text)?;
         let was_in_default = std::mem::replace(&mut self.is_in_default, true);
         let written = self.value(of, &json, depth);
         self.is_in_default = was_in_default;
@@ -127,7 +128,7 @@ impl<'a> Writer<'a> {
 
     /// Writes the branch that a copy had, or else the one that takes the value. Failing that, `{"TYPE": VALUE}` names
     /// one, as in Avro's own JSON.
-    fn union(&mut self, branches: &[Type], json: &Json<'_>, depth: usize) -> Encoded {
+    fn union(&mut self, branches: &[Type], json: &Json, depth: usize) -> Encoded {
         self.spend(branches.len())?;
         if let Some(name) = self.former_branch().filter(|_| !matches!(json, Json::Null)) {
             let has_several_named = branches.iter().filter(|branch| matches!(branch, Type::Named(_))).count() > 1;
@@ -170,7 +171,7 @@ impl<'a> Writer<'a> {
     fn only_fitting_branch(
         &mut self,
         branches: &[Type],
-        json: &Json<'_>,
+        json: &Json,
         depth: usize,
         errors: &mut Vec<EncodeError>,
     ) -> Encoded<bool> {
@@ -204,14 +205,14 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes a branch with its index, or nothing if the value does not fit.
-    fn branch(&mut self, branches: &[Type], index: usize, json: &Json<'_>, depth: usize) -> Encoded {
+    fn branch(&mut self, branches: &[Type], index: usize, json: &Json, depth: usize) -> Encoded {
         let start = self.out.len();
         write_zigzag(index as i64, self.out);
         self.value(&branches[index], json, depth).inspect_err(|_| self.out.truncate(start))
     }
 
     /// Returns the index of the branch and the value in `{"TYPE": VALUE}`.
-    fn wrapped<'j>(&self, branches: &[Type], json: &'j Json<'j>) -> Option<(usize, &'j Json<'j>)> {
+    fn wrapped<'j>(&self, branches: &[Type], json: &'j Json) -> Option<(usize, &'j Json)> {
         let Json::Object(members) = json else { return None };
         let (name, value) = members.first().filter(|_| members.len() == 1)?;
         Some((branches.iter().position(|branch| self.layout.name(branch) == name)?, value))
@@ -223,7 +224,7 @@ fn ambiguous(one: &str, other: &str) -> EncodeError {
     EncodeError { is_ambiguous: true, ..EncodeError::new(reason) }
 }
 
-fn scalar(of: &Type, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+fn scalar(of: &Type, json: &Json, out: &mut Vec<u8>) -> Encoded {
     match of {
         Type::Boolean => out.push(json.boolean()?.into()),
         Type::Int => write_zigzag(json.integer::<i32>()?.into(), out),
@@ -249,7 +250,7 @@ fn scalar(of: &Type, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
     Ok(())
 }
 
-fn binary(json: &Json<'_>) -> Encoded<Vec<u8>> {
+fn binary(json: &Json) -> Encoded<Vec<u8>> {
     let bytes: Result<_, _> = json.string()?.chars().map(u8::try_from).collect();
     bytes.map_err(|_| json.is_not(r"bytes, which are the characters up to \u00ff"))
 }

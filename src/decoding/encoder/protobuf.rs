@@ -9,13 +9,14 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use prost_reflect::prost::encoding::{MAX_TAG, WireType, encode_key, encode_varint};
+use schemas::Json;
 use schemas::protobuf_layout::{Field, Kind, Layout, Message, Shape};
 
-use super::tree::Json;
+use super::tree::Expect as _;
 use super::{EncodeError, Encoded, write_zigzag};
 pub use messages::Messages;
 
-fn message(layout: &Layout, of: &Message, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+fn message(layout: &Layout, of: &Message, json: &Json, out: &mut Vec<u8>) -> Encoded {
     match well_known::encode(layout, of, json)? {
         Some(bytes) => out.extend(bytes),
         None => fields(layout, Some(of), json.object()?.iter(), out)?,
@@ -27,7 +28,7 @@ fn message(layout: &Layout, of: &Message, json: &Json<'_>, out: &mut Vec<u8>) ->
 fn fields<'j>(
     layout: &Layout,
     of: Option<&Message>,
-    members: impl Iterator<Item = (&'j String, &'j Json<'j>)>,
+    members: impl Iterator<Item = (&'j String, &'j Json)>,
     out: &mut Vec<u8>,
 ) -> Encoded {
     let (mut fields, mut oneofs) = (BTreeMap::new(), BTreeMap::new());
@@ -70,7 +71,7 @@ fn fields<'j>(
     Ok(())
 }
 
-fn known_field(layout: &Layout, field: &Field, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+fn known_field(layout: &Layout, field: &Field, json: &Json, out: &mut Vec<u8>) -> Encoded {
     let kind = field.kind;
     if let (Shape::Map, Kind::Message(entry)) = (field.shape, kind) {
         for (key, value) in json.object()? {
@@ -99,7 +100,7 @@ fn known_field(layout: &Layout, field: &Field, json: &Json<'_>, out: &mut Vec<u8
     Ok(())
 }
 
-fn map_entry(layout: &Layout, entry: &Message, key: &str, value: &Json<'_>) -> Encoded<Vec<u8>> {
+fn map_entry(layout: &Layout, entry: &Message, key: &str, value: &Json) -> Encoded<Vec<u8>> {
     let key = match (entry.fields[0].kind, key.parse()) {
         (Kind::Bool, Ok(key)) => Json::Bool(key),
         _ => Json::String(key.to_owned()),
@@ -112,12 +113,12 @@ fn map_entry(layout: &Layout, entry: &Message, key: &str, value: &Json<'_>) -> E
 }
 
 /// Returns one value, without its tag and its length.
-fn content(layout: &Layout, kind: Kind, json: &Json<'_>) -> Encoded<Vec<u8>> {
+fn content(layout: &Layout, kind: Kind, json: &Json) -> Encoded<Vec<u8>> {
     // Protobuf's own JSON may have numbers in quotes.
     let number = if let Json::String(digits) = json
         && digits.parse::<f64>().is_ok_and(f64::is_finite)
     {
-        &Json::Number(digits)
+        &Json::Number(digits.clone())
     } else {
         json
     };
@@ -156,8 +157,8 @@ fn content(layout: &Layout, kind: Kind, json: &Json<'_>) -> Encoded<Vec<u8>> {
 }
 
 /// Writes a field that the schema lacks, from the form in which it is shown.
-fn unknown_field(layout: &Layout, number: u32, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
-    let typed = |kind: Kind, json: &Json<'_>| content(layout, kind, json).map(|bytes| (kind.wire_type(), bytes));
+fn unknown_field(layout: &Layout, number: u32, json: &Json, out: &mut Vec<u8>) -> Encoded {
+    let typed = |kind: Kind, json: &Json| content(layout, kind, json).map(|bytes| (kind.wire_type(), bytes));
     let (wire_type, bytes) = match json {
         Json::Array(items) => return items.iter().try_for_each(|item| unknown_field(layout, number, item, out)),
         Json::Object(members) => match members.first().filter(|_| members.len() == 1) {

@@ -7,14 +7,23 @@ use prost_reflect::prost::encoding::{WireType, decode_key, decode_varint, encode
 use crate::limits::Budget;
 use crate::{Invalid, Result, malformed};
 
+/// The value of a field.
 #[derive(Clone, Copy)]
 pub enum Item<'a> {
+    /// An integer, or the bits of a floating-point number.
     Number(u64),
+    /// A string, a message or packed numbers.
     Bytes(&'a [u8]),
 }
 
 pub fn damaged() -> Invalid {
     malformed!("the schema is neither Protobuf text nor a valid FileDescriptorProto in base64")
+}
+
+/// Takes the next field of a message, and returns its number and value; `None` if it is malformed.
+pub fn field<'a>(bytes: &mut &'a [u8]) -> Option<(u32, Item<'a>)> {
+    let (number, wire_type) = decode_key(bytes).ok()?;
+    Some((number, item(wire_type, bytes)?))
 }
 
 pub fn item<'a>(wire_type: WireType, bytes: &mut &'a [u8]) -> Option<Item<'a>> {
@@ -45,8 +54,8 @@ impl<'a> Record<'a> {
             let Item::Bytes(mut bytes) = *part else { return Err(damaged()) };
             while !bytes.is_empty() {
                 budget.spend(8)?;
-                let (number, wire_type) = decode_key(&mut bytes).map_err(|_| damaged())?;
-                fields.entry(number.cast_signed()).or_default().push(item(wire_type, &mut bytes).ok_or_else(damaged)?);
+                let (number, item) = field(&mut bytes).ok_or_else(damaged)?;
+                fields.entry(number.cast_signed()).or_default().push(item);
             }
         }
         Ok(Self { fields, budget })

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 
 use model::batch::Compression;
 use model::batch::compression::decompress;
+use schemas::ProtobufValue as Value;
 
 use super::{MAX_SERIES, MAX_TEXT, Push};
 use crate::Kind;
@@ -161,16 +162,8 @@ fn prometheus_name(name: &str) -> String {
     if name.starts_with(|c: char| c.is_ascii_digit()) { format!("_{name}") } else { name }
 }
 
-/// The value of a field in Protobuf.
-enum Value<'a> {
-    /// An integer, or the bits of a floating-point number.
-    Number(u64),
-    /// A string or a message.
-    Bytes(&'a [u8]),
-}
-
 /// Calls `visit` for each nested message that has this field number. Returns `None` on malformed input.
-fn for_each_message<'a>(message: &'a [u8], number: u64, mut visit: impl FnMut(&'a [u8]) -> Option<()>) -> Option<()> {
+fn for_each_message<'a>(message: &'a [u8], number: u32, mut visit: impl FnMut(&'a [u8]) -> Option<()>) -> Option<()> {
     for_each_field(message, |field| match field {
         (found, Value::Bytes(inner)) if found == number => visit(inner),
         _ => Some(()),
@@ -178,38 +171,9 @@ fn for_each_message<'a>(message: &'a [u8], number: u64, mut visit: impl FnMut(&'
 }
 
 /// Calls `visit` with the number and value of each field of a message. Returns `None` if the message is malformed.
-fn for_each_field<'a>(mut message: &'a [u8], mut visit: impl FnMut((u64, Value<'a>)) -> Option<()>) -> Option<()> {
+fn for_each_field<'a>(mut message: &'a [u8], mut visit: impl FnMut((u32, Value<'a>)) -> Option<()>) -> Option<()> {
     while !message.is_empty() {
-        let key = varint(&mut message)?;
-        let value = match key & 7 {
-            0 => Value::Number(varint(&mut message)?),
-            1 => Value::Number(u64::from_le_bytes(take(&mut message, 8)?.try_into().ok()?)),
-            2 => {
-                let len = usize::try_from(varint(&mut message)?).ok()?;
-                Value::Bytes(take(&mut message, len)?)
-            }
-            5 => Value::Number(u32::from_le_bytes(take(&mut message, 4)?.try_into().ok()?).into()),
-            _ => return None,
-        };
-        visit((key >> 3, value))?;
+        visit(schemas::protobuf_field(&mut message)?)?;
     }
     Some(())
-}
-
-fn take<'a>(bytes: &mut &'a [u8], len: usize) -> Option<&'a [u8]> {
-    let (taken, rest) = bytes.split_at_checked(len)?;
-    *bytes = rest;
-    Some(taken)
-}
-
-fn varint(bytes: &mut &[u8]) -> Option<u64> {
-    let mut number = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let byte = *take(bytes, 1)?.first()?;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(number);
-        }
-    }
-    None
 }

@@ -2,18 +2,19 @@
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Utc};
 use num_bigint::{BigInt, Sign};
+use schemas::Json;
 use schemas::avro_layout::{Logical, Type};
 use uuid::Uuid;
 
 use super::write_bytes;
 use crate::avro::{DURATION_UNITS, MAX_DECIMAL_BYTES, NANOS_PER_SECOND, units_per_second};
-use crate::encoder::tree::Json;
+use crate::encoder::tree::Expect as _;
 use crate::encoder::{Encoded, write_zigzag};
 
 /// The digits that fit into [`MAX_DECIMAL_BYTES`].
 const MAX_DIGITS: usize = 2_400;
 
-pub fn write(meaning: Logical, underlying: &Type, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+pub fn write(meaning: Logical, underlying: &Type, json: &Json, out: &mut Vec<u8>) -> Encoded {
     match meaning {
         Logical::Uuid => {
             let uuid = Uuid::parse_str(json.string()?).map_err(|_| json.is_not("a UUID"))?;
@@ -30,7 +31,7 @@ pub fn write(meaning: Logical, underlying: &Type, json: &Json<'_>, out: &mut Vec
     Ok(())
 }
 
-fn decimal(precision: u32, scale: u32, underlying: &Type, json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+fn decimal(precision: u32, scale: u32, underlying: &Type, json: &Json, out: &mut Vec<u8>) -> Encoded {
     let unfit = || json.is_not(&format!("a number of up to {precision} digits, {scale} of them after the point"));
     let number = digits(json).and_then(|(number, from)| rescaled(number, i128::from(scale) - i128::from(from)));
     let number = number.filter(|number| number.magnitude().to_string().len() <= (precision as usize).min(MAX_DIGITS));
@@ -47,7 +48,7 @@ fn decimal(precision: u32, scale: u32, underlying: &Type, json: &Json<'_>, out: 
     Ok(())
 }
 
-fn big_decimal(json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+fn big_decimal(json: &Json, out: &mut Vec<u8>) -> Encoded {
     let (number, scale) = digits(json).ok_or_else(|| json.is_not("a decimal number"))?;
     let mut inner = Vec::new();
     write_bytes(&number.to_signed_bytes_be(), &mut inner);
@@ -57,8 +58,8 @@ fn big_decimal(json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
 }
 
 /// Returns the unscaled value and the scale of a number.
-fn digits(json: &Json<'_>) -> Option<(BigInt, i32)> {
-    let Json::Number(text) = *json else { return None };
+fn digits(json: &Json) -> Option<(BigInt, i32)> {
+    let Json::Number(text) = json else { return None };
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     if mantissa.len() > MAX_DIGITS {
@@ -74,7 +75,7 @@ fn rescaled(number: BigInt, exponent: i128) -> Option<BigInt> {
     if exponent >= 0 { Some(number * factor) } else { (&number % &factor == BigInt::ZERO).then(|| number / factor) }
 }
 
-fn duration(json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
+fn duration(json: &Json, out: &mut Vec<u8>) -> Encoded {
     let members = json.object()?;
     for unit in DURATION_UNITS {
         let count = members.get(unit).filter(|_| members.len() == DURATION_UNITS.len());
@@ -85,7 +86,7 @@ fn duration(json: &Json<'_>, out: &mut Vec<u8>) -> Encoded {
 }
 
 /// Returns the number of a date or time, which is given as that number or as in ISO 8601.
-fn time(meaning: Logical, underlying: &Type, json: &Json<'_>) -> Encoded<i64> {
+fn time(meaning: Logical, underlying: &Type, json: &Json) -> Encoded<i64> {
     let text = match (json, underlying) {
         (Json::Number(_), Type::Int) => return json.integer::<i32>().map(i64::from),
         (Json::Number(_), _) => return json.integer(),

@@ -1,9 +1,9 @@
 //! Chooses the message of a Protobuf schema that a value is written as.
 
+use schemas::Json;
 use schemas::protobuf_layout::Layout;
 
 use crate::SchemaError;
-use crate::encoder::tree::Json;
 use crate::encoder::{EncodeError, Encoded};
 use crate::protobuf::indexes;
 
@@ -75,7 +75,7 @@ impl Messages {
     }
 
     /// Writes the message indexes and the value. `former` is the type that a copy had.
-    pub fn write(&self, json: &Json<'_>, former: Option<&str>, out: &mut Vec<u8>) -> Encoded {
+    pub fn write(&self, json: &Json, former: Option<&str>, out: &mut Vec<u8>) -> Encoded {
         let mut choice = self.chosen.unwrap_or(0);
         if let Some(name) = former {
             match self.named(name) {

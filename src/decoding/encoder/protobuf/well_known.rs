@@ -6,10 +6,11 @@ use chrono::{DateTime, Utc};
 use prost_reflect::prost::Message as _;
 use prost_reflect::prost::encoding::WireType;
 use prost_reflect::prost_types::{Duration, Timestamp};
+use schemas::Json;
 use schemas::protobuf_layout::{Field, Kind, Layout, Message, Shape};
 
 use super::{fields, known_field, message, write_tagged};
-use crate::encoder::tree::Json;
+use crate::encoder::tree::Expect as _;
 use crate::encoder::{EncodeError, Encoded};
 
 const PACKAGE: &str = "google.protobuf.";
@@ -43,7 +44,7 @@ const VALUE_FIELDS: [&str; 12] = [
 ];
 
 /// Returns the encoded message, or `None` if the JSON is not a standard form of a well-known type.
-pub fn encode(layout: &Layout, of: &Message, json: &Json<'_>) -> Encoded<Option<Vec<u8>>> {
+pub fn encode(layout: &Layout, of: &Message, json: &Json) -> Encoded<Option<Vec<u8>>> {
     let Some(name) = of.name.strip_prefix(PACKAGE) else { return Ok(None) };
     Ok(Some(match (name, json) {
         ("Timestamp", Json::String(text)) => {
@@ -101,7 +102,7 @@ fn field_mask(paths: &str) -> Vec<u8> {
     out
 }
 
-fn structure(json: &Json<'_>) -> Encoded<Vec<u8>> {
+fn structure(json: &Json) -> Encoded<Vec<u8>> {
     let mut out = Vec::new();
     for (name, member) in json.object()? {
         let mut entry = Vec::new();
@@ -112,7 +113,7 @@ fn structure(json: &Json<'_>) -> Encoded<Vec<u8>> {
     Ok(out)
 }
 
-fn list(json: &Json<'_>) -> Encoded<Vec<u8>> {
+fn list(json: &Json) -> Encoded<Vec<u8>> {
     let mut out = Vec::new();
     for (index, item) in json.array()?.iter().enumerate() {
         write_part(1, &value(item).map_err(|error| error.within(index))?, &mut out);
@@ -120,7 +121,7 @@ fn list(json: &Json<'_>) -> Encoded<Vec<u8>> {
     Ok(out)
 }
 
-fn value(json: &Json<'_>) -> Encoded<Vec<u8>> {
+fn value(json: &Json) -> Encoded<Vec<u8>> {
     let mut out = Vec::new();
     match json {
         Json::Null => write_tagged(1, WireType::Varint, &[0], &mut out),
@@ -133,7 +134,7 @@ fn value(json: &Json<'_>) -> Encoded<Vec<u8>> {
     Ok(out)
 }
 
-fn any(layout: &Layout, json: &Json<'_>) -> Encoded<Vec<u8>> {
+fn any(layout: &Layout, json: &Json) -> Encoded<Vec<u8>> {
     let members = json.object()?;
     let url = members["@type"].string()?;
     let name = url.rsplit('/').next().unwrap_or_default();
@@ -159,7 +160,7 @@ fn write_part(number: u32, content: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Returns true for an object that is empty, or whose only member `fits`. One of the `fields` that is null is absent.
-fn is_plain(json: &Json<'_>, fields: &[&str], fits: impl Fn(&str, &Json<'_>) -> bool) -> bool {
+fn is_plain(json: &Json, fields: &[&str], fits: impl Fn(&str, &Json) -> bool) -> bool {
     let Json::Object(members) = json else { return false };
     let mut present =
         members.iter().filter(|(name, member)| !(matches!(member, Json::Null) && fields.contains(&&name[..])));
@@ -170,7 +171,7 @@ fn is_plain(json: &Json<'_>, fields: &[&str], fits: impl Fn(&str, &Json<'_>) -> 
     }
 }
 
-fn is_plain_struct(json: &Json<'_>) -> bool {
+fn is_plain_struct(json: &Json) -> bool {
     is_plain(
         json,
         &["fields"],
@@ -178,7 +179,7 @@ fn is_plain_struct(json: &Json<'_>) -> bool {
     )
 }
 
-fn is_plain_list(json: &Json<'_>) -> bool {
+fn is_plain_list(json: &Json) -> bool {
     is_plain(
         json,
         &["values"],
@@ -186,7 +187,7 @@ fn is_plain_list(json: &Json<'_>) -> bool {
     )
 }
 
-fn is_plain_value(json: &Json<'_>) -> bool {
+fn is_plain_value(json: &Json) -> bool {
     is_plain(json, &VALUE_FIELDS, |name, member| match name {
         "null_value" | "nullValue" | "number_value" | "numberValue" => {
             matches!(member, Json::Number(_) | Json::String(_))
