@@ -5,7 +5,7 @@ mod dir;
 mod file;
 mod identity;
 mod lock;
-#[cfg(feature = "power-cuts")]
+#[cfg(feature = "simulation")]
 pub mod power;
 mod reserve;
 mod unreadable;
@@ -39,7 +39,7 @@ fn system_time(at: model::Timestamp) -> std::time::SystemTime {
 }
 
 /// A change to the disk. The [`power`] module records these changes to simulate power cuts.
-#[cfg_attr(not(feature = "power-cuts"), expect(dead_code, reason = "only tests look at changes"))]
+#[cfg_attr(not(feature = "simulation"), expect(dead_code, reason = "only tests look at changes"))]
 enum Change<'a> {
     /// A directory was created, with any missing parents.
     Directory(&'a std::path::Path),
@@ -56,11 +56,11 @@ enum Change<'a> {
     SyncDirectory(&'a std::path::Path),
 }
 
-/// Records a change for power-cut tests. Compiles to nothing without the feature `power-cuts`.
+/// Records a change for power-cut tests. Compiles to nothing without the feature `simulation`.
 #[inline(always)]
 fn record<'a>(change: impl FnOnce() -> Change<'a>) {
-    #[cfg(feature = "power-cuts")]
+    #[cfg(feature = "simulation")]
     power::record(change());
-    #[cfg(not(feature = "power-cuts"))]
+    #[cfg(not(feature = "simulation"))]
     let _ = change;
 }

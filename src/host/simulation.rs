@@ -4,6 +4,7 @@
 //! this crate goes to its machine. All other code in the same program still gets the operating system. See
 //! `docs/internals/simulation.md`.
 
+mod content;
 mod dice;
 mod disk;
 mod dns;
@@ -23,11 +24,12 @@ mod world;
 pub use dice::Delay;
 pub use disk::DiskFaults;
 pub use dns::DnsFaults;
-pub use file_system::Image;
+pub use file_system::{Image, Names};
 pub use machine::{Crash, Machine, Timing};
 pub use world::World;
 
 pub(crate) use dns::resolve;
+pub(crate) use file_system::FileSystem;
 pub(crate) use files::{Files, Mode, OpenFile};
 pub(crate) use process::{Process, note_panic, process};
 pub(crate) use scheduler::scheduled;

@@ -10,7 +10,7 @@ use model::Timestamp;
 use rustix::io::Errno;
 
 use super::dice::{Delay, Dice};
-use super::file_system::FileSystem;
+use super::file_system::{FileSystem, Names};
 use super::{Crash, process};
 
 /// What goes wrong with a disk. By default, nothing does. Each `f64` is a probability for one call.
@@ -39,6 +39,12 @@ pub struct DiskFaults {
     /// A power cut may lose the newest names of any directory that was not synced, even if later changes elsewhere
     /// survive.
     pub loses_unsynced_names: bool,
+}
+
+impl DiskFaults {
+    pub(super) fn surviving_names(&self) -> Names {
+        if self.loses_unsynced_names { Names::InOrderPerDirectory } else { Names::Journaled }
+    }
 }
 
 #[derive(Debug)]
@@ -123,7 +129,7 @@ impl Disk {
     }
 
     pub(super) fn lose_power(&mut self) {
-        self.files.lose_power(self.dice.seed(), self.faults.loses_unsynced_names);
+        self.files.lose_power(self.dice.seed(), self.faults.surviving_names());
     }
 
     pub(super) fn wipe(&mut self) {

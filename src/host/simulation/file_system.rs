@@ -1,4 +1,14 @@
-//! A file system in memory that knows what a power cut would leave of it. [`crate::fs::power`] describes the model.
+//! A file system in memory that knows what a power cut would leave of it.
+//!
+//! The model is a journaling file system that journals only metadata, like ext4 (`data=ordered`) and xfs:
+//!
+//! - Creations, removals, renames and truncations are recorded in order in a single journal. A power cut preserves a
+//!   random prefix of the journal that includes all synced entries.
+//! - Each page of unsynced data may survive or be lost. A file may end anywhere between its old and its new
+//!   length, with zeros where pages are missing. File lengths are journaled too. So if a journal entry is lost, files
+//!   also lose whatever they grew by after that entry.
+//! - POSIX guarantees that a new name is durable only after its directory was synced. With [`Names::Posix`], a new name
+//!   in an unsynced directory may therefore be lost even if later changes survive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -8,8 +18,7 @@ use model::Timestamp;
 use rustix::io::Errno;
 use sorting::Collect as _;
 
-use crate::fs::power::content::{Data, Dice, Node};
-use crate::fs::power::{Entry, Tree};
+use super::content::{Data, Dice, Node};
 
 /// A directory's inode and a name in it.
 type Place = (usize, String);
@@ -19,8 +28,55 @@ pub type Image = BTreeMap<String, Vec<u8>>;
 
 const ROOT: usize = 0;
 
-#[derive(Debug)]
-pub(super) struct FileSystem {
+/// The rule for which newly created file names survive a power cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Names {
+    /// All names created up to some point in time, as with the journals of ext4 and xfs.
+    Journaled,
+    /// Like [`Names::Journaled`], but the newest names of a directory that was not synced may also be lost.
+    InOrderPerDirectory,
+    /// Like [`Names::Journaled`], but any name created since the last sync of its directory may also be lost.
+    Posix,
+}
+
+/// Maps a parent directory and a name to a file or directory. The numbers are indexes into `FileSystem::inodes`; 0 is the
+/// root.
+type Tree = BTreeMap<(usize, String), usize>;
+
+#[derive(Clone, Debug)]
+enum Entry {
+    Link(usize, String, usize),
+    Unlink(usize, String),
+    Rename((usize, String), (usize, String)),
+    /// A file was truncated. The new length is recorded in the file's [`Node`].
+    Truncate,
+}
+
+impl Entry {
+    fn apply(&self, tree: &mut Tree) {
+        match self {
+            Self::Link(dir, name, node) => drop(tree.insert((*dir, name.clone()), *node)),
+            Self::Unlink(dir, name) => drop(tree.remove(&(*dir, name.clone()))),
+            Self::Rename(from, to) => {
+                if let Some(node) = tree.remove(from) {
+                    tree.insert(to.clone(), node);
+                }
+            }
+            Self::Truncate => {}
+        }
+    }
+
+    fn is_in(&self, directory: usize) -> bool {
+        match self {
+            Self::Link(dir, ..) | Self::Unlink(dir, _) => *dir == directory,
+            Self::Rename((from, _), (to, _)) => [*from, *to].contains(&directory),
+            Self::Truncate => false,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct FileSystem {
     /// Numbers are not reused, so that an open file outlives its name.
     inodes: Vec<Inode>,
     names: Tree,
@@ -35,10 +91,10 @@ pub(super) struct FileSystem {
     pub(super) mounts: u64,
 }
 
-#[derive(Debug)]
-pub(super) struct Inode {
+#[derive(Clone, Debug)]
+pub(crate) struct Inode {
     /// What a read returns.
-    pub(super) content: Vec<u8>,
+    pub(crate) content: Vec<u8>,
     pub(super) modified: Timestamp,
     /// The positions at which reads fail, until they are written again or cut off.
     pub(super) unreadable: Vec<u64>,
@@ -49,7 +105,7 @@ pub(super) struct Inode {
 
 /// The start of a sync: the number of journal entries, and of changes to the file, up to then.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct SyncStart {
+pub(crate) struct SyncStart {
     inode: usize,
     entries: usize,
     changes: usize,
@@ -61,7 +117,7 @@ impl Inode {
         Self { content: Vec::new(), modified, unreadable: Vec::new(), stored, synced_changes: 0 }
     }
 
-    pub(super) fn is_dir(&self) -> bool {
+    pub(crate) fn is_dir(&self) -> bool {
         self.stored.is_dir
     }
 }
@@ -84,7 +140,7 @@ fn parts(path: &Path) -> Vec<String> {
 }
 
 impl FileSystem {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             inodes: vec![Inode::new(true, Timestamp(0))],
             names: Tree::new(),
@@ -96,11 +152,11 @@ impl FileSystem {
         }
     }
 
-    pub(super) fn inode(&mut self, inode: usize) -> &mut Inode {
+    pub(crate) fn inode(&mut self, inode: usize) -> &mut Inode {
         &mut self.inodes[inode]
     }
 
-    pub(super) fn find(&self, path: &Path) -> io::Result<usize> {
+    pub(crate) fn find(&self, path: &Path) -> io::Result<usize> {
         self.walk(parts(path))
     }
 
@@ -137,13 +193,13 @@ impl FileSystem {
     }
 
     /// Returns the entries of a directory, sorted by name.
-    pub(super) fn children(&self, dir: usize) -> Vec<(String, usize)> {
+    pub(crate) fn children(&self, dir: usize) -> Vec<(String, usize)> {
         let entries = self.names.range((dir, String::new())..(dir + 1, String::new()));
         entries.map(|((_, name), inode)| (name.clone(), *inode)).collect()
     }
 
     /// Returns the inodes of a file or directory and of all that is below it.
-    fn below(&self, inode: usize) -> BTreeSet<usize> {
+    pub(crate) fn below(&self, inode: usize) -> BTreeSet<usize> {
         self.children(inode).into_iter().flat_map(|(_, child)| self.below(child)).chain([inode]).collect_set()
     }
 
@@ -163,20 +219,20 @@ impl FileSystem {
         self.record(Entry::Link(place.0, place.1, inode));
     }
 
-    pub(super) fn create(&mut self, path: &Path, is_dir: bool, now: Timestamp) -> io::Result<usize> {
+    pub(crate) fn create(&mut self, path: &Path, is_dir: bool, now: Timestamp) -> io::Result<usize> {
         let (place, inode) = (self.free_place(path)?, self.inodes.len());
         self.inodes.push(Inode::new(is_dir, now));
         self.add_name(place, inode);
         Ok(inode)
     }
 
-    pub(super) fn link(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+    pub(crate) fn link(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let (inode, place) = (self.find_file(from)?, self.free_place(to)?);
         self.add_name(place, inode);
         Ok(())
     }
 
-    pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+    pub(crate) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (self.place(from)?, self.place(to)?);
         let inode = self.at(&from)?;
         if self.below(inode).contains(&to.0) {
@@ -198,7 +254,7 @@ impl FileSystem {
     }
 
     /// Removes a file, or a directory with its content.
-    pub(super) fn remove(&mut self, path: &Path) -> io::Result<()> {
+    pub(crate) fn remove(&mut self, path: &Path) -> io::Result<()> {
         let place = self.place(path)?;
         let inode = self.at(&place)?;
         self.unlink(place, inode);
@@ -213,13 +269,13 @@ impl FileSystem {
         self.record(Entry::Unlink(place.0, place.1));
     }
 
-    pub(super) fn write(&mut self, inode: usize, position: usize, bytes: &[u8], now: Timestamp) {
+    pub(crate) fn write(&mut self, inode: usize, position: usize, bytes: &[u8], now: Timestamp) {
         if !bytes.is_empty() {
             self.change(inode, Data::Write(position, bytes.to_vec()), now);
         }
     }
 
-    pub(super) fn set_len(&mut self, inode: usize, len: usize, now: Timestamp) {
+    pub(crate) fn set_len(&mut self, inode: usize, len: usize, now: Timestamp) {
         let old = self.inodes[inode].content.len();
         if len < old {
             self.change(inode, Data::Truncate(len), now);
@@ -241,13 +297,13 @@ impl FileSystem {
         inode.stored.since.push((self.journal.len(), data));
     }
 
-    pub(super) fn begin_sync(&self, inode: usize) -> SyncStart {
+    pub(crate) fn begin_sync(&self, inode: usize) -> SyncStart {
         let Inode { stored, synced_changes, .. } = &self.inodes[inode];
         SyncStart { inode, entries: self.journal.len(), changes: synced_changes + stored.since.len() }
     }
 
     /// Makes durable what had changed when the sync began, and nothing later.
-    pub(super) fn end_sync(&mut self, SyncStart { inode, entries, changes }: SyncStart) {
+    pub(crate) fn end_sync(&mut self, SyncStart { inode, entries, changes }: SyncStart) {
         if self.inodes[inode].is_dir() {
             self.unsynced_names.retain(|(parent, _), entry| *parent != inode || *entry >= entries);
             let covered = self.journal.get(self.durable..entries).unwrap_or_default();
@@ -262,18 +318,21 @@ impl FileSystem {
     }
 
     /// Keeps only what a power cut leaves.
-    pub(super) fn lose_power(&mut self, seed: u64, loses_unsynced_names: bool) {
+    pub(crate) fn lose_power(&mut self, seed: u64, rule: Names) {
         let mut dice = Dice::new(seed);
         let surviving = dice.surviving(self.durable, self.journal.len());
-        self.names = self.names_after_cut(surviving, loses_unsynced_names, &mut dice);
+        self.names = self.names_after_cut(surviving, rule, &mut dice);
         self.restart(|stored| content_after_cut(stored, surviving, &mut dice));
     }
 
     /// Returns the names that are left if `surviving` entries of the journal are.
-    fn names_after_cut(&self, surviving: usize, loses_unsynced_names: bool, dice: &mut Dice) -> Tree {
+    fn names_after_cut(&self, surviving: usize, rule: Names, dice: &mut Dice) -> Tree {
         let mut names = self.first.clone();
         self.journal[..surviving].iter().for_each(|entry| entry.apply(&mut names));
-        if loses_unsynced_names {
+        if rule == Names::Posix {
+            names.retain(|name, _| !self.unsynced_names.contains_key(name) || dice.below(2) == 0);
+        }
+        if rule == Names::InOrderPerDirectory {
             // Inodes are numbered in the order of their creation.
             let mut first_lost = BTreeMap::new();
             for (name, inode) in names.iter().filter(|(name, _)| self.unsynced_names.contains_key(name)) {
@@ -292,10 +351,10 @@ impl FileSystem {
         self.image_of(&self.names, |inode| inode.content.clone())
     }
 
-    pub(super) fn image_after_cut(&self, seed: u64, loses_unsynced_names: bool) -> Image {
+    pub(super) fn image_after_cut(&self, seed: u64, rule: Names) -> Image {
         let mut dice = Dice::new(seed);
         let surviving = dice.surviving(self.durable, self.journal.len());
-        let names = self.names_after_cut(surviving, loses_unsynced_names, &mut dice);
+        let names = self.names_after_cut(surviving, rule, &mut dice);
         self.image_of(&names, |inode| content_after_cut(&inode.stored, surviving, &mut dice))
     }
 

@@ -225,7 +225,7 @@ impl Machine {
         let disk = self.disk();
         match crash {
             Crash::Kill => disk.files.image(),
-            Crash::PowerOff => disk.files.image_after_cut(seed, disk.faults.loses_unsynced_names),
+            Crash::PowerOff => disk.files.image_after_cut(seed, disk.faults.surviving_names()),
         }
     }
 

@@ -6,26 +6,24 @@ use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 /// The simulated page size. It is smaller than a real page, so that even small files span several pages.
 const PAGE: usize = 512;
 
-#[derive(Debug, Default)]
-pub(crate) struct Node {
-    pub(crate) is_dir: bool,
+#[derive(Clone, Debug, Default)]
+pub(super) struct Node {
+    pub(super) is_dir: bool,
     /// The content at the last sync.
-    pub(crate) synced: Vec<u8>,
-    /// The current length.
-    pub(crate) len: usize,
+    pub(super) synced: Vec<u8>,
     /// Writes and truncations since the last sync. Each is paired with the number of entries that the simulated file
     /// system's journal had when the change was made.
-    pub(crate) since: Vec<(usize, Data)>,
+    pub(super) since: Vec<(usize, Data)>,
 }
 
-#[derive(Debug)]
-pub(crate) enum Data {
+#[derive(Clone, Debug)]
+pub(super) enum Data {
     Write(usize, Vec<u8>),
     Truncate(usize),
 }
 
 impl Data {
-    pub(crate) fn apply(&self, content: &mut Vec<u8>) {
+    pub(super) fn apply(&self, content: &mut Vec<u8>) {
         match self {
             Self::Truncate(len) => content.truncate(*len),
             Self::Write(at, bytes) => {
@@ -43,7 +41,7 @@ impl Data {
 impl Node {
     /// Makes the content durable. Returns the number of journal entries that a real sync would make durable with it:
     /// those up to the last change of the file's length.
-    pub(crate) fn sync(&mut self) -> usize {
+    pub(super) fn sync(&mut self) -> usize {
         let mut durable = 0;
         for (journal_len, data) in std::mem::take(&mut self.since) {
             match &data {
@@ -58,7 +56,7 @@ impl Node {
 
     /// Returns the file's content after a power cut. `surviving` is the number of entries that survive the cut, counted
     /// from the start of the journal.
-    pub(crate) fn leave(&self, surviving: usize, dice: &mut Dice) -> Vec<u8> {
+    pub(super) fn leave(&self, surviving: usize, dice: &mut Dice) -> Vec<u8> {
         // Version n of the file is its content after the first n changes in `since`.
         let mut content = self.synced.clone();
         let (mut shortest, mut longest, mut truncated_version, mut last_version) =
@@ -120,15 +118,15 @@ impl Node {
 
 /// Seeded random numbers, so that a seed reproduces the same power cut on every machine.
 #[derive(Debug)]
-pub(crate) struct Dice(SplitMix64);
+pub(super) struct Dice(SplitMix64);
 
 impl Dice {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64) -> Self {
         Self(SplitMix64::seed_from_u64(seed))
     }
 
     /// Returns how many entries of a journal survive a power cut.
-    pub(crate) fn surviving(&mut self, durable: usize, len: usize) -> usize {
+    pub(super) fn surviving(&mut self, durable: usize, len: usize) -> usize {
         match self.below(3) {
             0 => len,
             1 => durable,
@@ -136,7 +134,7 @@ impl Dice {
         }
     }
 
-    pub(crate) fn below(&mut self, end: usize) -> usize {
+    pub(super) fn below(&mut self, end: usize) -> usize {
         (self.0.next_u64() % end.max(1) as u64) as usize
     }
 }
