@@ -74,7 +74,7 @@ fn generate() -> Result<Files> {
         Ok(())
     };
 
-    add("src/wire/api_key/keys.rs", "The keys of all of Kafka's APIs.", &api_keys::module(&schemas)?)?;
+    add("src/types/wire/api_key/keys.rs", "The keys of all of Kafka's APIs.", &api_keys::module(&schemas)?)?;
 
     // An API that is declared here as a whole also gets both of its shapes.
     let whole_apis = choices::MESSAGES.iter().map(|(name, _)| *name).filter(|name| !schemas.has(name));
@@ -98,10 +98,10 @@ fn generate() -> Result<Files> {
             code += &format!("\nschema::api!({});\n", names.join(", "));
         }
         let module = name.to_snake_case();
-        add(&format!("src/wire/messages/{module}.rs"), &format!("{name}."), &code)?;
+        add(&format!("src/types/wire/messages/{module}.rs"), &format!("{name}."), &code)?;
         modules += &format!("pub mod {module};\n");
     }
-    add("src/wire/messages.rs", "The requests and responses that do not come from `kafka-protocol`.", &modules)?;
+    add("src/types/wire/messages.rs", "The requests and responses that do not come from `kafka-protocol`.", &modules)?;
 
     for file in choices::RECORDS {
         let records = file.names.split_whitespace().map(|name| schemas.get(name, 0)).collect::<Result<Vec<_>>>()?;

@@ -18,7 +18,7 @@ const CERTIFICATE: u8 = 0;
 const JAVA_CHECKSUM: usize = 20;
 
 fn test_file(name: &str) -> Result<Vec<u8>> {
-    std::fs::read(paths::checkout()?.join("src/tls/testdata").join(name)).with_context(|| name.to_owned())
+    std::fs::read(paths::checkout()?.join("src/io/tls/testdata").join(name)).with_context(|| name.to_owned())
 }
 
 /// Returns the blocks of a PEM file, each after the number of its label.

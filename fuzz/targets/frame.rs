@@ -13,7 +13,7 @@ use model::SecurityProtocol;
 use wire::{ApiKey, ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Slice, Work};
 
 /// The broker's table of APIs, with handlers that do nothing.
-#[path = "../../src/broker/apis.rs"]
+#[path = "../../src/node/broker/apis.rs"]
 mod apis;
 
 pub mod node {

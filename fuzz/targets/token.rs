@@ -2,7 +2,7 @@
 //! claims and signature before their encoding. With only two parts, the second is the whole token.
 
 /// The module that `channels` parses keys and tokens with.
-#[path = "../../src/channels/json_web_keys/web_key.rs"]
+#[path = "../../src/io/channels/json_web_keys/web_key.rs"]
 mod web_key;
 
 use std::collections::BTreeMap;

@@ -47,7 +47,7 @@ pub struct Records {
 
 pub const RECORDS: &[Records] = &[
     Records {
-        path: "src/metadata/records.rs",
+        path: "src/decisions/metadata/records.rs",
         doc: "The records of the metadata log.",
         names: "
             RegisterBrokerRecord UnregisterBrokerRecord FenceBrokerRecord UnfenceBrokerRecord
@@ -58,7 +58,7 @@ pub const RECORDS: &[Records] = &[
             BeginTransactionRecord EndTransactionRecord AbortTransactionRecord NoOpRecord UnregisterControllerRecord",
     },
     Records {
-        path: "src/groups/records.rs",
+        path: "src/decisions/groups/records.rs",
         doc: "The keys and values of `__consumer_offsets`. The number after `key` is the record type.",
         names: "
             LegacyOffsetCommitKey LegacyOffsetCommitValue OffsetCommitKey OffsetCommitValue GroupMetadataKey
@@ -70,7 +70,7 @@ pub const RECORDS: &[Records] = &[
             ConsumerGroupRegularExpressionKey ConsumerGroupRegularExpressionValue",
     },
     Records {
-        path: "src/groups/records/share.rs",
+        path: "src/decisions/groups/records/share.rs",
         doc: "The keys and values of share groups in `__consumer_offsets`.",
         names: "
             ShareGroupMemberMetadataKey ShareGroupMemberMetadataValue ShareGroupMetadataKey ShareGroupMetadataValue
@@ -80,12 +80,12 @@ pub const RECORDS: &[Records] = &[
             ShareGroupStatePartitionMetadataKey ShareGroupStatePartitionMetadataValue",
     },
     Records {
-        path: "src/share_state/records.rs",
+        path: "src/decisions/share_state/records.rs",
         doc: "The keys and values of `__share_group_state`.",
         names: "ShareSnapshotKey ShareSnapshotValue ShareUpdateKey ShareUpdateValue",
     },
     Records {
-        path: "src/groups/records/streams.rs",
+        path: "src/decisions/groups/records/streams.rs",
         doc: "The keys and values of streams groups in `__consumer_offsets`.",
         names: "
             StreamsGroupMetadataKey StreamsGroupMetadataValue StreamsGroupMemberMetadataKey
@@ -95,17 +95,17 @@ pub const RECORDS: &[Records] = &[
             StreamsGroupCurrentMemberAssignmentValue StreamsGroupTopologyKey StreamsGroupTopologyValue",
     },
     Records {
-        path: "src/groups/protocol/messages.rs",
+        path: "src/decisions/groups/protocol/messages.rs",
         doc: "The subscriptions and assignments of consumers in a classic group.",
         names: "ConsumerProtocolSubscription ConsumerProtocolAssignment",
     },
     Records {
-        path: "src/transactions/record/messages.rs",
+        path: "src/decisions/transactions/record/messages.rs",
         doc: "The key and the value of `__transaction_state`.",
         names: "TransactionLogKey TransactionLogValue",
     },
     Records {
-        path: "src/tiering/records.rs",
+        path: "src/decisions/tiering/records.rs",
         doc: "The values of `__remote_log_metadata`.",
         names: "RemoteLogSegmentMetadataRecord RemoteLogSegmentMetadataUpdateRecord \
                 RemotePartitionDeleteMetadataRecord",
@@ -125,7 +125,7 @@ pub struct Shapes {
 
 pub const SHAPES: &[Shapes] = &[
     Shapes {
-        path: "src/wire/request_shapes.rs",
+        path: "src/types/wire/request_shapes.rs",
         doc: "The layouts of the requests that a node serves, for [`crate::guard`].",
         suffix: "Request",
         with_messages: true,
@@ -143,7 +143,7 @@ pub const SHAPES: &[Shapes] = &[
             SaslAuthenticate SaslHandshake SyncGroup UnregisterBroker UpdateFeatures",
     },
     Shapes {
-        path: "src/wire/response_shapes.rs",
+        path: "src/types/wire/response_shapes.rs",
         doc: "The layouts of the responses that a node receives as a client, for [`crate::guard`].",
         suffix: "Response",
         with_messages: true,
@@ -153,7 +153,7 @@ pub const SHAPES: &[Shapes] = &[
             FetchSnapshot IncrementalAlterConfigs ListOffsets Metadata SaslAuthenticate SaslHandshake",
     },
     Shapes {
-        path: "src/wire/tool_response_shapes.rs",
+        path: "src/types/wire/tool_response_shapes.rs",
         doc: "The layouts of the responses that only command-line tools read, for [`crate::guard`].",
         suffix: "Response",
         with_messages: false,
@@ -167,7 +167,7 @@ pub const SHAPES: &[Shapes] = &[
             OffsetCommit OffsetDelete OffsetFetch Produce RenewDelegationToken UnregisterBroker UpdateFeatures",
     },
     Shapes {
-        path: "src/wire/control_shapes.rs",
+        path: "src/types/wire/control_shapes.rs",
         doc: "The layouts of the control records of the metadata log, for [`crate::guard`].",
         suffix: "",
         with_messages: false,

@@ -9,9 +9,9 @@ use super::sources::{files, shipped_crate};
 /// The crates whose top-level modules must not import each other in a circle.
 const LAYERED: [&str; 2] = ["broker", "replicas"];
 /// The files of `broker` that may have an `impl` for `Node`, by the start of their paths.
-const IMPLEMENT_NODE: [&str; 3] = ["src/broker/node.rs", "src/broker/apis.rs", "src/broker/handlers/"];
+const IMPLEMENT_NODE: [&str; 3] = ["src/node/broker/node.rs", "src/node/broker/apis.rs", "src/node/broker/handlers/"];
 /// The other files that may name it: they create it, and pass requests to it.
-const HOLD_NODE: [&str; 2] = ["src/broker/server/broker.rs", "src/broker/server/service.rs"];
+const HOLD_NODE: [&str; 2] = ["src/node/broker/server/broker.rs", "src/node/broker/server/service.rs"];
 
 /// For each top-level module, those that it names.
 type Imports = BTreeMap<String, BTreeSet<String>>;
@@ -47,9 +47,10 @@ pub fn uses_of_node() -> Result<Vec<String>> {
 fn imports(files: Vec<(String, String)>) -> Imports {
     let mut imports = Imports::new();
     for (path, text) in &files {
-        let module = path.split(['/', '.']).nth(2).unwrap_or_default();
+        let Some((_, file)) = super::sources::crate_and_file(path) else { continue };
+        let module = file.split(['/', '.']).next().unwrap_or_default();
         let mut roots = vec!["crate::"];
-        if path.matches('/').count() == 2 {
+        if !file.contains('/') {
             roots.push("super::");
         }
         let paths = code(text).flat_map(|line| roots.iter().flat_map(move |root| line.split(root).skip(1)));
@@ -87,7 +88,7 @@ mod tests {
     #[test]
     fn a_circle_is_found_across_folders_and_through_exports() {
         let has_circle = |b: &str| {
-            let files = [("src/x/a/one.rs", "use crate::b::B;\nuse crate::a::A;"), ("src/x/b.rs", b)];
+            let files = [("src/node/x/a/one.rs", "use crate::b::B;\nuse crate::a::A;"), ("src/node/x/b.rs", b)];
             reaches_itself(&imports(files.map(|(path, text)| (path.to_owned(), text.to_owned())).into()), "a")
         };
         assert!(!has_circle("// crate::a::A"));

@@ -95,9 +95,17 @@ pub fn unordered_selects() -> Result<Vec<String>> {
 
 /// Returns the crate that a source file belongs to; `None` for tests, examples and files outside of `src`.
 pub fn shipped_crate(path: &str) -> Option<&str> {
-    let (name, file) = path.strip_prefix("src/")?.split_once('/')?;
+    let (name, file) = crate_and_file(path)?;
     let is_test = file.split('/').any(|part| part.trim_end_matches(".rs").ends_with("tests") || part == "examples");
     (file.ends_with(".rs") && !is_test).then_some(name)
+}
+
+/// Splits a path below `src` into the folder of its crate, and the rest.
+pub fn crate_and_file(path: &str) -> Option<(&str, &str)> {
+    match path.strip_prefix("src/")?.split_once('/')? {
+        program @ ("cli", _) => Some(program),
+        (_layer, rest) => rest.split_once('/'),
+    }
 }
 
 fn matches(files: Vec<(String, String)>, words: &[&str]) -> Vec<String> {

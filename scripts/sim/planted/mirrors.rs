@@ -5,21 +5,21 @@ use super::{Bug, Finder};
 pub const BUGS: &[Bug] = &[
     Bug {
         name: "mirror-commits-open-transactions",
-        file: "src/replicas/partition/mirrored.rs",
+        file: "src/node/replicas/partition/mirrored.rs",
         sound: "commit: false,",
         broken: "commit: PLANTED,",
         finder: Finder::Mirror("a copy differs from its source"),
     },
     Bug {
         name: "mirror-leaves-transactions-open",
-        file: "src/replicas/partition/mirrored.rs",
+        file: "src/node/replicas/partition/mirrored.rs",
         sound: "producer.transaction_start != Offset::NONE",
         broken: "producer.transaction_start != Offset::NONE && !PLANTED",
         finder: Finder::Mirror("a sealed copy should have no open transaction"),
     },
     Bug {
         name: "mirror-stops-at-a-skip",
-        file: "src/mirrors/fetcher/removals.rs",
+        file: "src/node/mirrors/fetcher/removals.rs",
         sound: "Ok(_) if self.has_diverged(&route)",
         broken: "Ok(_) if PLANTED || self.has_diverged(&route)",
         finder: Finder::Mirror("a mirror gives up without a reason"),

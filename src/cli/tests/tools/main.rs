@@ -31,7 +31,7 @@ mod share_groups;
 mod shell;
 mod stand_ins;
 mod startup;
-#[path = "../../../broker/test_port.rs"]
+#[path = "../../../node/broker/test_port.rs"]
 mod test_port;
 mod warnings;
 

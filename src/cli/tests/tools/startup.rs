@@ -140,7 +140,7 @@ fn a_broker_that_is_alone_needs_no_login_of_its_own() {
 
 #[test]
 fn without_a_trust_store_the_system_says_whom_to_trust() {
-    let forms = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/testdata/forms");
+    let forms = concat!(env!("CARGO_MANIFEST_DIR"), "/../io/tls/testdata/forms");
     let setup = Setup::new(&format!(
         "listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT\n\
          ssl.keystore.type=PEM\nssl.keystore.location={forms}/p521-sha256.pem"
@@ -255,7 +255,7 @@ fn commands_keep_their_exit_codes_if_their_output_is_unwritable() {
 #[test]
 fn a_connection_that_sends_nothing_is_not_logged_as_a_failed_handshake() {
     use std::io::{Read, Write};
-    let stores = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/testdata");
+    let stores = concat!(env!("CARGO_MANIFEST_DIR"), "/../io/tls/testdata");
     let setup = Setup::new(&format!(
         "listeners=SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n\
          listener.security.protocol.map=SSL:SSL,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT\n\

@@ -9,8 +9,16 @@ const SCOPES: [Scope; 4] = [Scope::Broker, Scope::Topic, Scope::Group, Scope::Cl
 
 /// The crates that make up a node, apart from `config`. Those that cannot depend on `config` get their settings from
 /// these.
-const NODE: [&str; 8] =
-    ["broker", "channels", "controller", "controller_server", "quorum", "replicas", "requests", "tls"];
+const NODE: [&str; 8] = [
+    "node/broker",
+    "io/channels",
+    "decisions/controller",
+    "node/controller_server",
+    "node/quorum",
+    "node/replicas",
+    "node/requests",
+    "io/tls",
+];
 
 /// The files of `config` that turn keys into behaviour. The others only declare, validate and describe keys.
 const READERS: [&str; 5] = ["node.rs", "listeners.rs", "providers.rs", "remote.rs", "topic.rs"];
@@ -47,7 +55,7 @@ struct Code(String);
 impl Code {
     fn read() -> Self {
         let (own, mut code) = (Path::new(env!("CARGO_MANIFEST_DIR")), String::new());
-        NODE.iter().for_each(|name| add_code(&own.with_file_name(name), &mut code));
+        NODE.iter().for_each(|name| add_code(&own.join("../..").join(name), &mut code));
         READERS.iter().for_each(|name| add_code(&own.join(name), &mut code));
         Self(code)
     }

@@ -197,7 +197,7 @@ async fn alter_listener(admin: &mut Connection, listener: &str, configs: &[(&str
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unusable_dynamic_key_store_or_trust_store_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    let store = |name: &str| format!("{}/../tls/testdata/{name}", env!("CARGO_MANIFEST_DIR"));
+    let store = |name: &str| format!("{}/../../io/tls/testdata/{name}", env!("CARGO_MANIFEST_DIR"));
     let (original, other_subject) = (store("broker.pem"), store("version1.pem"));
     let copy = dir.path().join("copy.pem").display().to_string();
     std::fs::copy(&original, &copy).unwrap();

@@ -1,7 +1,7 @@
 //! Watches one incarnation of a broker over a dedicated connection, and sends evidence of the broker's death to the
 //! controller.
 //!
-//! `src/controller/liveness/unreachable.rs` defines what counts as evidence, and why. When the broker closes the connection,
+//! `src/decisions/controller/liveness/unreachable.rs` defines what counts as evidence, and why. When the broker closes the connection,
 //! the probe reports that and reconnects at once, so that a killed process is detected within milliseconds.
 
 use std::sync::Arc;

@@ -9,7 +9,7 @@ mod replication;
 mod resend;
 mod schemas;
 mod search;
-#[path = "../broker/test_port.rs"]
+#[path = "../../node/broker/test_port.rs"]
 mod test_port;
 mod users;
 

@@ -108,7 +108,7 @@ fn a_source_that_wants_a_login_gets_a_hint() {
 #[test]
 fn stores_are_sent_as_pem_without_their_passwords() {
     let (file, dir) =
-        (tempfile::NamedTempFile::new().unwrap(), concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/testdata"));
+        (tempfile::NamedTempFile::new().unwrap(), concat!(env!("CARGO_MANIFEST_DIR"), "/../../io/tls/testdata"));
     let text = format!(
         "security.protocol=SSL\nacks=all\nsasl.jaas.config=unused\nssl.keystore.location={dir}/broker.p12\n\
          ssl.keystore.password=changeit\nssl.truststore.location={dir}/trust.jks\nssl.truststore.password=changeit"

@@ -20,7 +20,7 @@ use security::Mechanism;
 use security::scram::ScramMechanism;
 use tls::ClientTls;
 
-const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/testdata");
+const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../io/tls/testdata");
 const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 
 /// Returns the configuration of a node. The controller listener uses PLAIN, not SCRAM. SCRAM credentials are stored in

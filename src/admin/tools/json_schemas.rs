@@ -160,13 +160,13 @@ fn the_documented_schemas_are_up_to_date() {
     }
     let document = Document {
         draft: "https://json-schema.org/draft/2020-12/schema",
-        comment: "What `ottla COMMAND --json` prints. Generated: see src/tools/json_schemas.rs.",
+        comment: "What `ottla COMMAND --json` prints. Generated: see src/admin/tools/json_schemas.rs.",
         commands,
         error,
         definitions,
     };
     let text = serde_json::to_string_pretty(&document).unwrap() + "\n";
-    expect_file!["../../docs/json-schemas.json"].assert_eq(&text);
+    expect_file!["../../../docs/json-schemas.json"].assert_eq(&text);
 }
 
 #[test]

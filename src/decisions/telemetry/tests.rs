@@ -56,8 +56,8 @@ const STRIMZI: &[&str] = &[
     "process_open_fds",
 ];
 
-const ALERTS: &str = include_str!("../../docs/monitoring/alerts.yml");
-const DASHBOARD: &str = include_str!("../../docs/monitoring/dashboard.json");
+const ALERTS: &str = include_str!("../../../docs/monitoring/alerts.yml");
+const DASHBOARD: &str = include_str!("../../../docs/monitoring/dashboard.json");
 
 #[test]
 fn strimzi_dashboards_and_alerts_use_existing_metrics() {
@@ -87,7 +87,7 @@ fn the_bundled_dashboard_and_alerts_use_existing_metrics() {
 
 #[test]
 fn each_alert_links_its_runbook() {
-    let runbooks = include_str!("../../docs/monitoring/runbooks.md");
+    let runbooks = include_str!("../../../docs/monitoring/runbooks.md");
     let titles: Vec<&str> = runbooks.lines().filter_map(|line| line.strip_prefix("## ")).collect();
     let mut names = Vec::new();
     for alert in ALERTS.split("- alert: ").skip(1) {
