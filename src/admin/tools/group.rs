@@ -25,6 +25,7 @@ pub enum Command {
     /// Shows the members of groups, their offsets and their lag, and the tasks of streams groups.
     Describe(describe::DescribeArgs),
     /// Resets the committed offsets of a group that has no members, or the start offsets of a share group.
+    #[command(alias = "reset")]
     Seek(seek::SeekArgs),
     /// Deletes groups that have no members.
     Delete(delete::DeleteArgs),
