@@ -78,7 +78,7 @@ pub enum Reply {
     AllocateProducerIds(Result<ProducerIdBlock, ApiError>),
     /// Confirms that the controller has run the periodic tasks that were due.
     Tick {
-        /// The maximum delay until the next tick, in milliseconds.
+        /// The delay until the next tick, in milliseconds.
         next_tick_ms: i64,
     },
     /// The reply to a broker's report: what the controller has done about it, as lines for its log.

@@ -3,7 +3,7 @@
 //!
 //! | load | workers | [watchdog](super::watchdog) | ends when |
 //! |---|---|---|---|
-//! | light | all but one are *spares*: they sleep inside a task, so tokio takes them for busy | sleeps on a timer | the worker has not parked for 7 to 10 ms, or was busy for half of a period |
+//! | light | all but one are *spares*: they sleep inside a task, so tokio takes them for busy | sleeps on a timer | the worker has not parked for 8 ms, or was busy for half of a period |
 //! | heavy | all run tasks | ticks | together they were busy for less than a third of a period |
 
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::os::Timer;
 /// The time over which the load is measured.
 pub(super) const PERIOD: Duration = Duration::from_millis(64);
 /// The timer is set to this time, unless [`MIN_PATIENCE`] is left of it. So a burst of wake-ups sets it once.
-const PATIENCE: Duration = Duration::from_millis(10);
+const PATIENCE: Duration = Duration::from_millis(8);
 const MIN_PATIENCE: Duration = Duration::from_millis(7);
 /// At this distance between wake-ups, the timer is not worth stopping: the next one sets it again in time.
 const SHORT_SLEEP: Duration = Duration::from_millis(6);
