@@ -211,7 +211,7 @@ impl Volume {
         self.max_segment_bytes.load(Relaxed)
     }
 
-    /// Returns true if the logs have not grown since the last measurement, and no other program could use up the room
+    /// Returns true if the logs have not grown since the last measurement, and the room is more than a disk can write
     /// within a few seconds.
     pub fn is_idle_with_room(&self) -> bool {
         const ROOM: i64 = 16 << 30;

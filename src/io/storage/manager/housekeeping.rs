@@ -77,11 +77,11 @@ impl LogManager {
         let disk = dir.disk();
         let has_hint = disk.has_chores.is_set() || disk.has_new_starts.is_set() || disk.has_urgent_retention.is_set();
         let lacks_space = disk.volume.is_low_on_space() || disk.volume.status().roll_from_bytes.is_some();
-        let is_stale = directory.checkpoints_stale.load(Ordering::Acquire);
+        let is_stale = directory.checkpoints_stale.load(Ordering::Acquire) || directory.changed.load(Ordering::Acquire);
         if has_hint || is_stale || lacks_space || !dir.is_online() || self.has_unstored_intact(dir) {
             return true;
         }
-        let has_log_to_remove = self.deleted.lock().iter().any(|deleted| deleted.due <= now);
+        let has_log_to_remove = self.deleted.lock().iter().any(|it| it.due <= now && Arc::ptr_eq(&it.dir, dir));
         has_log_to_remove || directory.schedule.lock().has_due_task(now)
     }
 
