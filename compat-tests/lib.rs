@@ -16,6 +16,7 @@ mod raw;
 mod recorded;
 mod released;
 mod schema;
+mod soak;
 
 use std::path::PathBuf;
 
@@ -43,6 +44,7 @@ impl Judge {
             Self::Suite(Suite::Crash(options)) => crash::crash(&options),
             Self::Suite(Suite::Cluster(options)) => demo::demo(&options),
             Self::Suite(Suite::Hostile(options)) => hostile::hostile(&options),
+            Self::Suite(Suite::Soak(options)) => soak::soak(&options),
             Self::Seeds { dir } => fuzz_seeds::write(&dir),
         }
     }

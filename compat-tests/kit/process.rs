@@ -149,12 +149,17 @@ impl Process {
     /// # Errors
     /// The process has exited.
     pub fn resident_kib(&self) -> Result<(u64, u64)> {
+        Ok((self.status_kib("VmRSS:")?, self.status_kib("VmHWM:")?))
+    }
+
+    /// Returns a size in `/proc/PID/status`.
+    ///
+    /// # Errors
+    /// The process has exited.
+    pub fn status_kib(&self, name: &str) -> Result<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid))?;
-        let field = |name: &str| {
-            let line = status.lines().find_map(|line| line.strip_prefix(name));
-            line.and_then(|rest| rest.split_whitespace().next()?.parse().ok()).with_context(|| format!("no {name}"))
-        };
-        Ok((field("VmRSS:")?, field("VmHWM:")?))
+        let line = status.lines().find_map(|line| line.strip_prefix(name));
+        line.and_then(|rest| rest.split_whitespace().next()?.parse().ok()).with_context(|| format!("no {name}"))
     }
 
     /// Returns the CPU time of all threads so far, user and system.

@@ -19,6 +19,16 @@ pub enum Suite {
     Cluster(Demo),
     /// Runs malicious clients alongside normal ones
     Hostile(Hostile),
+    /// Runs three nodes under churn; their memory, descriptors and files must level off
+    Soak(Soak),
+}
+
+/// The options of `cargo x soak`.
+#[derive(Clone, Debug, Args)]
+pub struct Soak {
+    /// The length of the run. In a short one, figures may still rise
+    #[arg(long, value_name = "N", default_value_t = 120)]
+    pub minutes: u64,
 }
 
 /// An implementation of a broker.
