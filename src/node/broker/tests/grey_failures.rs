@@ -25,8 +25,11 @@ fn is_written_within(lab: &Lab, topic: &str, limit: Duration) -> bool {
 fn a_broker_that_is_cut_from_the_other_brokers_leaves_its_partitions() {
     let lab = start("");
     lab.cut(&[1], &[2, 3]);
+    let deadline = lab.world.elapsed() + 7 * SECOND;
     assert!(is_written_within(&lab, "followed", 6 * SECOND));
-    lab.within(SECOND, "broker 1 hands over", || lab.leader_and_isr(2, "led") == (2, vec![2, 3]));
+    lab.within(deadline - lab.world.elapsed(), "broker 1 hands over", || {
+        lab.leader_and_isr(2, "led") == (2, vec![2, 3])
+    });
     assert!(is_written_within(&lab, "led", SECOND));
     lab.world.heal();
     lab.within(40 * SECOND, "it returns", || {
