@@ -35,8 +35,8 @@ struct State {
     is_heavy: bool,
     is_closed: bool,
     spares: usize,
-    /// The workers that are neither parked nor spares.
-    awake: u32,
+    /// The workers that tokio has not parked. That includes the spares.
+    unparked: usize,
     /// The sum of the times for which workers were awake, up to `counted_at`.
     busy: Duration,
     counted_at: Instant,
@@ -61,7 +61,7 @@ impl Load {
             is_heavy: true,
             is_closed: false,
             spares: 0,
-            awake: workers as u32,
+            unparked: workers,
             busy: Duration::ZERO,
             counted_at: now,
             period: Period { start: now, busy_before: Duration::ZERO, wake_ups: 0 },
@@ -73,12 +73,18 @@ impl Load {
 
     /// Called by a worker that has tasks again.
     pub(super) fn on_unpark(&self) {
-        self.note_awake(&mut self.state.lock());
+        let mut state = self.state.lock();
+        let now = state.count_busy_time();
+        state.unparked += 1;
+        self.note_awake(&mut state, now);
     }
 
     /// Called by a worker that has run out of tasks.
     pub(super) fn on_park(&self) {
-        self.note_asleep(&mut self.state.lock());
+        let mut state = self.state.lock();
+        let now = state.count_busy_time();
+        state.unparked -= 1;
+        self.note_asleep(&mut state, now);
     }
 
     /// Blocks the calling worker while the load is light, unless it is the last one.
@@ -87,11 +93,12 @@ impl Load {
         if state.spares + 1 == self.workers {
             return;
         }
+        let now = state.count_busy_time();
         state.spares += 1;
-        self.note_asleep(&mut state);
+        self.note_asleep(&mut state, now);
         self.became_heavy.wait_while(&mut state, |state| !state.is_heavy);
+        state.count_busy_time();
         state.spares -= 1;
-        self.note_awake(&mut state);
     }
 
     /// Ends a period of heavy load. If one worker would have done, the load is light from now on, and the result is the
@@ -113,7 +120,7 @@ impl Load {
             self.timer.wait();
             let mut state = self.state.lock();
             let has_expired = state.timer_due.is_some_and(|due| due <= monotonic());
-            if has_expired && state.awake > 0 {
+            if has_expired && state.awake() > 0 {
                 self.wake_all(&mut state);
             }
             if state.is_heavy {
@@ -141,11 +148,9 @@ impl Load {
         state.busy / self.workers as u32
     }
 
-    fn note_awake(&self, state: &mut State) {
-        let now = state.count_busy_time();
-        state.awake += 1;
+    fn note_awake(&self, state: &mut State, now: Instant) {
         // A second worker must not put off the timer of one that is stuck.
-        if state.is_heavy || state.awake > 1 {
+        if state.is_heavy || state.awake() > 1 {
             return;
         }
         state.period.wake_ups += 1;
@@ -154,15 +159,17 @@ impl Load {
         }
     }
 
-    fn note_asleep(&self, state: &mut State) {
-        let now = state.count_busy_time();
-        state.awake -= 1;
+    fn note_asleep(&self, state: &mut State, now: Instant) {
         if state.is_heavy {
             return;
         }
+        // A stand-in with a stale offer has taken over from a spare, and has parked. The spares are chosen anew.
+        if state.unparked < state.spares {
+            return self.wake_all(state);
+        }
         if now.duration_since(state.period.start) >= PERIOD && state.end_period(now) > 0.5 {
             self.wake_all(state);
-        } else if state.awake == 0 && !state.wakes_often {
+        } else if state.awake() == 0 && !state.wakes_often {
             state.timer_due = None;
             self.timer.stop();
         }
@@ -192,10 +199,14 @@ impl Load {
 }
 
 impl State {
+    fn awake(&self) -> u32 {
+        self.unparked.saturating_sub(self.spares) as u32
+    }
+
     /// Returns the current time.
     fn count_busy_time(&mut self) -> Instant {
         let now = monotonic();
-        self.busy += now.duration_since(self.counted_at) * self.awake;
+        self.busy += now.duration_since(self.counted_at) * self.awake();
         self.counted_at = now;
         now
     }
@@ -206,5 +217,32 @@ impl State {
         let length = now.duration_since(ended.start);
         self.wakes_often = SHORT_SLEEP * ended.wake_ups >= length;
         (self.busy - ended.busy_before).div_duration_f64(length)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[test]
+    fn a_spare_wakes_if_its_worker_goes_on_without_it() {
+        let load = Arc::new(Load::new(2));
+        {
+            let mut state = load.state.lock();
+            state.is_heavy = false;
+            state.period.start = monotonic().plus_ms(3_600_000);
+        }
+        let shared = load.clone();
+        let spare = crate::task::spawn_thread("spare", move || shared.sleep_as_spare()).unwrap();
+        while !load.has_only_one_worker() {
+            std::thread::yield_now();
+        }
+        load.on_park();
+        load.on_park();
+        assert!(load.state.lock().is_heavy);
+        spare.join().unwrap();
+        assert_eq!(load.state.lock().awake(), 0);
     }
 }

@@ -349,8 +349,9 @@ impl Watchdog {
             drop(entered);
             // Another worker has to look for them, and to take over the sockets and timers.
             tokio::spawn(async {});
-            self.load.sleep_as_spare();
         });
+        // Within `block_in_place`, any stale offer could take the worker away.
+        self.load.sleep_as_spare();
     }
 
     fn is_in_call(&self) -> bool {
