@@ -22,6 +22,7 @@ use crate::kit::secure::{Login, SecureNode};
 use crate::kit::{Check, Layout, Report, Scratch, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait::{self, ready_if};
 use attacks::Attacker;
 use honest::{HonestClient, KcatClient};
 
@@ -49,7 +50,7 @@ pub fn hostile(options: &Hostile) -> Result<bool> {
     let scratch = Scratch::new("hostile")?;
     let layout = Layout::default().with("auto.create.topics.enable", "false");
     let secure = SecureNode::new(&scratch.path().join(contender.text()), layout, Login::Password)?;
-    let site = Site::on(contender, secure.node.clone())?;
+    let site = Site::on(contender, &secure.node)?;
     let running = site.start()?;
     let mut connection = Connection::open(&site.address())?;
     for (topic, partitions) in [(TOPIC, 4), (honest::TOPIC, 1), (honest::KCAT_TOPIC, 1), (honest::SECURE_TOPIC, 1)] {
@@ -124,16 +125,13 @@ fn verify_alive(running: &Running) -> Result<String> {
 /// Verifies that the broker closes the sockets of disconnected clients within a minute.
 fn verify_sockets_closed(running: &Running) -> Result<String> {
     let since = Stopwatch::start();
-    loop {
+    wait::until(Duration::from_secs(60), || {
         let link_target = |entry: std::io::Result<std::fs::DirEntry>| std::fs::read_link(entry.ok()?.path()).ok();
         let open = std::fs::read_dir(format!("/proc/{}/fd", running.process.pid()))?.filter_map(link_target);
         let sockets = open.filter(|path| path.to_string_lossy().starts_with("socket:")).count();
-        if sockets <= SOCKETS_LEFT {
-            return Ok(format!("{sockets} sockets remained open after {} ms", since.elapsed().as_millis()));
-        }
-        ensure!(since.left_of(Duration::from_secs(60)).is_some(), "{sockets} sockets are still open");
-        pause::short();
-    }
+        ready_if!(sockets <= SOCKETS_LEFT, "{sockets} sockets are still open")?;
+        Ok(format!("{sockets} sockets remained open after {} ms", since.elapsed().as_millis()))
+    })
 }
 
 #[expect(clippy::print_stdout, reason = "the report is for the person at the terminal")]

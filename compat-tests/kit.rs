@@ -10,7 +10,9 @@ pub mod http;
 pub mod jars;
 pub mod jwt;
 pub mod kdc;
+pub mod link;
 pub mod metrics;
+pub mod network;
 pub mod paths;
 pub mod port;
 pub mod process;
@@ -21,6 +23,7 @@ pub mod scratch;
 pub mod secure;
 pub mod segments;
 pub mod tools;
+pub mod topology;
 
 pub use broker::{Broker, Kind, Layout, Quorum};
 pub use checks::{Check, Report, Stopwatch, stopwatch};

@@ -17,6 +17,7 @@ mod recorded;
 mod released;
 mod schema;
 mod soak;
+mod wait;
 
 use std::path::PathBuf;
 

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use crate::kit::Stopwatch;
 
+pub const SHORT: Duration = Duration::from_millis(5);
+
 /// Sleeps until the stopwatch shows `at`.
 #[expect(clippy::disallowed_methods, reason = "sleeps pace a load or a polling loop")]
 pub fn until(watch: Stopwatch, at: Duration) {
@@ -12,7 +14,7 @@ pub fn until(watch: Stopwatch, at: Duration) {
     }
 }
 
-/// Waits 5 ms between two polls of a broker.
+/// Sleeps between two polls of a broker.
 pub fn short() {
-    until(Stopwatch::start(), Duration::from_millis(5));
+    until(Stopwatch::start(), SHORT);
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use kafka_protocol::messages::FindCoordinatorRequest;
 
 use super::commits::{check_committed, commit};
@@ -14,6 +14,7 @@ use super::three::{self, TIMEOUT, Three};
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::Connection;
+use crate::wait;
 
 const TOPIC: &str = "aged";
 const GROUP: &str = "aged";
@@ -34,7 +35,7 @@ pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut She
 fn measure(cluster: &mut Three, sheet: &mut Sheet) -> Result<()> {
     cluster.create(TOPIC, PARTITIONS)?;
     let mut request = commit(GROUP, TOPIC, 0..PARTITIONS, 0)?;
-    let (coordinator, address) = wait_for(|| commit_once(cluster, &request))?;
+    let (coordinator, address) = wait::retry(TIMEOUT, || commit_once(cluster, &request))?;
     let mut connections = (0..CONNECTIONS).map(|_| Connection::open(&address)).collect::<Result<Vec<_>>>()?;
     for _ in 0..COMMITS / CONNECTIONS {
         for connection in &mut connections {
@@ -47,10 +48,10 @@ fn measure(cluster: &mut Three, sheet: &mut Sheet) -> Result<()> {
     pause::until(Stopwatch::start(), REST);
 
     let killed = Stopwatch::start();
-    cluster.kill(coordinator)?;
-    wait_for(|| running_coordinator(cluster))?;
+    cluster.nodes.kill(coordinator)?;
+    wait::retry(TIMEOUT, || running_coordinator(cluster))?;
     let elected = Stopwatch::start();
-    wait_for(|| commit_once(cluster, &request))?;
+    wait::retry(TIMEOUT, || commit_once(cluster, &request))?;
     for (from, since, aim) in
         [("coordinator killed", killed, Aim::NoMoreAndUnder(1000.0)), ("successor elected", elected, NOT_MORE)]
     {
@@ -63,9 +64,9 @@ fn measure(cluster: &mut Three, sheet: &mut Sheet) -> Result<()> {
 /// Returns the id and the address of the group's coordinator.
 fn running_coordinator(cluster: &Three) -> Result<(i32, String)> {
     let request = FindCoordinatorRequest::default().with_key(GROUP.into());
-    let found = cluster.any()?.call(3, &request)?.node_id.0;
-    let (id, node) = cluster.running().find(|(id, _)| *id == found).context("the group has no coordinator")?;
-    Ok((id, node.address()))
+    let found = cluster.nodes.any()?.call(3, &request)?.node_id.0;
+    let node = cluster.nodes.broker(found).context("the group has no coordinator")?;
+    Ok((found, node.address()))
 }
 
 /// Returns the coordinator that has taken the commit.
@@ -73,15 +74,4 @@ fn commit_once(cluster: &Three, request: &[u8]) -> Result<(i32, String)> {
     let (id, address) = running_coordinator(cluster)?;
     check_committed(Connection::open(&address)?.exchange(request.to_vec())?)?;
     Ok((id, address))
-}
-
-fn wait_for(attempt: impl Fn() -> Result<(i32, String)>) -> Result<(i32, String)> {
-    let since = Stopwatch::start();
-    loop {
-        match attempt() {
-            Ok(coordinator) => return Ok(coordinator),
-            Err(error) => ensure!(since.left_of(TIMEOUT).is_some(), error),
-        }
-        pause::short();
-    }
 }

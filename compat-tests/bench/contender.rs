@@ -2,16 +2,15 @@
 //! started the way its users would start it.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
-use crate::kit::broker::{Kind, Node, api_versions};
-use crate::kit::jars::Release;
+use crate::kit::broker::{Kind, Node};
 use crate::kit::process::Process;
-use crate::kit::{Layout, Stopwatch, metrics, paths};
-use crate::raw::{Connection, admin, leader};
+use crate::kit::{Layout, Stopwatch, metrics};
+use crate::raw::{Connection, admin};
+use crate::wait;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
@@ -49,6 +48,42 @@ impl Contender {
     /// There is no such contender.
     pub fn read(text: &str) -> Result<Self> {
         Self::ALL.into_iter().find(|name| name.text() == text).with_context(|| format!("there is no contender {text}"))
+    }
+
+    pub fn kind(self) -> Kind {
+        if self == Self::Kafka { Kind::Kafka } else { Kind::Ottla }
+    }
+
+    /// Returns the layout with which a node is this contender.
+    ///
+    /// # Errors
+    /// The baseline is not named.
+    pub fn layout(self, layout: Layout) -> Result<Layout> {
+        let layout = Layout { is_measured: true, ..layout };
+        Ok(match self {
+            Self::Ottla | Self::Kafka => layout,
+            Self::Metrics => layout.with("ottla.metrics.listener", "0"),
+            Self::Scrubbing => layout.with("ottla.scrub.interval.ms", "100"),
+            Self::Checking => layout.with("ottla.read.check.max.bytes.per.second", "-1"),
+            Self::Baseline => {
+                let program = std::env::var_os("OTTLA_BASELINE").context("OTTLA_BASELINE is not set")?;
+                Layout { program: Some(program.into()), ..layout }
+            }
+        })
+    }
+
+    /// If this contender is scraped, scrapes a node in the background until it exits.
+    pub(super) fn start_scraping(self, node: &Node) -> Result<()> {
+        if self != Self::Metrics {
+            return Ok(());
+        }
+        let address = metrics::address(&node.log(Kind::Ottla))?;
+        std::thread::spawn(move || {
+            while metrics::scrape(&address).is_ok() {
+                crate::pause::until(Stopwatch::start(), SCRAPE_INTERVAL);
+            }
+        });
+        Ok(())
     }
 }
 
@@ -93,33 +128,21 @@ impl Site {
     pub fn with_dirs(name: Contender, dir: &Path, dirs: usize, configs: &[(&str, &str)]) -> Result<Self> {
         let layout = Layout { dirs, ..Layout::default() }.with("auto.create.topics.enable", "false");
         let layout = configs.iter().fold(layout, |layout, (key, value)| layout.with(key, value));
-        Self::on(name, Node::new(&dir.join(name.text()), layout)?)
+        Self::on(name, &Node::new(&dir.join(name.text()), layout)?)
     }
 
     /// Installs the contender on this node, and formats the node's storage.
     ///
     /// # Errors
     /// The directory cannot be formatted.
-    pub fn on(name: Contender, node: Node) -> Result<Self> {
-        match name {
-            Contender::Kafka => node.format(Kind::Kafka)?,
-            _ => node.format(Kind::Ottla)?,
-        }
+    pub fn on(name: Contender, node: &Node) -> Result<Self> {
+        let node = node.with_layout(name.layout(node.layout().clone())?)?;
+        node.format(name.kind())?;
         Ok(Self { name, node })
     }
 
     pub fn address(&self) -> String {
         self.node.address()
-    }
-
-    /// Returns the address of the first listener that the layout adds to the plaintext one.
-    pub fn second_address(&self) -> Option<String> {
-        Some(format!("localhost:{}", self.node.layout().listeners.first()?.port))
-    }
-
-    /// Returns the directory with the broker's configuration, data and log output.
-    pub fn dir(&self) -> PathBuf {
-        self.node.properties().with_file_name("")
     }
 
     /// Returns the first log directory.
@@ -134,8 +157,7 @@ impl Site {
 
     /// Returns the log output of the broker.
     pub fn log(&self) -> String {
-        let path = self.node.properties().with_file_name("log.txt");
-        String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
+        self.node.log_text(self.name.kind())
     }
 
     /// Starts the broker, and waits for its first response.
@@ -144,31 +166,10 @@ impl Site {
     /// The broker exits or never responds.
     pub fn start(&self) -> Result<Running> {
         let process = self.spawn()?;
-        let address = self.address().parse()?;
-        while api_versions(address).is_err() {
-            if let Some(status) = process.wait(Duration::from_millis(1)) {
-                bail!("{} ended with {status}:\n{}", self.name.text(), process.log_tail());
-            }
-            if process.started().left_of(TIMEOUT).is_none() {
-                bail!("{} does not respond:\n{}", self.name.text(), process.log_tail());
-            }
-        }
+        self.node.wait_until_ready(&process).context(self.name.text())?;
         let ready = process.started().elapsed();
-        if self.name == Contender::Metrics {
-            self.start_scraping()?;
-        }
+        self.name.start_scraping(&self.node)?;
         Ok(Running { site: self.clone(), process, ready })
-    }
-
-    /// Scrapes the metrics in the background until the node exits.
-    fn start_scraping(&self) -> Result<()> {
-        let address = metrics::address(&self.dir().join("log.txt"))?;
-        std::thread::spawn(move || {
-            while metrics::scrape(&address).is_ok() {
-                crate::pause::until(Stopwatch::start(), SCRAPE_INTERVAL);
-            }
-        });
-        Ok(())
     }
 
     /// Starts the broker without waiting for it.
@@ -176,22 +177,7 @@ impl Site {
     /// # Errors
     /// The executable is missing.
     pub fn spawn(&self) -> Result<Process> {
-        let dir = self.dir();
-        let mut command = match self.name {
-            Contender::Ottla => ottla(&paths::ottla()?, &self.node, &[]),
-            Contender::Metrics => ottla(&paths::ottla()?, &self.node, &["--metrics=0"]),
-            Contender::Scrubbing => ottla(&paths::ottla()?, &self.node, &["--override=ottla.scrub.interval.ms=100"]),
-            Contender::Checking => {
-                ottla(&paths::ottla()?, &self.node, &["--override=ottla.read.check.max.bytes.per.second=-1"])
-            }
-            Contender::Baseline => {
-                let program = std::env::var_os("OTTLA_BASELINE").context("OTTLA_BASELINE is not set")?;
-                ottla(Path::new(&program), &self.node, &[])
-            }
-            Contender::Kafka => kafka(&self.node)?,
-        };
-        command.env_remove("RUST_LOG");
-        Process::start(command, &dir.join("log.txt"))
+        self.node.spawn(self.name.kind())
     }
 }
 
@@ -215,7 +201,7 @@ impl Running {
         admin::delete(&mut Connection::open(&self.address())?, topic)?;
         let log_dir = self.site.log_dir().context("the broker has no log directory")?;
         let prefix = format!("{topic}-");
-        leader::eventually(&format!("the files of {topic} are gone"), || {
+        wait::eventually(&format!("the files of {topic} are gone"), || {
             for entry in std::fs::read_dir(&log_dir)? {
                 let name = entry?.file_name();
                 ensure!(!name.to_string_lossy().starts_with(&prefix), "{} is left", name.display());
@@ -238,32 +224,4 @@ impl Running {
         self.process.kill();
         self.site.clone()
     }
-}
-
-/// Returns the command that runs a build of Ottla on this node.
-fn ottla(program: &Path, node: &Node, options: &[&str]) -> Command {
-    let mut ottla = Command::new(program);
-    ottla.args(["serve", "--config"]).arg(node.properties()).args(options);
-    ottla
-}
-
-fn kafka(node: &Node) -> Result<Command> {
-    let mut java = server_jvm(node.layout().release)?;
-    java.arg("kafka.Kafka").arg(node.properties());
-    Ok(java)
-}
-
-/// Returns a `java` command with heap and garbage collector as in `kafka-server-start.sh` and `kafka-run-class.sh`.
-pub(super) fn server_jvm(release: Release) -> Result<Command> {
-    let jars = release.jars()?;
-    // Reuse the logging setup of Kafka's command line tools: copy only their system properties (`-D` options).
-    let tool_command = jars.java(128, "WARN");
-    let logging = tool_command.get_args().filter(|arg| arg.to_string_lossy().starts_with("-D"));
-    let mut java = Command::new("java");
-    java.args(["-Xmx1G", "-Xms1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"])
-        .args(["-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent"])
-        .args(logging)
-        .args(["-cp", &jars.classpath()])
-        .env_remove("JAVA_TOOL_OPTIONS");
-    Ok(java)
 }

@@ -68,7 +68,7 @@ fn measure(cluster: &mut Three, count: i32, plan: &Plan, sheet: &mut Sheet) -> R
     add("memory per node", Unit::Mib, cluster.resident_mib()?);
 
     let ((topic, partition), first) = placed.first_key_value().context("there is no partition")?;
-    let (_, leader) = cluster.running().find(|(id, _)| *id == first.leader).context("the leader is down")?;
+    let leader = cluster.nodes.broker(first.leader)?;
     let pace = Pace { topic, partition: *partition, rate: 100, linger_ms: 10 };
     let histogram = latency::measure(&leader.address(), pace, plan.short_seconds())?;
     for (name, quantile) in [("p50", 0.5), ("p99", 0.99)] {
@@ -76,25 +76,25 @@ fn measure(cluster: &mut Three, count: i32, plan: &Plan, sheet: &mut Sheet) -> R
         add(&format!("{name} of writes to one"), Unit::Milliseconds, sample);
     }
 
-    let active = state::active_controller(&mut cluster.any()?)?;
-    let ids: Vec<i32> = cluster.running().map(|(id, _)| id).collect();
+    let active = state::active_controller(&mut cluster.nodes.any()?)?;
+    let ids = cluster.nodes.ids();
     let victim = *ids.iter().find(|id| **id != active).context("there is only one node")?;
     let mut orphans = placed;
     orphans.retain(|_, it| it.leader == victim);
     let watch = Stopwatch::start();
-    cluster.kill(victim)?;
+    cluster.nodes.kill(victim)?;
     write_each(cluster, orphans)?;
     add("broker killed, until each that it led has taken a write", Unit::Milliseconds, millis(watch));
     let watch = Stopwatch::start();
-    cluster.start_all()?;
+    cluster.restart(victim)?;
     add("start after SIGKILL", Unit::Milliseconds, millis(watch));
     in_sync(cluster, count)?;
     add("start after SIGKILL, until in every ISR", Unit::Milliseconds, millis(watch));
 
     let watch = Stopwatch::start();
     for id in ids {
-        cluster.stop(id)?;
-        cluster.start_all()?;
+        cluster.nodes.stop(id)?;
+        cluster.restart(id)?;
         in_sync(cluster, count)?;
     }
     add("rolling restart", Unit::Milliseconds, millis(watch));
@@ -104,7 +104,7 @@ fn measure(cluster: &mut Three, count: i32, plan: &Plan, sheet: &mut Sheet) -> R
 /// Waits until all `count` partitions have all their replicas in sync, and returns them.
 fn in_sync(cluster: &Three, count: i32) -> Result<Partitions> {
     poll(|| {
-        let found = state::partitions(&mut cluster.any().ok()?).ok()?;
+        let found = state::partitions(&mut cluster.nodes.any().ok()?).ok()?;
         (found.len() == count as usize && found.values().all(|it| it.in_sync.len() == 3)).then_some(found)
     })
 }
@@ -113,12 +113,12 @@ fn in_sync(cluster: &Three, count: i32) -> Result<Partitions> {
 fn write_each(cluster: &Three, mut left: Partitions) -> Result<()> {
     let batch = throughput::filled(1)?;
     poll(|| {
-        let found = state::partitions(&mut cluster.any().ok()?).ok()?;
+        let found = state::partitions(&mut cluster.nodes.any().ok()?).ok()?;
         let mut led: BTreeMap<i32, BTreeMap<&str, Vec<_>>> = BTreeMap::new();
         for ((topic, index), placed) in found.iter().filter(|(key, _)| left.contains_key(key)) {
             led.entry(placed.leader).or_default().entry(topic).or_default().push((*index, batch.as_slice()));
         }
-        led.retain(|leader, _| cluster.running().any(|(id, _)| id == *leader));
+        led.retain(|leader, _| cluster.nodes.broker(*leader).is_ok());
         let written = cluster.each(&led, |address, topics| {
             let (mut connection, mut written) = (Connection::open(address)?, Vec::new());
             for (topic, batches) in topics {

@@ -41,15 +41,16 @@ pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut She
 
 fn outage(cluster: &Three, is_controller: bool) -> Result<Duration> {
     cluster.create(TOPIC, PARTITIONS)?;
-    let mut addresses: BTreeMap<i32, String> = cluster.running().map(|(id, node)| (id, node.address())).collect();
+    let mut addresses: BTreeMap<i32, String> =
+        cluster.nodes.running().map(|node| (node.id(), node.address())).collect();
     write_each(&addresses)?;
     pause::until(Stopwatch::start(), CALM);
-    let active = state::active_controller(&mut cluster.any()?)?;
-    let victim = cluster.running().find(|(id, _)| (*id == active) == is_controller);
-    let (id, victim) = victim.context("there is no active controller")?;
-    addresses.remove(&id);
+    let active = state::active_controller(&mut cluster.nodes.any()?)?;
+    let victim = cluster.nodes.running().find(|node| (node.id() == active) == is_controller);
+    let victim = victim.context("there is no active controller")?;
+    addresses.remove(&victim.id());
     let watch = Stopwatch::start();
-    victim.process.pause();
+    victim.process().pause();
     write_each(&addresses)?;
     Ok(watch.elapsed())
 }

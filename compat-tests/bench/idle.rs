@@ -19,7 +19,7 @@ const TOPIC: &str = "idle";
 pub fn cluster(cluster: &Three, _: &Path, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
     cluster.create(TOPIC, 48)?;
     pause::until(Stopwatch::start(), plan.window);
-    let processes = Vec::from_iter(cluster.running().map(|(_, node)| &node.process));
+    let processes = Vec::from_iter(cluster.processes());
     for _ in 0..plan.rounds {
         let before = cluster.cpu()?;
         let wake_ups = wake_ups_per_second(&processes, plan.window)?;
@@ -27,5 +27,5 @@ pub fn cluster(cluster: &Three, _: &Path, plan: &Plan, sheet: &mut Sheet) -> Res
         sheet.add("idle cluster, CPU", Unit::CpuMillisecondsPerSecond, NOT_MORE, cluster.name, cpu);
         sheet.add("idle cluster, wake-ups", Unit::PerSecond, NOT_MORE, cluster.name, wake_ups);
     }
-    admin::delete(&mut cluster.any()?, TOPIC)
+    admin::delete(&mut cluster.nodes.any()?, TOPIC)
 }

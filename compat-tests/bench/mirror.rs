@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use hdrhistogram::Histogram;
 
-use super::contender::{Contender, Running, Site, server_jvm};
+use super::contender::{Contender, Running, Site};
 use super::latency::{self, Pace};
 use super::plan::Plan;
 use super::settling::{self, Meter};
@@ -18,8 +18,9 @@ use crate::kit::jars::Release;
 use crate::kit::process::Process;
 use crate::kit::{Layout, Stopwatch, programs};
 use crate::pause;
-use crate::raw::leader::{self, TIMEOUT};
+use crate::raw::leader;
 use crate::raw::{Connection, admin};
+use crate::wait::TIMEOUT;
 
 const PARTITIONS: i32 = 4;
 const PACE: Pace<'static> = Pace { topic: "bulk", partition: 0, rate: 5_000, linger_ms: 5 };
@@ -56,7 +57,7 @@ struct Destination {
 /// A contender fails.
 pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
     let layout = Layout { cluster_id: "c291cmNlLW9mLW1pcnJvcg".to_owned(), ..layout(plan) };
-    let source = Site::on(Contender::Kafka, Node::new(&dir.join("source"), layout)?)?.start()?;
+    let source = Site::on(Contender::Kafka, &Node::new(&dir.join("source"), layout)?)?.start()?;
     let address = source.address();
     for contender in contenders {
         eprintln!("  {}", contender.text());
@@ -143,7 +144,7 @@ fn lags(source: &str, copy: &str, seconds: u64) -> Result<Histogram<u64>> {
 
 impl Destination {
     fn start(contender: Contender, dir: &Path, source: &str, plan: &Plan) -> Result<Self> {
-        let broker = Site::on(contender, Node::new(dir, layout(plan))?)?.start()?;
+        let broker = Site::on(contender, &Node::new(dir, layout(plan))?)?.start()?;
         let (address, file) = (broker.address(), dir.join("mirror.properties"));
         if contender != Contender::Kafka {
             programs::ottla(&["mirror", "create", "old", "--from", source, "-b", &address], b"")?.ok()?;
@@ -153,7 +154,7 @@ impl Destination {
             &file,
             format!("{MIRROR_MAKER}old.bootstrap.servers={source}\nnew.bootstrap.servers={address}"),
         )?;
-        let mut java = server_jvm(Release::AllTools)?;
+        let mut java = Release::AllTools.jars()?.server_java();
         java.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(file).args(["--clusters", "new"]);
         Ok(Self { broker, mirror_maker: Some(Process::start(java, &dir.join("mirror.log"))?) })
     }

@@ -19,7 +19,7 @@ const TOPIC: &str = "small";
 pub fn at_full_speed(cluster: &Three, _: &Path, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
     let led = cluster.create(TOPIC, 48)?;
     settling::measure(plan, plan.short_window(), cluster.name, sheet, |sheet| {
-        let meter = Meter::start(cluster.running().map(|(_, node)| &node.process))?;
+        let meter = Meter::start(cluster.processes())?;
         let batches = cluster.each(&led, |address, partitions| produce(address, partitions, plan.short_window()))?;
         let usage = meter.read(batches.values().sum::<usize>() as f64)?;
         let mut add = |title, unit, sample| sheet.add(title, unit, NOT_WORSE, cluster.name, sample);
@@ -27,7 +27,7 @@ pub fn at_full_speed(cluster: &Three, _: &Path, plan: &Plan, sheet: &mut Sheet) 
         add("small batches for each second of CPU", Unit::PerCpuSecond, 1.0 / usage.cost());
         Ok(usage)
     })?;
-    admin::delete(&mut cluster.any()?, TOPIC)
+    admin::delete(&mut cluster.nodes.any()?, TOPIC)
 }
 
 /// Returns the number of batches. Each partition has a connection, because Kafka handles the requests of one in turn.

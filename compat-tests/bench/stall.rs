@@ -117,7 +117,7 @@ impl TwoDisks {
     fn start(dir: &Path, contender: Contender) -> Result<Self> {
         let node = Node::new(dir, Layout { dirs: 2, ..Layout::default() })?;
         let disk = mount(&node, 1)?;
-        let running = Site::on(contender, node)?.start()?;
+        let running = Site::on(contender, &node)?.start()?;
         let mut connection = Connection::open(&running.address())?;
         admin::create(&mut connection, TOPIC, Self::PARTITIONS)?;
         admin::wait_for_all_coordinators(&mut connection)?;

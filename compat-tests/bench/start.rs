@@ -12,6 +12,7 @@ use super::throughput;
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin, frames};
+use crate::wait::{self, ready_if};
 
 const TOPICS: [&str; 2] = ["many-0", "many-1"];
 /// Number of partitions of each topic.
@@ -70,14 +71,10 @@ fn served(node: &Running) -> Result<Duration> {
     let waited = Stopwatch::start();
     let mut connection = Connection::open(&node.address())?;
     for topic in TOPICS {
-        loop {
+        wait::until(TIMEOUT.saturating_sub(waited.elapsed()), || {
             let ends = admin::end_offsets(&mut connection, topic, EACH)?;
-            if ends.iter().all(|end| *end == Some(RECORDS as i64)) {
-                break;
-            }
-            ensure!(waited.left_of(TIMEOUT).is_some(), "{topic}: wrong end offsets {ends:?}");
-            pause::short();
-        }
+            ready_if!(ends.iter().all(|end| *end == Some(RECORDS as i64)), "{topic}: wrong end offsets {ends:?}")
+        })?;
     }
     Ok(node.process.started().elapsed())
 }

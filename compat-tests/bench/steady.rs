@@ -18,7 +18,8 @@ use crate::kit::process::used_cpu;
 use crate::kit::secure::Authority;
 use crate::kit::{Layout, Stopwatch};
 use crate::pause;
-use crate::raw::{Connection, admin, leader};
+use crate::raw::{Connection, admin};
+use crate::wait::{self, eventually, ready_if};
 use clients::{Clients, Load};
 
 const PLAIN: Load =
@@ -37,7 +38,7 @@ pub fn layout() -> Layout {
 /// # Errors
 /// A node or a client fails, or the group falls behind.
 pub fn plain(cluster: &Three, dir: &Path, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
-    let start = || Clients::tools(dir, &PLAIN, &cluster.addresses(), "");
+    let start = || Clients::tools(dir, &PLAIN, &cluster.nodes.addresses(), "");
     measure(cluster, plan, &PLAIN, start, sheet, |window, _, sheet| {
         window.add("steady load", A_FIFTH, cluster.name, sheet);
         if sheet.is_warmed_up() {
@@ -55,7 +56,7 @@ pub fn plain(cluster: &Three, dir: &Path, plan: &Plan, sheet: &mut Sheet) -> Res
 /// The same as for [`plain`].
 pub fn latency(cluster: &Three, dir: &Path, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
     let load = Load { topic: "prompt", linger_ms: Some(0), ..PLAIN };
-    let start = || Clients::program(dir, &load, &cluster.addresses());
+    let start = || Clients::program(dir, &load, &cluster.nodes.addresses());
     measure(cluster, plan, &load, start, sheet, |window, clients, sheet| {
         let [p50, p99, p999] = clients.latencies()?;
         for (name, millis, aim) in [("p50", p50, NOT_MORE), ("p99", p99, Aim::AtMost(0.5)), ("p99.9", p999, NOT_MORE)] {
@@ -70,7 +71,7 @@ pub fn latency(cluster: &Three, dir: &Path, plan: &Plan, sheet: &mut Sheet) -> R
 /// The same as for [`plain`].
 pub fn keyed(cluster: &Three, dir: &Path, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
     let load = Load { topic: "keyed", partitions: 1000, rate: plan.keyed_rate, producers: 50, has_keys: true, ..PLAIN };
-    let start = || Clients::program(dir, &load, &cluster.addresses());
+    let start = || Clients::program(dir, &load, &cluster.nodes.addresses());
     measure(cluster, plan, &load, start, sheet, |window, _, sheet| {
         window.add("50 producers, 1000 partitions", A_QUARTER, cluster.name, sheet);
         Ok(())
@@ -103,8 +104,8 @@ fn one_over_tls(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet
         .with("ssl.truststore.type", "PEM")
         .with("ssl.truststore.location", &authority);
     let cluster = Three::start(contender, dir, layout)?;
-    let (_, node) = cluster.running().next().context("no node is running")?;
-    let address = node.site.second_address().context("the node has no listener with TLS")?;
+    let listener = cluster.nodes.nodes()[0].layout().listeners.first().context("there is no listener with TLS")?;
+    let address = format!("localhost:{}", listener.port);
     let security = format!("security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={authority}\n");
     let start = || Clients::tools(dir, &PLAIN, &address, &security);
     measure(&cluster, plan, &PLAIN, start, sheet, |window, _, sheet| {
@@ -124,12 +125,10 @@ fn measure(
 ) -> Result<()> {
     cluster.create(load.topic, load.partitions)?;
     let mut clients = start()?;
-    let since = Stopwatch::start();
-    while committed(cluster, load)? == 0 {
+    wait::until_every(wait::TIMEOUT, Duration::from_millis(500), || {
         clients.ensure_running()?;
-        ensure!(since.left_of(leader::TIMEOUT).is_some(), "the group reads nothing");
-        pause::until(Stopwatch::start(), Duration::from_millis(500));
-    }
+        ready_if!(committed(cluster, load)? != 0, "the group reads nothing")
+    })?;
     settling::measure(plan, plan.window, cluster.name, sheet, |sheet| {
         let window = Window::watch(cluster, load, plan.window)?;
         clients.ensure_running()?;
@@ -140,7 +139,7 @@ fn measure(
     let lag = written(cluster, load)? - committed(cluster, load)?;
     ensure!(lag <= i64::try_from(load.rate * MOST_LAG.as_secs())?, "the group is {lag} records behind");
     drop(clients);
-    admin::delete(&mut cluster.any()?, load.topic)
+    admin::delete(&mut cluster.nodes.any()?, load.topic)
 }
 
 /// What happened in some seconds of a load.
@@ -158,7 +157,7 @@ impl Window {
         let written_before = written(cluster, load)?;
         // The requests that count the records stay outside of the meter.
         let machine_before = used_cpu()?;
-        let meter = Meter::start(cluster.running().map(|(_, node)| &node.process))?;
+        let meter = Meter::start(cluster.processes())?;
         pause::until(Stopwatch::start(), length);
         let usage = meter.read(0.0)?;
         let machine = used_cpu()? - machine_before;
@@ -182,9 +181,9 @@ impl Window {
 
 /// Returns the number of records in the topic.
 fn written(cluster: &Three, load: &Load) -> Result<i64> {
-    leader::eventually("each partition has one leader", || {
+    eventually("each partition has one leader", || {
         let mut ends = Vec::new();
-        for (_, node) in cluster.running() {
+        for node in cluster.nodes.running() {
             let mut connection = Connection::open(&node.address())?;
             ends.extend(admin::end_offsets(&mut connection, load.topic, load.partitions)?.into_iter().flatten());
         }
@@ -197,7 +196,7 @@ fn written(cluster: &Three, load: &Load) -> Result<i64> {
 fn committed(cluster: &Three, load: &Load) -> Result<i64> {
     let request = OffsetFetchRequest::default().with_group_id(admin::group(load.topic)).with_topics(None);
     let mut sum = 0;
-    for (_, node) in cluster.running() {
+    for node in cluster.nodes.running() {
         let response = Connection::open(&node.address())?.call(7, &request)?;
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         sum += partitions.map(|partition| partition.committed_offset.max(0)).sum::<i64>();

@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
-use super::contender::{Contender, Running, Site};
+use super::contender::Contender;
 use crate::crash::node_failures::state;
-use crate::kit::{Cluster, Layout, Stopwatch};
-use crate::pause;
+use crate::kit::cluster::IDS;
+use crate::kit::process::Process;
+use crate::kit::{Broker, Cluster, Layout, topology};
 use crate::raw::{Connection, admin};
+use crate::wait::{self, ready_if};
 
 /// Time limit for the nodes to find each other and for all replicas to get in sync.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
@@ -22,8 +24,7 @@ type Led = BTreeMap<i32, Vec<i32>>;
 /// A cluster of three nodes. Dropping it kills the running ones.
 pub struct Three {
     pub name: Contender,
-    sites: BTreeMap<i32, Site>,
-    nodes: BTreeMap<i32, Running>,
+    pub nodes: Cluster,
 }
 
 /// Runs `measure` on a new cluster for each contender and round. Only one cluster runs at a time, because idle nodes
@@ -55,67 +56,24 @@ impl Three {
     /// # Errors
     /// A node does not start.
     pub fn start(name: Contender, dir: &Path, layout: Layout) -> Result<Self> {
-        let layout = layout.with("auto.create.topics.enable", "false");
-        let nodes = Cluster::prepare(dir, &layout)?;
-        let sites = nodes.iter().map(|node| Ok((node.layout().node_id, Site::on(name, node.clone())?)));
-        let mut three = Self { name, sites: sites.collect::<Result<_>>()?, nodes: BTreeMap::new() };
-        three.start_all()?;
-        Ok(three)
+        let layout = name.layout(layout.with("auto.create.topics.enable", "false"))?;
+        let mut nodes = Cluster::of(name.kind(), topology::three(dir, &layout)?);
+        nodes.start_nodes(&IDS)?;
+        nodes.nodes().into_iter().try_for_each(|node| name.start_scraping(node))?;
+        Ok(Self { name, nodes })
     }
 
-    /// Starts all stopped nodes and waits until they respond. They must start in parallel, because no node responds
-    /// until a majority is running.
+    /// Starts a stopped node, and waits until it responds.
     ///
     /// # Errors
-    /// A node does not start.
-    pub fn start_all(&mut self) -> Result<()> {
-        let down: Vec<_> = self.sites.iter().filter(|(id, _)| !self.nodes.contains_key(id)).collect();
-        let started = std::thread::scope(|scope| {
-            let starts: Vec<_> = down.iter().map(|(id, site)| (**id, scope.spawn(|| site.start()))).collect();
-            starts.into_iter().map(|(id, start)| Ok((id, ended(start)?))).collect::<Result<Vec<_>>>()
-        })?;
-        self.nodes.extend(started);
-        Ok(())
+    /// The node does not start.
+    pub fn restart(&mut self, id: i32) -> Result<()> {
+        self.nodes.start_nodes(&[id])?;
+        self.name.start_scraping(&self.nodes.server(id)?.node)
     }
 
-    /// Kills one node (SIGKILL).
-    ///
-    /// # Errors
-    /// The node is not running.
-    pub fn kill(&mut self, id: i32) -> Result<()> {
-        self.nodes.remove(&id).with_context(|| format!("node {id} is down"))?.kill();
-        Ok(())
-    }
-
-    /// Shuts one node down (SIGTERM).
-    ///
-    /// # Errors
-    /// The node is not running, or does not exit in time.
-    pub fn stop(&mut self, id: i32) -> Result<()> {
-        self.nodes.remove(&id).with_context(|| format!("node {id} is down"))?.stop().map(drop)
-    }
-
-    /// Returns the number of nodes, running or not.
-    pub fn count(&self) -> usize {
-        self.sites.len()
-    }
-
-    /// Returns the running nodes.
-    pub fn running(&self) -> impl Iterator<Item = (i32, &Running)> {
-        self.nodes.iter().map(|(id, it)| (*id, it))
-    }
-
-    /// Connects to a running node.
-    ///
-    /// # Errors
-    /// No node is running, or the chosen node does not respond.
-    pub fn any(&self) -> Result<Connection> {
-        Connection::open(&self.nodes.values().next().context("no node is running")?.address())
-    }
-
-    /// Returns `host:port` of the running nodes, separated by commas.
-    pub fn addresses(&self) -> String {
-        self.nodes.values().map(Running::address).collect::<Vec<_>>().join(",")
+    pub fn processes(&self) -> impl Iterator<Item = &Process> {
+        self.nodes.running().map(Broker::process)
     }
 
     /// Returns the total processor time of the running nodes.
@@ -123,7 +81,7 @@ impl Three {
     /// # Errors
     /// A node has exited.
     pub fn cpu(&self) -> Result<Duration> {
-        self.nodes.values().map(|it| it.process.cpu()).sum()
+        self.processes().map(Process::cpu).sum()
     }
 
     /// Returns the mean resident memory of the running nodes.
@@ -131,7 +89,8 @@ impl Three {
     /// # Errors
     /// A node has exited.
     pub fn resident_mib(&self) -> Result<f64> {
-        Ok(self.nodes.values().map(Running::resident_mib).sum::<Result<f64>>()? / self.nodes.len() as f64)
+        let kib = self.processes().map(|it| Ok(it.resident_kib()?.0)).sum::<Result<u64>>()?;
+        Ok(kib as f64 / 1024.0 / self.processes().count() as f64)
     }
 
     /// Creates a topic, and retries until the request succeeds. Unlike `create`, does not wait for the replicas.
@@ -139,14 +98,8 @@ impl Three {
     /// # Errors
     /// Time limit exceeded.
     pub fn make(&self, topic: &str, partitions: i32) -> Result<()> {
-        let stopwatch = Stopwatch::start();
-        loop {
-            match self.any().and_then(|mut it| state::create(&mut it, topic, partitions)) {
-                Ok(()) => return Ok(()),
-                Err(error) => ensure!(stopwatch.left_of(TIMEOUT).is_some(), "{topic} cannot be created: {error:#}"),
-            }
-            pause::short();
-        }
+        wait::retry(TIMEOUT, || state::create(&mut self.nodes.any()?, topic, partitions))
+            .with_context(|| format!("{topic} cannot be created"))
     }
 
     /// Creates a topic, and waits until all replicas are in sync and each node leads a third of the partitions.
@@ -155,25 +108,22 @@ impl Three {
     /// Time limit exceeded.
     pub fn create(&self, topic: &str, partitions: i32) -> Result<Led> {
         self.make(topic, partitions)?;
-        let mut connection = self.any()?;
-        let stopwatch = Stopwatch::start();
-        loop {
+        let mut connection = self.nodes.any()?;
+        wait::until(TIMEOUT, || {
             let mut led = Led::new();
             for ((_, partition), placed) in
                 state::partitions(&mut connection)?.iter().filter(|((it, _), _)| it == topic)
             {
-                if placed.in_sync.len() == self.count() {
+                if placed.in_sync.len() == IDS.len() {
                     led.entry(placed.leader).or_default().push(*partition);
                 }
             }
             let is_in_sync = led.values().map(Vec::len).sum::<usize>() == partitions as usize;
-            let is_even = led.values().all(|it| it.len() <= (partitions as usize).div_ceil(self.count()));
-            if is_in_sync && is_even && self.serve(topic, &led, partitions)? {
-                return Ok(led);
-            }
-            ensure!(stopwatch.left_of(TIMEOUT).is_some(), "{topic} is not ready; partitions by leader: {led:?}");
-            pause::short();
-        }
+            let is_even = led.values().all(|it| it.len() <= (partitions as usize).div_ceil(IDS.len()));
+            let is_ready = is_in_sync && is_even && self.serve(topic, &led, partitions)?;
+            ready_if!(is_ready, "{topic} is not ready; partitions by leader: {led:?}")?;
+            Ok(led)
+        })
     }
 
     /// Returns true if every leader answers ListOffsets for the partitions that it leads.
@@ -198,7 +148,7 @@ impl Three {
         std::thread::scope(|scope| {
             let act = &act;
             let acts = works.iter().map(|(id, work)| {
-                let address = self.nodes.get(id).with_context(|| format!("node {id} is not running"))?.address();
+                let address = self.nodes.broker(*id)?.address();
                 Ok((*id, scope.spawn(move || act(&address, work))))
             });
             let acts = acts.collect::<Result<Vec<_>>>()?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use kafka_protocol::messages::ElectLeadersRequest;
 
 use super::contender::Contender;
@@ -13,9 +13,9 @@ use super::plan::Plan;
 use super::sheet::{Aim, NOT_MORE, Sheet, Unit};
 use super::three::{self, TIMEOUT, Three};
 use crate::crash::node_failures::state::{self, Partitions};
-use crate::kit::Stopwatch;
-use crate::pause;
+use crate::kit::{Broker, Stopwatch};
 use crate::raw::{Connection, admin};
+use crate::wait::{self, not_yet, ready_if};
 
 const PREFIX: &str = "wide-";
 const PARTITIONS: i32 = 600;
@@ -48,8 +48,8 @@ fn measure(cluster: &mut Three, sheet: &mut Sheet) -> Result<()> {
     wait_in_sync(cluster)?;
 
     lead_evenly(cluster)?;
-    let active = state::active_controller(&mut cluster.any()?)?;
-    cluster.kill(active).context("cannot kill the active controller")?;
+    let active = state::active_controller(&mut cluster.nodes.any()?)?;
+    cluster.nodes.kill(active).context("cannot kill the active controller")?;
     let watch = Stopwatch::start();
     let (made, led) = std::thread::scope(|scope| {
         let making = scope.spawn(|| cluster.make("after", 1).map(|()| watch.elapsed()));
@@ -60,7 +60,7 @@ fn measure(cluster: &mut Three, sheet: &mut Sheet) -> Result<()> {
     add("active controller killed, until a topic is created", DECIDES_AGAIN, made?);
 
     let watch = Stopwatch::start();
-    cluster.start_all()?;
+    cluster.restart(active)?;
     wait_in_sync(cluster)?;
     add("restart one node, until it is in every ISR", IN_SYNC_AGAIN, watch.elapsed());
     Ok(())
@@ -69,7 +69,7 @@ fn measure(cluster: &mut Three, sheet: &mut Sheet) -> Result<()> {
 /// Waits until every partition has a running leader that responds.
 fn wait_led(cluster: &Three) -> Result<()> {
     wait_until(cluster, |found| {
-        let running_ids: Vec<i32> = cluster.running().map(|(id, _)| id).collect();
+        let running_ids: Vec<i32> = cluster.nodes.running().map(Broker::id).collect();
         Ok(found.values().all(|it| running_ids.contains(&it.leader)) && all_respond(cluster, found)?)
     })
 }
@@ -80,9 +80,9 @@ fn lead_evenly(cluster: &Three) -> Result<()> {
     let preferred = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
     wait_until(cluster, |found| {
         let led_by = |id: i32| found.values().filter(|it| it.leader == id).count();
-        let even = cluster.running().all(|(id, _)| led_by(id) * cluster.count() >= found.len() / 2);
+        let even = cluster.nodes.running().all(|node| led_by(node.id()) * cluster.nodes.ids().len() >= found.len() / 2);
         if !even {
-            cluster.any()?.call(2, &preferred)?;
+            cluster.nodes.any()?.call(2, &preferred)?;
         }
         Ok(even)
     })?;
@@ -91,29 +91,17 @@ fn lead_evenly(cluster: &Three) -> Result<()> {
 
 /// Waits until all replicas of every partition are in sync.
 fn wait_in_sync(cluster: &Three) -> Result<()> {
-    wait_until(cluster, |found| Ok(found.values().all(|it| it.in_sync.len() == cluster.count())))
+    wait_until(cluster, |found| Ok(found.values().all(|it| it.in_sync.len() == cluster.nodes.ids().len())))
 }
 
 fn wait_until(cluster: &Three, is_ready: impl Fn(&Partitions) -> Result<bool>) -> Result<()> {
-    let since = Stopwatch::start();
-    loop {
-        let found = cluster.any().and_then(|mut it| state::partitions(&mut it)).map(|mut found| {
-            found.retain(|(topic, _), _| topic.starts_with(PREFIX));
-            found
-        });
-        if let Ok(found) = &found
-            && found.len() == PARTITIONS as usize
-            && is_ready(found)?
-        {
-            return Ok(());
-        }
-        ensure!(
-            since.left_of(TIMEOUT).is_some(),
-            "timed out waiting for {PARTITIONS} partitions to be ready; the metadata lists {:?}",
-            found.map(|it| it.len())
-        );
-        pause::short();
-    }
+    wait::until(TIMEOUT, || {
+        let mut found = cluster.nodes.any().and_then(|mut it| state::partitions(&mut it)).map_err(not_yet)?;
+        found.retain(|(topic, _), _| topic.starts_with(PREFIX));
+        ready_if!(found.len() == PARTITIONS as usize, "the metadata lists {} of them", found.len())?;
+        ready_if!(is_ready(&found)?, "the metadata lists all of them")
+    })
+    .with_context(|| format!("waiting for {PARTITIONS} partitions to be ready"))
 }
 
 /// Returns true if every leader answers ListOffsets for all the partitions that it leads.

@@ -16,6 +16,7 @@ use crate::kit::{Stopwatch, programs};
 use crate::pause;
 use crate::raw::transaction::Transactional;
 use crate::raw::{Connection, admin};
+use crate::wait::{self, not_yet};
 
 /// The time limit for a state of the cluster.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -191,17 +192,11 @@ fn ottla(addresses: &str, line: &str, input: &[u8]) -> Result<Output> {
 
 /// Repeats a command until it succeeds, and `find` finds something in its JSON.
 fn until<T>(addresses: &str, line: &str, find: impl Fn(&Value) -> Option<T>) -> Result<T> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         let output = ottla(addresses, &format!("{line} --json --timeout 10s"), b"")?;
-        if let Some(found) =
-            serde_json::from_str(&output.stdout).ok().filter(|_| output.status == 0).and_then(|it| find(&it))
-        {
-            return Ok(found);
-        }
-        ensure!(since.left_of(TIMEOUT).is_some(), "`{line}` still prints {}{}", output.stdout, output.stderr);
-        pause::short();
-    }
+        let found = serde_json::from_str(&output.stdout).ok().filter(|_| output.status == 0).and_then(|it| find(&it));
+        found.ok_or_else(|| not_yet(format!("`{line}` still prints {}{}", output.stdout, output.stderr)))
+    })
 }
 
 /// A walk over all commands.

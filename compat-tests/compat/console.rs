@@ -15,10 +15,10 @@ use super::metrics;
 use super::{Entry, Tier};
 use crate::bench::commits;
 use crate::kit::{Cluster, Kind, Layout, Stopwatch, programs, stopwatch};
-use crate::pause;
 use crate::raw::Connection;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Transactional, produced};
+use crate::wait::{self, ready_if};
 
 const GROUPS: i32 = 2_000;
 const RECORDS: u32 = 1_000_000;
@@ -165,19 +165,13 @@ fn lose_member(brokers: &str, folder: &Path) -> Result<()> {
     member.stdin(Stdio::null()).stdout(std::fs::File::create(&output)?).stderr(Stdio::null());
     let mut member = member.spawn()?;
     let describe = || programs::ottla(&["group", "describe", GROUP, "--json", "--bootstrap-server", brokers], b"");
-    let since = Stopwatch::start();
-    while !has_committed(&describe()?.stdout) {
-        ensure!(since.left_of(TIMEOUT).is_some(), "the group has committed nothing");
-        pause::short();
-    }
+    wait::until(TIMEOUT, || ready_if!(has_committed(&describe()?.stdout), "the group has committed nothing"))?;
     member.kill()?;
     member.wait()?;
-    let since = Stopwatch::start();
-    while !describe()?.stdout.contains("Empty") {
-        ensure!(since.left_of(TIMEOUT).is_some(), "the killed member is still in the group: {}", describe()?.stdout);
-        pause::short();
-    }
-    Ok(())
+    wait::until(TIMEOUT, || {
+        let group = describe()?.stdout;
+        ready_if!(group.contains("Empty"), "the killed member is still in the group: {group}")
+    })
 }
 
 /// Returns true if this output of `ottla group describe --json` shows a committed offset above 0.

@@ -16,6 +16,7 @@ use super::harness::Harness;
 use super::{Entry, Phase, Tier};
 use crate::kit::cache::{cached, run};
 use crate::kit::{Stopwatch, programs};
+use crate::wait::{self, not_yet};
 pub use podman::Podman;
 
 /// How long to wait for a container, or for a compose file's cluster, to become ready.
@@ -73,15 +74,11 @@ fn start(harness: &Harness, name: &str) -> Result<String> {
         for _ in 0..3 {
             let id = podman.run(&["run", "--detach", podman::IMAGE])?;
             let id = id.trim();
-            let since = Stopwatch::start();
-            let ready = loop {
+            let ready = wait::until(LIMIT, || {
                 let log = podman.run(&["logs", "--timestamps", id])?;
-                if let Some(line) = log.lines().find(|line| line.contains("Kafka Server started")) {
-                    break line.to_owned();
-                }
-                ensure!(since.left_of(LIMIT).is_some(), "the container is not ready after {LIMIT:?}:\n{log}");
-                crate::pause::short();
-            };
+                let line = log.lines().find(|line| line.contains("Kafka Server started"));
+                line.map(str::to_owned).ok_or_else(|| not_yet(format!("the container is not ready:\n{log}")))
+            })?;
             let started = podman.run(&["inspect", "--format", "{{.State.StartedAt}}", id])?;
             let millis = |text: &str| milliseconds(text).with_context(|| format!("no timestamp in {text}"));
             // Subtract modulo one minute, because the two times may straddle a minute boundary.
@@ -188,10 +185,7 @@ fn use_cluster(podman: &Podman) -> Result<String> {
         podman.run(&[&tool[..], args].concat())
     };
     let since = Stopwatch::start();
-    while topics(&["--list"]).is_err() {
-        ensure!(since.left_of(LIMIT).is_some(), "no response to kafka-topics.sh after {LIMIT:?}");
-        crate::pause::short();
-    }
+    wait::retry(LIMIT, || topics(&["--list"])).context("no response to kafka-topics.sh")?;
     let took = since.elapsed();
     topics(&["--create", "--topic", "greetings", "--partitions", "3", "--replication-factor", "3"])?;
     let described = topics(&["--describe", "--topic", "greetings"])?;

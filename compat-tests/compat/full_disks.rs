@@ -17,9 +17,9 @@ use crate::crash::node_failures::{full, state};
 use crate::crash::power::disk::{Disk, FileSystem};
 use crate::kit::process::Process;
 use crate::kit::programs::{kcat, ottla};
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, jars};
-use crate::pause;
+use crate::kit::{Cluster, Kind, Layout, jars, topology};
 use crate::raw::Connection;
+use crate::wait::{self, ready_if};
 
 const TOPIC: &str = "traces";
 const DISK_BYTES: u64 = 96 << 20;
@@ -35,7 +35,7 @@ pub fn entries() -> Vec<Entry> {
 
 fn run(harness: &Harness, name: &str) -> Result<String> {
     let folder = harness.folder(name)?;
-    let nodes = Cluster::prepare(&folder, &Layout::default())?;
+    let nodes = topology::three(&folder, &Layout::default())?;
     let mut disks = Vec::new();
     for dir in nodes.iter().flat_map(|node| node.log_dirs()) {
         let disk = Disk::sized(FileSystem::Ext4, &dir, DISK_BYTES, &mut Dice::new(0));
@@ -133,13 +133,10 @@ fn feed(mut inputs: Vec<(&str, PipeWriter)>) -> Result<()> {
 }
 
 fn wait_until_refused(cluster: &Cluster, log: &Path, error: &str) -> Result<()> {
-    let since = Stopwatch::start();
-    while !std::fs::read_to_string(log)?.contains(error) {
+    wait::until_every(TIMEOUT, Duration::from_millis(200), || {
         cluster.running().try_for_each(|broker| broker.process().ensure_running())?;
-        ensure!(since.left_of(TIMEOUT).is_some(), "{} does not say {error}", log.display());
-        pause::until(Stopwatch::start(), Duration::from_millis(200));
-    }
-    Ok(())
+        ready_if!(std::fs::read_to_string(log)?.contains(error), "{} does not say {error}", log.display())
+    })
 }
 
 /// What one consumer group has read. Each read is a new member, so a lost commit shows as a record that comes twice.

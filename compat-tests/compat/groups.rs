@@ -9,13 +9,14 @@ mod verifiable;
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, anyhow};
 
 use super::Entry;
+use crate::kit::Layout;
 use crate::kit::stopwatch::now_ms;
-use crate::kit::{Layout, Stopwatch};
 use crate::raw::batch::batch;
 use crate::raw::{Connection, frames};
+use crate::wait::{self, ready_if};
 
 /// Session timeout for the consumer protocol (KIP-848), where it is a broker setting rather than a client setting.
 const SESSION: Duration = Duration::from_secs(12);
@@ -47,12 +48,6 @@ fn write_one_more(connection: &mut Connection, topic: &str, partitions: i32) -> 
 /// # Errors
 /// Returns an error on a timeout, or if `holds` fails.
 fn until(what: &str, mut holds: impl FnMut() -> Result<bool>, seen: impl Fn() -> String) -> Result<()> {
-    let stopwatch = Stopwatch::start();
-    while !holds()? {
-        if stopwatch.left_of(TIMEOUT).is_none() {
-            bail!("timed out waiting until {what}; found {}", seen());
-        }
-        crate::pause::short();
-    }
-    Ok(())
+    wait::until(TIMEOUT, || ready_if!(holds()?, "waiting until {what}"))
+        .map_err(|error| anyhow!("{error:#}; found {}", seen()))
 }

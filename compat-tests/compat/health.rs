@@ -15,9 +15,9 @@ use crate::kit::tools::Output;
 use crate::kit::{Stopwatch, metrics, programs, stopwatch};
 use crate::pause;
 use crate::raw::Connection;
-use crate::raw::leader::eventually;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::TransactionalProducer;
+use crate::wait::eventually;
 
 const HEALTH: &str = "cluster health --max-disk-usage 100 --max-transaction-age 1s";
 const RECORDS: usize = 4_000;

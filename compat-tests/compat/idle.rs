@@ -10,8 +10,8 @@ use crate::crash::node_failures::state;
 use crate::kit::broker::Node;
 use crate::kit::process::{Process, wake_ups_per_second};
 use crate::kit::{Cluster, Kind, Layout};
-use crate::raw::leader::eventually;
 use crate::raw::{Connection, admin};
+use crate::wait::eventually;
 
 const WINDOW: Duration = Duration::from_secs(2);
 

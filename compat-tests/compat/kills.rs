@@ -7,8 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use seed::Dice;
 
-use crate::crash::node_failures::nodes::Nodes;
-use crate::kit::{Kind, Stopwatch};
+use crate::kit::{Cluster, Kind, Stopwatch, topology};
 use crate::pause;
 
 /// Time to wait before each kill.
@@ -22,7 +21,7 @@ const OUTAGE: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// A node does not start.
-pub fn start(kind: Kind, dir: &Path) -> Result<Nodes> {
+pub fn start(kind: Kind, dir: &Path) -> Result<Cluster> {
     start_with(kind, dir, &[])
 }
 
@@ -30,7 +29,7 @@ pub fn start(kind: Kind, dir: &Path) -> Result<Nodes> {
 ///
 /// # Errors
 /// A node does not start.
-pub fn start_with(kind: Kind, dir: &Path, more: &[(&'static str, &'static str)]) -> Result<Nodes> {
+pub fn start_with(kind: Kind, dir: &Path, more: &[(&'static str, &'static str)]) -> Result<Cluster> {
     let settings = [
         ("transaction.state.log.replication.factor", "3"),
         ("transaction.state.log.min.isr", "2"),
@@ -38,8 +37,8 @@ pub fn start_with(kind: Kind, dir: &Path, more: &[(&'static str, &'static str)])
         ("share.coordinator.state.topic.min.isr", "2"),
         ("auto.create.topics.enable", "true"),
     ];
-    let mut nodes = Nodes::new(kind, dir, &[&settings, more].concat())?;
-    nodes.start(&nodes.ids())?;
+    let mut nodes = topology::combined(kind, dir, &[&settings, more].concat())?;
+    nodes.start_nodes(&nodes.ids())?;
     Ok(nodes)
 }
 
@@ -48,7 +47,7 @@ pub fn start_with(kind: Kind, dir: &Path, more: &[(&'static str, &'static str)])
 ///
 /// # Errors
 /// `work` fails, or a node panics or does not restart.
-pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Send) -> Result<(T, usize)> {
+pub fn during<T: Send>(nodes: &mut Cluster, work: impl FnOnce() -> Result<T> + Send) -> Result<(T, usize)> {
     let (sender, receiver) = channel::<()>();
     let mut rng = Dice::seeded();
     let (result, kills) = std::thread::scope(|scope| {
@@ -70,10 +69,10 @@ pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Sen
     Ok((result?, kills))
 }
 
-fn kill_one(nodes: &mut Nodes, rng: &mut Dice) -> Result<()> {
+fn kill_one(nodes: &mut Cluster, rng: &mut Dice) -> Result<()> {
     let ids = nodes.ids();
     let id = ids.get(rng.index(ids.len())).context("the cluster has no nodes")?;
     nodes.kill(*id)?;
     pause::until(Stopwatch::start(), OUTAGE);
-    nodes.start(&[*id])
+    nodes.start_nodes(&[*id])
 }

@@ -8,7 +8,8 @@ use anyhow::{Result, ensure};
 
 use super::Entry;
 use super::harness::Harness;
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, metrics, programs};
+use crate::kit::{Cluster, Kind, Layout, metrics, programs};
+use crate::wait::{self, ready_if};
 
 const TOPIC: &str = "measured";
 const GROUP: &str = "billing";
@@ -66,12 +67,7 @@ fn lags(output: &str) -> BTreeMap<i32, i64> {
 
 /// Waits until the metrics of any node contain this text.
 fn wait_for(cluster: &Cluster, text: &str) -> Result<()> {
-    let since = Stopwatch::start();
-    while !pages(cluster)?.concat().contains(text) {
-        ensure!(since.left_of(TIMEOUT).is_some(), "the metrics lack {text}");
-        crate::pause::short();
-    }
-    Ok(())
+    wait::until(TIMEOUT, || ready_if!(pages(cluster)?.concat().contains(text), "the metrics lack {text}"))
 }
 
 /// Scrapes the metrics of each node.

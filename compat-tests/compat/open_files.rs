@@ -15,8 +15,7 @@ use super::harness::Harness;
 use super::{Entry, Tier};
 use crate::crash::node_failures::state;
 use crate::kit::broker::Node;
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, http, metrics, paths, programs};
-use crate::pause;
+use crate::kit::{Cluster, Kind, Layout, Stopwatch, http, metrics, paths, programs, topology};
 use crate::raw::Connection;
 
 const TOPICS: usize = 10;
@@ -69,7 +68,7 @@ fn peers(harness: &Harness, name: &str) -> Result<String> {
     const LIMIT: usize = 512;
     let folder = harness.folder(name)?;
     let extra = vec![("ottla.metrics.listener".to_owned(), "127.0.0.1:0".to_owned())];
-    let mut nodes = Cluster::prepare(&folder, &Layout { extra, ..Layout::default() })?;
+    let mut nodes = topology::three(&folder, &Layout { extra, ..Layout::default() })?;
     nodes[0].set_program(Some(limited_program(&folder, LIMIT)?));
     let address = nodes[0].address();
     let log = nodes[0].log(Kind::Ottla);
@@ -96,15 +95,8 @@ fn peers(harness: &Harness, name: &str) -> Result<String> {
 }
 
 fn wait_for_isrs(connection: &mut Connection, holds: impl Fn(&[i32]) -> bool) -> Result<()> {
-    let since = Stopwatch::start();
-    loop {
-        let all = state::partitions(connection)?;
-        if !all.is_empty() && all.values().all(|it| holds(&it.in_sync)) {
-            return Ok(());
-        }
-        ensure!(since.left_of(Duration::from_secs(60)).is_some(), "the ISRs do not change: {all:?}");
-        pause::short();
-    }
+    let all_hold = |all: &state::Partitions| !all.is_empty() && all.values().all(|it| holds(&it.in_sync));
+    state::wait_until(Duration::from_secs(60), "the ISRs change", || state::partitions(connection), all_hold).map(drop)
 }
 
 fn connections(harness: &Harness, name: &str) -> Result<String> {

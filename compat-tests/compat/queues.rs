@@ -82,7 +82,7 @@ fn workers(harness: &Harness, name: &str) -> Result<String> {
     let folder = harness.folder(name)?;
     let mut nodes = kills::start(harness.options.against, &folder.join("nodes"))?;
     let mut java = jars::ensure()?.java(512, "ERROR");
-    java.args(["Workers", &nodes.addresses().join(","), SECONDS]);
+    java.args(["Workers", &nodes.addresses(), SECONDS]);
     let (output, kills) = kills::during(&mut nodes, || run(java, &folder))?;
     Ok(format!("brokers were killed {kills} times; {}", output.trim()))
 }

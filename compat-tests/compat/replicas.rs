@@ -13,10 +13,10 @@ use super::{Entry, Tier};
 use crate::kit::cluster::IDS;
 use crate::kit::process::Process;
 use crate::kit::segments::segments;
-use crate::kit::{Cluster, Layout, Stopwatch, jars, programs};
-use crate::pause;
+use crate::kit::{Cluster, Layout, jars, programs};
 use crate::raw::batch::update_crc;
 use crate::raw::split_batches;
+use crate::wait::{self, not_yet, ready_if};
 
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 /// Time limit for a restarted node to rejoin the ISR, and for the tool to compare everything.
@@ -101,14 +101,10 @@ impl ReplicaTest<'_> {
     }
 
     fn all_in_sync(&self) -> Result<()> {
-        let since = Stopwatch::start();
-        loop {
+        wait::until(TIMEOUT, || {
             let behind = self.topics(&["--describe", "--under-replicated-partitions"])?;
-            if behind.trim().is_empty() {
-                return Ok(());
-            }
-            ensure!(since.left_of(TIMEOUT).is_some(), "partitions are still under-replicated: {behind}");
-        }
+            ready_if!(behind.trim().is_empty(), "partitions are still under-replicated: {behind}")
+        })
     }
 
     /// Waits until the tool has compared everything up to all high watermarks, and checks that it reported no
@@ -153,8 +149,7 @@ impl ReplicaTest<'_> {
         // Clear the output of an earlier run.
         std::fs::write(&self.output, "")?;
         let process = Process::start(java, &self.output)?;
-        let since = Stopwatch::start();
-        loop {
+        wait::until(TIMEOUT, || {
             let text = std::fs::read_to_string(&self.output)?;
             let mut lines = Vec::new();
             // Skip a last line without a newline, because the tool may still be writing it.
@@ -168,9 +163,8 @@ impl ReplicaTest<'_> {
                 }
             }
             process.ensure_running()?;
-            ensure!(since.left_of(TIMEOUT).is_some(), "timed out waiting for the tool, which printed:\n{text}");
-            pause::short();
-        }
+            Err(not_yet(format!("waiting for the tool, which printed:\n{text}")))
+        })
     }
 
     /// Stops node `id`, changes a byte of the first batch in its replica, and restarts it. The CRC is updated to match,

@@ -19,17 +19,17 @@ use seed::Dice;
 use super::harness::Harness;
 use super::{Entry, Tier};
 use crate::crash::node_failures::member::{Member, partition_of};
-use crate::crash::node_failures::nodes::Nodes;
 use crate::crash::node_failures::replicas;
 use crate::crash::node_failures::state::{self, Partitions};
 use crate::crash::node_failures::test_run::TestRun;
 use crate::crash::node_failures::timeline::{RequestKind, Timeline};
 use crate::crash::node_failures::{balance, mixed, rot, voters};
-use crate::kit::Stopwatch;
 use crate::kit::broker::Kind;
 use crate::kit::jars::Release;
+use crate::kit::{Cluster, Stopwatch, topology};
 use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait::{self, ready_if};
 
 const OFFSETS: (&str, i32) = ("__consumer_offsets", 50);
 const GROUPS: usize = 6;
@@ -103,10 +103,10 @@ fn mixed(harness: &Harness, name: &str) -> Result<String> {
 }
 
 fn run(kind: Kind, dir: &Path) -> Result<String> {
-    let mut nodes = Nodes::new(kind, dir, &[("offsets.topic.replication.factor", "1")])?;
+    let mut nodes = topology::combined(kind, dir, &[("offsets.topic.replication.factor", "1")])?;
     let ids = nodes.ids();
-    nodes.start(&ids)?;
-    let run = TestRun::new(nodes.addresses());
+    nodes.start_nodes(&ids)?;
+    let run = TestRun::new(nodes.address_list());
     let mut connection = Connection::open(run.addresses.first().context("no nodes")?)?;
     state::create(&mut connection, "raw", 1)?;
     let mut members: Vec<Member> = (0..GROUPS).map(|n| Member::new(format!("group-{n}"))).collect();
@@ -136,7 +136,7 @@ fn run(kind: Kind, dir: &Path) -> Result<String> {
         // With Apache Kafka, shut down only the first node gracefully, and kill the others. Once a second node stops,
         // the controllers have no majority, and a controlled shutdown would wait five minutes.
         if kind == Kind::Ottla || index == 0 {
-            nodes.terminate(id)?;
+            nodes.stop(id)?;
         } else {
             nodes.kill(id)?;
         }
@@ -164,7 +164,7 @@ fn none_lost(run: &TestRun, member: &Member) -> Result<()> {
 }
 
 struct ClusterTest<'a> {
-    nodes: &'a mut Nodes,
+    nodes: &'a mut Cluster,
     run: &'a TestRun,
     timelines: &'a [Timeline],
 }
@@ -190,7 +190,7 @@ impl ClusterTest<'_> {
         let at = self.run.now();
         self.nodes.kill(second_victim)?;
         let time_to_recover = self.wait_for_all(at, "one of three replicas was killed")?;
-        self.nodes.start(&[second_victim])?;
+        self.nodes.start_nodes(&[second_victim])?;
         self.until("all replicas are in sync", second_victim, |it| it.in_sync.len() == 3)?;
         Ok(format!(
             "with one replica, a kill stalled {stopped} groups, while {continued} continued; raising the replication \
@@ -222,7 +222,7 @@ impl ClusterTest<'_> {
         self.wait_for_missing_coordinator(&stopped, id)?;
         let progressed = stopped.iter().find(|timeline| timeline.first_response(at).is_some());
         ensure!(progressed.is_none(), "a commit succeeded while the only replica was down: {progressed:?}");
-        self.nodes.start(&[id])?;
+        self.nodes.start_nodes(&[id])?;
         self.wait_for_responses(&stopped, self.run.now(), "its coordinator was restarted")?;
         Ok((stopped.len(), others.len()))
     }
@@ -234,15 +234,10 @@ impl ClusterTest<'_> {
         let group = groups.find(|group| stopped.iter().any(|it| it.partition == partition_of(group, OFFSETS.1)));
         let find = FindCoordinatorRequest::default().with_key(admin::group(&group.context("no group has stalled")?).0);
         let mut connection = self.connect_except(dead)?;
-        let since = Stopwatch::start();
-        loop {
+        wait::until(TIMEOUT, || {
             let code = connection.call(3, &find)?.error_code;
-            if code == COORDINATOR_NOT_AVAILABLE {
-                return Ok(());
-            }
-            ensure!(since.left_of(TIMEOUT).is_some(), "FindCoordinator returned {code} though the coordinator is dead");
-            pause::short();
-        }
+            ready_if!(code == COORDINATOR_NOT_AVAILABLE, "FindCoordinator returned {code} for a dead coordinator")
+        })
     }
 
     fn raise_replication_factor(&self, before: &Partitions) -> Result<()> {
@@ -301,20 +296,11 @@ impl ClusterTest<'_> {
     /// Waits until `holds` is true for all partitions of `__consumer_offsets`, as seen by a node other than `excluded`.
     /// Pass 0 to exclude no node.
     fn until(&self, what: &str, excluded: i32, holds: impl Fn(&state::PartitionState) -> bool) -> Result<Partitions> {
-        let since = Stopwatch::start();
         let mut connection = self.connect_except(excluded)?;
-        loop {
-            self.run.no_fault()?;
-            let found = state::partitions(&mut connection)?;
+        let fetch = || self.run.no_fault().and_then(|()| state::partitions(&mut connection));
+        state::wait_until(TIMEOUT, what, fetch, |found| {
             let mut offsets = found.iter().filter(|((topic, _), _)| topic == OFFSETS.0).map(|(_, it)| it);
-            if offsets.clone().count() == OFFSETS.1 as usize && offsets.all(&holds) {
-                return Ok(found);
-            }
-            if since.left_of(TIMEOUT).is_none() {
-                let mismatch = found.into_iter().find(|((topic, _), it)| topic == OFFSETS.0 && !holds(it));
-                anyhow::bail!("timed out waiting until {what}; found {mismatch:?}");
-            }
-            pause::short();
-        }
+            offsets.clone().count() == OFFSETS.1 as usize && offsets.all(&holds)
+        })
     }
 }

@@ -13,7 +13,7 @@ use crate::bench::Contender;
 use crate::bench::stall::{self, Client, Placed, TOPIC};
 use crate::crash::node_failures::state::{self, Partitions};
 use crate::crash::power::disk::Disk;
-use crate::kit::{Cluster, Kind, Layout, Stopwatch};
+use crate::kit::{Cluster, Kind, Layout, Stopwatch, topology};
 use crate::pause;
 use crate::raw::{Connection, admin, frames};
 
@@ -51,10 +51,10 @@ struct Three {
 impl Three {
     fn start(harness: &Harness, name: &str, dir: usize) -> Result<Self> {
         let layout = Layout { dirs: 2, ..Layout::default() };
-        let nodes = Cluster::prepare(&harness.folder(name)?, &layout)?;
+        let nodes = topology::three(&harness.folder(name)?, &layout)?;
         let disks = nodes.iter().map(|node| Ok((node.layout().node_id, stall::mount(node, dir)?)));
         let three = Self { disks: disks.collect::<Result<_>>()?, cluster: Cluster::start_on(Kind::Ottla, nodes)? };
-        for node in three.cluster.nodes().iter().take(1) {
+        for node in three.cluster.nodes().into_iter().take(1) {
             let mut connection = Connection::open(&node.address())?;
             state::create(&mut connection, TOPIC, PARTITIONS)?;
             let find = FindCoordinatorRequest::default().with_key("any".into());
@@ -74,15 +74,8 @@ impl Three {
 
     /// Waits until the metadata of a node shows a state.
     fn wait_for(&self, id: i32, what: &str, is_reached: impl Fn(&Partitions) -> bool) -> Result<Partitions> {
-        let (since, mut connection) = (Stopwatch::start(), self.connect(id)?);
-        loop {
-            let all = state::partitions(&mut connection)?;
-            if is_reached(&all) {
-                return Ok(all);
-            }
-            ensure!(since.left_of(TIMEOUT).is_some(), "timed out before {what}: {all:?}");
-            pause::short();
-        }
+        let mut connection = self.connect(id)?;
+        state::wait_until(TIMEOUT, what, || state::partitions(&mut connection), is_reached)
     }
 
     /// Returns the clients of partitions that have a replica on `disk`, and those of the other partitions.

@@ -230,7 +230,7 @@ fn run_under_kills(harness: &Harness, name: &str) -> Result<String> {
     let (suite, check) = find(name.trim_end_matches(KILLS_SUFFIX))?;
     let folder = harness.folder(name)?;
     let mut nodes = kills::start(harness.options.against, &folder.join("nodes"))?;
-    let address = nodes.addresses().join(",");
+    let address = nodes.addresses();
     let check_run = CheckRun {
         check,
         address: &address,

@@ -17,6 +17,7 @@ use crate::bench::contender::{Contender, Running, Site};
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin, reader};
+use crate::wait::{self, ready_if};
 
 /// The topic configuration. Segments are small and also roll after one second, so that compaction merges many of them.
 pub const CONFIGS: &[(&str, &str)] = &[
@@ -116,15 +117,10 @@ fn run_calm_round(running: &Running, loads: &mut [Load], folders: &[PathBuf]) ->
         "some batches were never acknowledged: {:?}",
         load_faults(loads)
     );
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         let leftovers = unfinished(folders)?;
-        if leftovers.is_empty() {
-            break;
-        }
-        ensure!(since.left_of(TIMEOUT).is_some(), "compaction left these files behind: {leftovers:?}");
-        pause::short();
-    }
+        ready_if!(leftovers.is_empty(), "compaction left these files behind: {leftovers:?}")
+    })?;
     verify(&mut Connection::open(&running.address())?, loads)?;
     Ok(())
 }

@@ -8,12 +8,9 @@ mod cut;
 pub mod figures;
 pub mod full;
 mod kill;
-pub mod link;
 pub mod member;
 pub mod metadata_client;
 pub mod mixed;
-pub mod network;
-pub mod nodes;
 mod power;
 mod producer;
 pub mod replicas;
@@ -40,16 +37,16 @@ use seed::Dice;
 use super::load::{Load, Workload, raw};
 use super::power::disk::Disk;
 use super::{say, verify};
-use crate::kit::Stopwatch;
 use crate::kit::broker::Kind;
+use crate::kit::{Cluster, Stopwatch, topology};
 use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait::not_yet;
 pub use choice::Act;
 use figures::Figures;
 use full::SmallDisk;
 use member::Member;
 use metadata_client::MetadataClient;
-use nodes::Nodes;
 pub use power::run_all as run_power_cuts;
 use state::Partitions;
 use test_run::TestRun;
@@ -67,8 +64,8 @@ const WORKLOAD: Workload = Workload { topic: TOPIC, partitions: PARTITIONS, max_
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A cluster under load.
-struct Cluster<'a> {
-    nodes: Nodes,
+struct UnderLoad<'a> {
+    nodes: Cluster,
     run: &'a TestRun,
     timelines: &'a [Timeline],
     /// Number of acknowledged records of each producer.
@@ -127,11 +124,11 @@ pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Dice) -> Result<()> {
 fn run_rounds(plan: &Plan, dir: &Path, rng: &mut Dice) -> Result<()> {
     let mut keys: Vec<(&str, &str)> = plan.keys.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     if plan.transactions {
-        keys.extend(transactions::KEYS);
+        keys.extend(topology::TRANSACTION_KEYS);
     }
     let mut nodes = match plan.act {
-        Some(Act::Cut) => Nodes::in_network(plan.kind, dir, &keys)?,
-        _ => Nodes::new(plan.kind, dir, &keys)?,
+        Some(Act::Cut) => topology::in_network(plan.kind, dir, &keys)?,
+        _ => topology::combined(plan.kind, dir, &keys)?,
     };
     let ids = nodes.ids();
     let disk = match plan.act {
@@ -145,7 +142,7 @@ fn run_rounds(plan: &Plan, dir: &Path, rng: &mut Dice) -> Result<()> {
         Some(Act::Power | Act::Blackout) => power::disks(&nodes, rng)?,
         _ => BTreeMap::new(),
     };
-    nodes.start(&ids)?;
+    nodes.start_nodes(&ids)?;
     let summary = under_load(nodes, (disk, disks), rng, |cluster| {
         let result = match plan.transactions {
             true => transactions::run(cluster, |cluster| cluster.rounds(plan)).map(|summary| say(&summary)),
@@ -164,12 +161,12 @@ fn run_rounds(plan: &Plan, dir: &Path, rng: &mut Dice) -> Result<()> {
 /// # Errors
 /// A record or offset is lost, duplicated or moved, or a partition does not become available again.
 fn under_load(
-    nodes: Nodes,
+    nodes: Cluster,
     (disk, disks): (Option<SmallDisk>, BTreeMap<i32, Disk>),
     rng: &mut Dice,
-    inject: impl FnOnce(&mut Cluster<'_>) -> Result<()>,
+    inject: impl FnOnce(&mut UnderLoad<'_>) -> Result<()>,
 ) -> Result<String> {
-    let run = TestRun::new(nodes.addresses());
+    let run = TestRun::new(nodes.address_list());
     let mut connection = Connection::open(run.addresses.first().context("no nodes")?)?;
     state::create(&mut connection, TOPIC, PARTITIONS)?;
     MetadataClient::new(&run, 0).wait_served(TOPIC, PARTITIONS)?;
@@ -188,7 +185,7 @@ fn under_load(
     let mut loads =
         (0..PARTITIONS as usize).map(|n| Load::new(WORKLOAD, n, &mut connection)).collect::<Result<Vec<_>>>()?;
     let seeds: Vec<u64> = loads.iter().map(|_| rng.next_u64()).collect();
-    let mut cluster = Cluster {
+    let mut cluster = UnderLoad {
         nodes,
         run: &run,
         timelines: &timelines,
@@ -231,7 +228,7 @@ fn under_load(
     cluster.verify(&loads, &members, &consumed)
 }
 
-impl Cluster<'_> {
+impl UnderLoad<'_> {
     fn rounds(&mut self, plan: &Plan) -> Result<()> {
         self.wait_in_sync().context("before the first round")?;
         for (round, act) in (1..=plan.rounds).zip(Act::TURNS.into_iter().cycle()) {
@@ -275,31 +272,21 @@ impl Cluster<'_> {
 
     /// Polls the metadata until `holds` returns true, and returns that metadata. Never asks node `excluded_id`.
     fn wait_until(&self, what: &str, excluded_id: i32, holds: impl Fn(&Partitions) -> bool) -> Result<Partitions> {
-        let since = Stopwatch::start();
         let mut connection = None;
-        loop {
+        let fetch = || -> Result<Partitions> {
             self.run.no_fault()?;
             let mut open = match connection.take() {
                 Some(open) => open,
                 None => self.connect_except(excluded_id)?,
             };
-            let found = state::partitions(&mut open);
-            if let Ok(found) = &found
-                && holds(found)
-            {
-                return Ok(found.clone());
-            }
-            if found.is_ok() {
-                connection = Some(open);
-            }
-            if since.left_of(TIMEOUT).is_none() {
-                let under_replicated =
-                    found.map(|all| all.into_iter().filter(|(_, it)| it.in_sync.len() < 3).take(5).collect::<Vec<_>>());
-                self.nodes.check_health()?;
-                anyhow::bail!("timeout while waiting until {what}; under-replicated (up to 5): {under_replicated:?}");
-            }
-            pause::short();
-        }
+            let found = state::partitions(&mut open).map_err(not_yet)?;
+            connection = Some(open);
+            Ok(found)
+        };
+        state::wait_until(TIMEOUT, what, fetch, holds).or_else(|error| {
+            self.nodes.check_health().with_context(|| format!("{error:#}"))?;
+            Err(error)
+        })
     }
 
     /// Waits until all replicas are in sync and every client gets responses.

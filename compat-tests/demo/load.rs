@@ -12,6 +12,7 @@ use super::view::View;
 use crate::kit::{Stopwatch, stopwatch};
 use crate::pause;
 use crate::raw::{Connection, Producer, admin, batch, frames, records};
+use crate::wait::{self, ready_if};
 
 /// A running producer and consumer. Call [`Load::start`], then [`Load::resumed`] after each node failure, and
 /// [`Load::finish`] at the end.
@@ -118,19 +119,15 @@ impl Load {
     /// # Errors
     /// No record is acknowledged within the time limit.
     pub fn resumed(&self, killed: Duration) -> Result<Resumed> {
-        let (waiting, called_at) = (Stopwatch::start(), self.now());
-        loop {
+        let called_at = self.now();
+        wait::until(TIMEOUT, || {
             self.acknowledged()?;
             let acknowledged = self.shared.acknowledged();
-            if acknowledged.last().is_some_and(|last| last.sent > called_at) {
-                let later = acknowledged.iter().filter(|one| one.at > killed);
-                let slowest = later.max_by_key(|one| one.latency()).context("nothing was acknowledged")?;
-                return Ok(Resumed { after: slowest.at.saturating_sub(killed), longest: slowest.latency() });
-            }
-            drop(acknowledged);
-            ensure!(waiting.left_of(TIMEOUT).is_some(), "timed out waiting for a record to be acknowledged");
-            pause::short();
-        }
+            ready_if!(acknowledged.last().is_some_and(|last| last.sent > called_at), "no new record is acknowledged")?;
+            let later = acknowledged.iter().filter(|one| one.at > killed);
+            let slowest = later.max_by_key(|one| one.latency()).context("nothing was acknowledged")?;
+            Ok(Resumed { after: slowest.at.saturating_sub(killed), longest: slowest.latency() })
+        })
     }
 
     /// Stops the producer, and waits until the consumer has read every acknowledged record.
@@ -177,17 +174,9 @@ impl Shared {
             let timestamp = i64::try_from(stopwatch::now_ms())?;
             let record_batch = batch([&value[..]], Some(Producer { id, epoch, sequence }), timestamp)?;
             let frame = frames::produce(self.topic, -1, &[(0, &record_batch)])?;
-            let (sent, waiting) = (self.clock.elapsed(), Stopwatch::start());
-            loop {
-                match self.try_produce(&mut connection, &frame) {
-                    Ok(()) => break,
-                    Err(error) if waiting.left_of(TIMEOUT).is_none() => return Err(error.context("producing")),
-                    Err(_) => {
-                        connection = None;
-                        pause::short();
-                    }
-                }
-            }
+            let sent = self.clock.elapsed();
+            wait::retry(TIMEOUT, || self.try_produce(&mut connection, &frame).inspect_err(|_| connection = None))
+                .context("producing")?;
             self.acknowledged().push(Acknowledged { sent, at: self.clock.elapsed() });
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -10,9 +10,8 @@ use kafka_protocol::messages::metadata_response::MetadataResponse;
 use kafka_protocol::messages::{CreateTopicsRequest, DescribeQuorumRequest, MetadataRequest};
 
 use super::TIMEOUT;
-use crate::kit::Stopwatch;
-use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait::{self, not_yet, ready_if};
 
 const TOPIC_ALREADY_EXISTS: i16 = 36;
 
@@ -77,18 +76,12 @@ impl View {
     /// # Errors
     /// Time limit exceeded, or `check_running` reports a node that has exited.
     pub fn wait_alive(&self, brokers: usize, check_running: impl Fn() -> Result<()>) -> Result<()> {
-        let since = Stopwatch::start();
-        loop {
+        wait::until(TIMEOUT, || {
             check_running()?;
-            match self.metadata(None) {
-                Ok(found) if found.brokers.len() >= brokers => return Ok(()),
-                found if since.left_of(TIMEOUT).is_none() => {
-                    let alive = found.map(|found| found.brokers.len());
-                    bail!("expected {brokers} unfenced brokers, found {alive:?}; see ottla.log of each node")
-                }
-                _ => pause::short(),
-            }
-        }
+            let alive = self.metadata(None).map(|found| found.brokers.len());
+            let are_enough = alive.as_ref().is_ok_and(|alive| *alive >= brokers);
+            ready_if!(are_enough, "expected {brokers} unfenced brokers, found {alive:?}; see ottla.log of each node")
+        })
     }
 
     /// Returns the id of the active controller.
@@ -141,13 +134,9 @@ impl View {
     /// # Errors
     /// Time limit exceeded; the error includes the last state seen.
     pub fn wait(&self, topic: &str, wanted: impl Fn(&State) -> bool) -> Result<State> {
-        let since = Stopwatch::start();
-        loop {
-            match self.state(topic) {
-                Ok(state) if wanted(&state) => return Ok(state),
-                state if since.left_of(TIMEOUT).is_none() => bail!("timeout while waiting for {topic}: {state:?}"),
-                _ => pause::short(),
-            }
-        }
+        wait::until(TIMEOUT, || match self.state(topic) {
+            Ok(state) if wanted(&state) => Ok(state),
+            state => Err(not_yet(format!("waiting for {topic}: {state:?}"))),
+        })
     }
 }

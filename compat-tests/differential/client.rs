@@ -99,7 +99,7 @@ impl Client {
     /// The same as for [`Client::new`].
     pub fn in_cluster(cluster: &Cluster, id: i32) -> Result<Self> {
         let mut client = Self::connect(cluster.broker(id)?)?;
-        client.normalizer = Normalizer::for_cluster(cluster.nodes())?;
+        client.normalizer = Normalizer::for_cluster(&cluster.nodes())?;
         Ok(client)
     }
 

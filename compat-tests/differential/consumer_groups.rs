@@ -4,7 +4,7 @@
 mod mixed;
 mod patterns;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
@@ -18,7 +18,7 @@ use wire::committed_offsets::{OffsetCommit, OffsetFetch};
 
 use super::client::Client;
 use super::requests::{LONG_TIMEOUT_MS, name, s, set, topic};
-use crate::kit::Stopwatch;
+use crate::wait::{self, ready_if};
 
 const TOPIC: &str = "consumed";
 const OTHER: &str = "consumed-too";
@@ -544,12 +544,8 @@ fn list_groups(client: &mut Client) -> Result<()> {
 /// Waits until the group epoch is at least `epoch`. Sends no heartbeats: the coordinator must bump the epoch on its
 /// own.
 fn until_epoch(client: &mut Client, group: &str, epoch: i32) -> Result<()> {
-    let since = Stopwatch::start();
-    while client.call(1, &describes(&[group]))?.groups.iter().all(|it| it.group_epoch < epoch) {
-        if since.left_of(std::time::Duration::from_secs(30)).is_none() {
-            bail!("{group} did not reach epoch {epoch} in time");
-        }
-        crate::pause::short();
-    }
-    Ok(())
+    wait::until(std::time::Duration::from_secs(30), || {
+        let groups = client.call(1, &describes(&[group]))?.groups;
+        ready_if!(groups.iter().any(|it| it.group_epoch >= epoch), "{group} did not reach epoch {epoch}")
+    })
 }

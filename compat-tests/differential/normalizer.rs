@@ -29,7 +29,7 @@ impl Normalizer {
     ///
     /// # Errors
     /// The same as for [`Normalizer::new`].
-    pub fn for_cluster(nodes: &[Node]) -> Result<Self> {
+    pub fn for_cluster(nodes: &[&Node]) -> Result<Self> {
         let all = nodes.iter().map(|node| local(node, &format!("-{}", node.layout().node_id)));
         Ok(Self { local: all.collect::<Result<Vec<_>>>()?.concat(), ids: Vec::new(), port: [0xff; 4] })
     }

@@ -11,7 +11,7 @@ use super::client::{Client, Step};
 use super::{batches, requests};
 use crate::kit::jars::Release;
 use crate::kit::{Broker, Kind, Layout};
-use crate::raw::leader::eventually;
+use crate::wait::eventually;
 
 /// The codec lacks these versions, so their requests are spelled out.
 #[derive(Clone, Copy)]

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use bytes::Bytes;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_delegation_token_request::CreatableRenewers;
@@ -18,11 +18,10 @@ use kafka_protocol::messages::{
 use super::client::{Client, Step};
 use super::generated::{self, Names};
 use super::requests::{s, topic};
-use crate::kit::Stopwatch;
 use crate::kit::broker::Node;
 use crate::kit::{Kind, Layout, port};
-use crate::pause;
 use crate::schema::Schemas;
+use crate::wait::{self, ready_if};
 
 /// The user whose permissions are tested. Unauthenticated clients and the node itself are super users.
 const USER: &str = "alice";
@@ -231,10 +230,9 @@ fn idempotent_producer() -> InitProducerIdRequest {
 /// Triggers the creation of the internal topics. Then waits until the coordinators of the group and of the
 /// transactional id have loaded, and the broker has its first block of producer ids.
 fn create_coordinators(client: &mut Client) -> Result<()> {
-    let since = Stopwatch::start();
     let group = DescribeGroupsRequest::default().with_groups(vec![s(GROUP).into()]);
     let transaction = DescribeTransactionsRequest::default().with_transactional_ids(vec![s(TRANSACTIONAL_ID).into()]);
-    loop {
+    wait::until(TIMEOUT, || {
         for (kind, key) in [(0, GROUP), (1, TRANSACTIONAL_ID)] {
             let find = FindCoordinatorRequest::default().with_key_type(kind).with_coordinator_keys(vec![s(key)]);
             client.call(6, &find)?;
@@ -244,12 +242,9 @@ fn create_coordinators(client: &mut Client) -> Result<()> {
         let producer = client.call(5, &idempotent_producer())?.error_code;
         // Stop once the coordinators have loaded: DescribeGroups v5 then returns no error for an unknown group, and
         // DescribeTransactions returns TRANSACTIONAL_ID_NOT_FOUND (105).
-        if (group, transaction, producer) == (Some(0), Some(105), 0) {
-            return Ok(());
-        }
-        ensure!(since.left_of(TIMEOUT).is_some(), "still not ready: errors {group:?}, {transaction:?}, {producer}");
-        pause::short();
-    }
+        let is_ready = (group, transaction, producer) == (Some(0), Some(105), 0);
+        ready_if!(is_ready, "still not ready: errors {group:?}, {transaction:?}, {producer}")
+    })
 }
 
 /// Sends one request of each API, plus requests whose responses are filtered by the user's permissions.

@@ -21,6 +21,7 @@ use super::client::Client;
 use super::groups::wait_for_coordinators;
 use super::requests::{LONG_TIMEOUT_MS, fetch, fetch_partition, list_offsets, name, produce, s, topic};
 use crate::kit::Stopwatch;
+use crate::wait::{self, ready_if};
 
 const TOPIC: &str = "transactional";
 const GROUP: &str = "in a transaction";
@@ -66,19 +67,13 @@ fn settle(client: &mut Client, transactional_id: &str) -> Result<()> {
     // COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE and NOT_COORDINATOR.
     const WAITS: [i16; 3] = [14, 15, 16];
     let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id(transactional_id)]);
-    let since = Stopwatch::start();
-    loop {
+    wait::until(LIMIT, || {
         client.call(2, &FindCoordinatorRequest::default().with_key(s(transactional_id)).with_key_type(1))?;
         let response = client.call(0, &request)?;
         let state = response.transaction_states.first().context("the response has no transaction state")?;
-        if !WAITS.contains(&state.error_code) && !state.transaction_state.starts_with("Prepare") {
-            return Ok(());
-        }
-        if since.left_of(LIMIT).is_none() {
-            bail!("timed out waiting for {transactional_id:?} to load or finish its commit or abort: {state:?}");
-        }
-        crate::pause::short();
-    }
+        let is_settled = !WAITS.contains(&state.error_code) && !state.transaction_state.starts_with("Prepare");
+        ready_if!(is_settled, "waiting for {transactional_id:?} to load or finish its commit or abort: {state:?}")
+    })
 }
 
 /// Initializes a producer. This is only setup: the responses are not compared with Apache Kafka's.

@@ -24,7 +24,7 @@ use crate::bench::contender::Contender;
 use crate::crash::node_failures::state;
 use crate::kit::broker::api_versions;
 use crate::kit::process;
-use crate::kit::{Check, Report, Scratch, Stopwatch};
+use crate::kit::{Broker, Check, Report, Scratch, Stopwatch};
 use crate::pause;
 use crate::raw::{admin, frames};
 use client::Responses;
@@ -105,7 +105,8 @@ pub fn costly(options: &Hostile) -> Result<bool> {
 fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Hostile, report: &Report) -> Result<()> {
     let nodes = Nodes::start(limits.contender, dir, count)?;
     groups::prepare(&nodes)?;
-    let (id, first) = nodes.running().next().context("no node is running")?;
+    let first = nodes.cluster.running().next().context("no node is running")?;
+    let id = first.id();
     let advertised = api_versions(first.address().parse()?)?;
     let prefix = options.kind.as_deref().unwrap_or_default();
     let wanted = |name: &str| name.starts_with(prefix);
@@ -165,7 +166,7 @@ impl CostlyTest {
     fn run_kind(&mut self, kind: &Kind) -> Result<String> {
         let result = self.send(kind);
         if result.is_err() {
-            self.nodes.kill();
+            self.nodes.cluster.running().for_each(|it| it.process().kill());
         }
         result
     }
@@ -175,14 +176,14 @@ impl CostlyTest {
         let bursts = kind.bursts(self.nodes.leaders(TOPIC)?.0)?;
         let (measured, responses) = self.retry_once(|test| test.bursts(&bursts, kind.by_hand))?;
         let (done, rejected) = (responses.bursts, responses.rejected);
-        let total = CLIENTS * bursts.len() * if kind.by_hand { self.nodes.running().count() } else { 1 };
+        let total = CLIENTS * bursts.len() * if kind.by_hand { self.nodes.cluster.running().count() } else { 1 };
         let kib = responses.bytes >> 10;
         self.check_limits(&measured, &format!("{done} of {total} bursts finished, {rejected} rejected; read {kib} KiB"))
     }
 
     /// Restarts brokers that died during the previous check, and waits until all replicas are in sync.
     fn restart_stopped(&mut self) -> Result<()> {
-        if self.nodes.restart_stopped()? {
+        if self.nodes.cluster.restart_stopped()? {
             self.nodes.wait_in_sync(TOPIC)?;
         }
         self.nodes.wait_in_sync(honest::TOPIC)
@@ -222,13 +223,13 @@ impl CostlyTest {
         let before = self.nodes.leaders(honest::TOPIC)?.1;
         let mut clients = Vec::new();
         for (partition, led) in &before {
-            let (_, leader) = self.nodes.running().find(|(id, _)| *id == led.leader).context("the leader is down")?;
+            let leader = self.nodes.cluster.broker(led.leader)?;
             clients.push((leader.address(), HonestClient::of(*partition, &leader.address())?));
         }
-        let addresses: Vec<String> = self.nodes.running().map(|(_, it)| it.address()).collect();
-        for (_, it) in self.nodes.running() {
+        let addresses: Vec<String> = self.nodes.cluster.running().map(Broker::address).collect();
+        for it in self.nodes.cluster.running() {
             // Reset the kernel's record of peak resident memory, so that earlier checks do not count.
-            std::fs::write(format!("/proc/{}/clear_refs", it.process.pid()), "5")?;
+            std::fs::write(format!("/proc/{}/clear_refs", it.process().pid()), "5")?;
         }
         let (watch, used) = (Stopwatch::start(), self.used_by_others()?);
         let stop = AtomicBool::new(false);
@@ -247,7 +248,7 @@ impl CostlyTest {
             let is_idle = self.wait_idle();
             most_kib = most_kib.max(self.resident());
             if !is_idle {
-                self.nodes.kill();
+                self.nodes.cluster.running().for_each(|it| it.process().kill());
             }
             stop.store(true, Ordering::Relaxed);
             (attack_thread.join().unwrap_or_else(|_| bail!("a client panicked")), most_kib, is_idle)
@@ -255,9 +256,10 @@ impl CostlyTest {
         let mib = most_kib >> 10;
         ensure!(is_idle, "the brokers are still busy {} s after the attack and used {mib} MiB", IDLE_TIMEOUT.as_secs());
         ensure!(most_kib <= KILL_ABOVE_KIB, "a broker used {mib} MiB and was killed");
-        for (id, it) in self.nodes.running() {
-            let ended = it.process.wait(Duration::ZERO);
-            let log = it.site.log();
+        for it in self.nodes.cluster.running() {
+            let id = it.id();
+            let ended = it.process().wait(Duration::ZERO);
+            let log = it.node().log_text(it.kind());
             let why = log.lines().rfind(|line| FATAL.iter().any(|word| line.contains(word))).unwrap_or_default();
             ensure!(ended.is_none(), "broker {id} ended with {ended:?}: {why}");
         }
@@ -267,14 +269,14 @@ impl CostlyTest {
             longest = longest.max(client.longest()?);
         }
         self.no_broker_was_fenced(&before)?;
-        let kept = self.nodes.running().filter_map(|(_, it)| Some(it.process.resident_kib().ok()?.0));
+        let kept = self.nodes.cluster.running().filter_map(|it| Some(it.process().resident_kib().ok()?.0));
         let used = self.used_by_others()?.saturating_sub(used).as_secs_f64();
         let others = used / watch.elapsed().as_secs_f64() / std::thread::available_parallelism()?.get() as f64;
         Ok(Measured { longest, most_kib, kept_kib: kept.max().unwrap_or_default(), others })
     }
 
     fn used_by_others(&self) -> Result<Duration> {
-        let brokers = self.nodes.running().map(|(_, it)| it.process.cpu()).sum::<Result<Duration>>()?;
+        let brokers = self.nodes.cluster.running().map(|it| it.process().cpu()).sum::<Result<Duration>>()?;
         Ok(process::machine_cpu()?.saturating_sub(brokers + process::cpu(std::process::id())?))
     }
 
@@ -282,10 +284,10 @@ impl CostlyTest {
     /// exceeds [`KILL_ABOVE_KIB`].
     fn resident(&self) -> u64 {
         let mut most = 0;
-        for (_, it) in self.nodes.running() {
-            let peak = it.process.resident_kib().map_or(0, |(_, peak)| peak);
+        for it in self.nodes.cluster.running() {
+            let peak = it.process().resident_kib().map_or(0, |(_, peak)| peak);
             if peak > KILL_ABOVE_KIB && self.limits.contender == Contender::Ottla {
-                it.process.kill();
+                it.process().kill();
             }
             most = most.max(peak);
         }
@@ -294,7 +296,7 @@ impl CostlyTest {
 
     /// Waits until the brokers have finished the requests of disconnected clients. Returns false on timeout.
     fn wait_idle(&self) -> bool {
-        let cpu = || self.nodes.running().map(|(_, it)| it.process.cpu().unwrap_or_default()).collect::<Vec<_>>();
+        let cpu = || self.nodes.cluster.running().map(|it| it.process().cpu().unwrap_or_default()).collect::<Vec<_>>();
         let since = Stopwatch::start();
         while since.left_of(IDLE_TIMEOUT).is_some() {
             let (before, watch) = (cpu(), Stopwatch::start());
@@ -339,7 +341,7 @@ impl CostlyTest {
     fn run_waiting(&mut self) -> Result<String> {
         let result = self.measure_waiting();
         if result.is_err() {
-            self.nodes.kill();
+            self.nodes.cluster.running().for_each(|it| it.process().kill());
         }
         result
     }
@@ -382,7 +384,8 @@ impl CostlyTest {
     /// controller rejects the whole operation if it needs more than 10,000 metadata records.
     fn create_topics(&mut self, kind: &Kind) -> Result<String> {
         let result = self.run_kind(kind);
-        let known = admin::existing_topics(&mut self.nodes.any()?, &["no-such-aaaa", "no-such-aaab", "no-such-eaaa"])?;
+        let known =
+            admin::existing_topics(&mut self.nodes.cluster.any()?, &["no-such-aaaa", "no-such-aaab", "no-such-eaaa"])?;
         ensure!(known == 0, "topics were created, although the request exceeds the limit of 10,000 metadata records");
         result
     }
@@ -391,19 +394,20 @@ impl CostlyTest {
         self.restart_stopped()?;
         let mut records = 0;
         for (partition, led) in self.nodes.leaders(honest::TOPIC)?.1 {
-            let (_, leader) = self.nodes.running().find(|(id, _)| *id == led.leader).context("the leader is down")?;
+            let leader = self.nodes.cluster.broker(led.leader)?;
             records += HonestClient::of(partition, &leader.address())?.read_all(&leader.address())?;
         }
-        state::create(&mut self.nodes.any()?, "afterwards", 3)?;
+        state::create(&mut self.nodes.cluster.any()?, "afterwards", 3)?;
         self.nodes.wait_in_sync("afterwards")?;
-        let resident = |(_, it): (i32, &crate::bench::contender::Running)| Ok(it.process.resident_kib()?.0 >> 10);
-        let resident = self.nodes.running().map(resident).collect::<Result<Vec<u64>>>()?;
+        let resident = |it: &Broker| Ok(it.process().resident_kib()?.0 >> 10);
+        let resident = self.nodes.cluster.running().map(resident).collect::<Result<Vec<u64>>>()?;
         Ok(format!("read back {records} records; the brokers still use {resident:?} MiB"))
     }
 
     fn no_panic(&self) -> Result<String> {
-        for (id, it) in self.nodes.running() {
-            let log = it.site.log();
+        for it in self.nodes.cluster.running() {
+            let id = it.id();
+            let log = it.node().log_text(it.kind());
             let panic = log.lines().find(|line| FATAL.iter().any(|word| line.contains(word)));
             ensure!(panic.is_none(), "broker {id}: {}", panic.unwrap_or_default());
         }

@@ -32,7 +32,6 @@ pub struct Broker {
     kind: Kind,
     node: Node,
     process: Process,
-    ready: Duration,
 }
 
 impl Node {
@@ -53,6 +52,14 @@ impl Node {
         let node = Self { dir: dir.to_owned(), layout, port, controller_port };
         std::fs::write(node.properties(), node.layout.text(dir, port, controller_port))?;
         Ok(node)
+    }
+
+    /// Returns this node with another configuration.
+    ///
+    /// # Errors
+    /// The directory cannot be written.
+    pub fn with_layout(&self, layout: Layout) -> Result<Self> {
+        Self::at(&self.dir, layout, self.port, self.controller_port)
     }
 
     /// Returns this node as a founder of a dynamic quorum (KIP-853). `voters` has the id and the controller port of each
@@ -165,11 +172,9 @@ impl Node {
     /// # Errors
     /// The same as for [`Node::start`].
     pub fn start_without_format(&self, kind: Kind) -> Result<Broker> {
-        let process = self.spawn(kind)?;
-        self.wait_until_ready(&process)
-            .with_context(|| format!("{} did not start on {}", kind.name(), self.dir.display()))?;
-        let ready = process.started().elapsed();
-        Ok(Broker { kind, node: self.clone(), process, ready })
+        let broker = Broker::spawn(kind, self)?;
+        broker.wait_until_ready()?;
+        Ok(broker)
     }
 
     /// Starts a broker on the formatted directory and does not wait for it.
@@ -179,7 +184,8 @@ impl Node {
     pub fn spawn(&self, kind: Kind) -> Result<Process> {
         let mut command = match kind {
             Kind::Kafka => {
-                let mut java = self.layout.release.jars()?.java(384, "INFO");
+                let jars = self.layout.release.jars()?;
+                let mut java = if self.layout.is_measured { jars.server_java() } else { jars.java(384, "INFO") };
                 // Allow the configured OAuth endpoints: Apache Kafka opens only URLs listed in this system property.
                 let urls = self.layout.extra.iter().filter(|(key, _)| key.ends_with("endpoint.url"));
                 let urls: Vec<&str> = urls.map(|(_, url)| url.as_str()).collect();
@@ -196,6 +202,9 @@ impl Node {
                 ottla
             }
         };
+        if self.layout.is_measured {
+            command.env_remove("RUST_LOG");
+        }
         command.envs(self.layout.environment.iter().map(|(name, value)| (name, value)));
         Process::start(command, &self.log(kind))
     }
@@ -213,12 +222,17 @@ impl Node {
         self.dir.join(format!("{}.log", kind.name()))
     }
 
+    /// Returns what brokers of this kind have logged.
+    pub fn log_text(&self, kind: Kind) -> String {
+        String::from_utf8_lossy(&std::fs::read(self.log(kind)).unwrap_or_default()).into_owned()
+    }
+
     /// Waits until the broker responds to requests.
     ///
     /// # Errors
     /// The broker exits or does not respond in time; the error includes the end of its log.
     pub fn wait_until_ready(&self, process: &Process) -> Result<()> {
-        wait_until_ready(process, self.port)
+        wait_until_ready(process, self)
     }
 }
 
@@ -247,9 +261,17 @@ impl Broker {
         self.node.address()
     }
 
-    /// Time from the start of the process to its first response.
-    pub fn ready(&self) -> Duration {
-        self.ready
+    pub fn id(&self) -> i32 {
+        self.node.layout.node_id
+    }
+
+    pub(super) fn spawn(kind: Kind, node: &Node) -> Result<Self> {
+        Ok(Self { kind, node: node.clone(), process: node.spawn(kind)? })
+    }
+
+    pub(super) fn wait_until_ready(&self) -> Result<()> {
+        let ready = self.node.wait_until_ready(&self.process);
+        ready.with_context(|| format!("{} did not start on {}", self.kind.name(), self.node.dir.display()))
     }
 
     /// Sends SIGTERM and waits for the exit. The node can be started again.
@@ -258,7 +280,11 @@ impl Broker {
     /// The broker does not exit in time, or its exit status is neither 0 nor 143 (a JVM's status after
     /// SIGTERM).
     pub fn stop(self) -> Result<Node> {
-        let status = self.process.terminate(STOP_TIMEOUT)?;
+        self.stop_within(STOP_TIMEOUT)
+    }
+
+    pub(super) fn stop_within(self, limit: Duration) -> Result<Node> {
+        let status = self.process.terminate(limit)?;
         if !status.success() && status.code() != Some(143) {
             bail!("{} exited with {status}:\n{}", self.kind.name(), self.process.log_tail());
         }
@@ -273,15 +299,15 @@ impl Broker {
 }
 
 /// Waits until the broker responds to ApiVersions: the listener may be open before the broker serves requests.
-fn wait_until_ready(process: &Process, port: u16) -> Result<()> {
-    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+fn wait_until_ready(process: &Process, node: &Node) -> Result<()> {
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, node.port));
     let since = Stopwatch::start();
     loop {
         if api_versions(address).is_ok() {
             return Ok(());
         }
         // Between attempts, wait on the process instead of sleeping, so that an exit is noticed immediately.
-        let pause = if since.elapsed() < Duration::from_millis(250) { 1 } else { 20 };
+        let pause = if node.layout.is_measured || since.elapsed() < Duration::from_millis(250) { 1 } else { 20 };
         if let Some(status) = process.wait(Duration::from_millis(pause)) {
             bail!("the broker exited with {status}; the end of its log:\n{}", process.log_tail());
         }

@@ -131,6 +131,20 @@ impl Jars {
         command
     }
 
+    /// Returns a `java` command with heap and garbage collector as in `kafka-server-start.sh` and `kafka-run-class.sh`.
+    pub fn server_java(&self) -> Command {
+        // Reuse the logging setup of Kafka's command line tools: copy only their system properties (`-D` options).
+        let tool_command = self.java(128, "WARN");
+        let logging = tool_command.get_args().filter(|arg| arg.to_string_lossy().starts_with("-D"));
+        let mut java = Command::new("java");
+        java.args(["-Xmx1G", "-Xms1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"])
+            .args(["-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent"])
+            .args(logging)
+            .args(["-cp", &self.classpath()])
+            .env_remove("JAVA_TOOL_OPTIONS");
+        java
+    }
+
     /// Returns the class path: the launcher's folder and every jar.
     pub fn classpath(&self) -> String {
         format!("{}:{}/*", self.launcher.display(), self.libs.display())

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use super::Stopwatch;
-use crate::pause;
+use crate::wait::{self, not_yet};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -18,14 +17,10 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// # Errors
 /// The log file cannot be read, or has no address after 10 seconds.
 pub fn address(log_file: &Path) -> Result<String> {
-    let since = Stopwatch::start();
-    loop {
-        if let Some(address) = last_address(&String::from_utf8_lossy(&std::fs::read(log_file)?)) {
-            return Ok(address.to_owned());
-        }
-        ensure!(since.left_of(TIMEOUT).is_some(), "{} has no address of a metrics endpoint", log_file.display());
-        pause::short();
-    }
+    wait::until(TIMEOUT, || {
+        let address = last_address(&String::from_utf8_lossy(&std::fs::read(log_file)?)).map(str::to_owned);
+        address.ok_or_else(|| not_yet(format!("{} has no address of a metrics endpoint", log_file.display())))
+    })
 }
 
 /// Returns the last address in a log. A node that was restarted has logged several.

@@ -31,6 +31,8 @@ pub struct Layout {
     pub release: Release,
     /// The build of Ottla to run instead of the one under test.
     pub program: Option<PathBuf>,
+    /// The node runs as in production: Apache Kafka with the JVM of its start script, and no extra logging.
+    pub is_measured: bool,
     /// A folder with further jars for Apache Kafka.
     pub plug_ins: Option<PathBuf>,
     /// The initial SCRAM users, as arguments of `format --add-scram`.
@@ -64,6 +66,7 @@ impl Default for Layout {
             dirs: 1,
             release: Release::Judge,
             program: None,
+            is_measured: false,
             plug_ins: None,
             users: Vec::new(),
             listeners: Vec::new(),

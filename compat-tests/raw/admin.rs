@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::Connection;
-use crate::kit::Stopwatch;
+use crate::wait::{self, ready_if};
 
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 
@@ -33,16 +33,13 @@ pub fn group(id: &str) -> GroupId {
 /// # Errors
 /// The coordinator is not ready in time.
 pub fn wait_for_coordinator(connection: &mut Connection, id: &str) -> Result<()> {
-    let since = Stopwatch::start();
     let find = FindCoordinatorRequest::default().with_key(group(id).0);
     let describe = DescribeGroupsRequest::default().with_groups(vec![group(id)]);
-    while connection.call(3, &find)?.error_code != 0
-        || connection.call(5, &describe)?.groups.iter().any(|it| it.error_code != 0)
-    {
-        ensure!(since.left_of(TIMEOUT).is_some(), "{id} has no coordinator");
-        crate::pause::short();
-    }
-    Ok(())
+    wait::until(TIMEOUT, || {
+        let is_loaded = connection.call(3, &find)?.error_code == 0
+            && connection.call(5, &describe)?.groups.iter().all(|it| it.error_code == 0);
+        ready_if!(is_loaded, "{id} has no coordinator")
+    })
 }
 
 /// Waits until the broker of a single-node cluster has loaded all 50 partitions of `__consumer_offsets`.
@@ -60,13 +57,8 @@ pub fn wait_for_all_coordinators(connection: &mut Connection) -> Result<()> {
 /// # Errors
 /// No coordinator is found in time.
 pub fn wait_for_transaction_coordinator(connection: &mut Connection, id: &str) -> Result<()> {
-    let since = Stopwatch::start();
     let find = FindCoordinatorRequest::default().with_key(group(id).0).with_key_type(1);
-    while connection.call(3, &find)?.error_code != 0 {
-        ensure!(since.left_of(TIMEOUT).is_some(), "{id} has no coordinator");
-        crate::pause::short();
-    }
-    Ok(())
+    wait::until(TIMEOUT, || ready_if!(connection.call(3, &find)?.error_code == 0, "{id} has no coordinator"))
 }
 
 /// Creates a topic and waits until the connected broker leads all its partitions.
@@ -172,16 +164,11 @@ pub fn delete_records(connection: &mut Connection, topic: &str, partition: i32, 
 /// # Errors
 /// The broker does not become the leader in time, or the connection ends.
 pub fn wait_served(connection: &mut Connection, topic: &str, partitions: i32) -> Result<()> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         // Fail at once on a connection error; retry only while a partition returns an error code.
         let ends = end_offsets(connection, topic, partitions)?;
-        if ends.iter().all(Option::is_some) {
-            return Ok(());
-        }
-        ensure!(since.left_of(TIMEOUT).is_some(), "{topic} has a partition without a leader: {ends:?}");
-        crate::pause::short();
-    }
+        ready_if!(ends.iter().all(Option::is_some), "{topic} has a partition without a leader: {ends:?}")
+    })
 }
 
 /// Returns the end offset of each partition, `None` if the broker does not lead it.
@@ -232,17 +219,13 @@ pub fn delete(connection: &mut Connection, topic: &str) -> Result<()> {
 /// # Errors
 /// The broker keeps rejecting the request until the timeout expires.
 pub fn producer_id(connection: &mut Connection) -> Result<(i64, i16)> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
         let response = connection.call(4, &request)?;
-        if response.error_code == 0 {
-            return Ok((response.producer_id.0, response.producer_epoch));
-        }
         // Retry on any error code: a broker that has just started may not have a block of producer ids yet.
-        ensure!(since.left_of(TIMEOUT).is_some(), "InitProducerId returned error {}", response.error_code);
-        crate::pause::short();
-    }
+        ready_if!(response.error_code == 0, "InitProducerId returned error {}", response.error_code)?;
+        Ok((response.producer_id.0, response.producer_epoch))
+    })
 }
 
 /// Returns how many of these topics exist.

@@ -21,8 +21,7 @@ use kafka_protocol::protocol::{Decodable, StrBytes};
 
 use super::connection::frame;
 use super::{Connection, admin, frames};
-use crate::kit::Stopwatch;
-use crate::pause;
+use crate::wait::eventually;
 
 /// The timestamps with which ListOffsets asks for a special offset.
 pub const LATEST: i64 = -1;
@@ -32,26 +31,9 @@ pub const EARLIEST_LOCAL: i64 = -4;
 pub const LATEST_TIERED: i64 = -5;
 pub const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-/// How long a state may take to come about on a busy machine.
-pub const TIMEOUT: Duration = Duration::from_secs(240);
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 const TOPIC_ALREADY_EXISTS: i16 = 36;
 const INVALID_CONFIG: i16 = 40;
-
-/// Repeats `attempt` until it succeeds.
-///
-/// # Errors
-/// The last error, if no attempt succeeds in time.
-pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
-    let since = Stopwatch::start();
-    loop {
-        match attempt() {
-            Err(_) if since.left_of(TIMEOUT).is_some() => pause::until(Stopwatch::start(), RETRY_INTERVAL),
-            result => return result.with_context(|| format!("timed out waiting until {what}")),
-        }
-    }
-}
 
 /// The leader of partition 0 of a topic, whichever broker that is.
 #[derive(Debug)]

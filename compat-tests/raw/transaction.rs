@@ -17,7 +17,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::record::{BatchOptions, NewRecord, encode_batch};
 use super::{Connection, Producer, admin};
-use crate::kit::Stopwatch;
+use crate::wait::{self, ready_if};
 
 /// How long a request is retried.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
@@ -255,13 +255,9 @@ impl TransactionalProducer {
 }
 
 fn retry(api: &str, mut send: impl FnMut() -> Result<i16>) -> Result<()> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         let code = send()?;
-        if code == 0 {
-            return Ok(());
-        }
-        ensure!(RETRIED.contains(&code) && since.left_of(TIMEOUT).is_some(), "{api} returned error {code}");
-        crate::pause::short();
-    }
+        ensure!(code == 0 || RETRIED.contains(&code), "{api} returned error {code}");
+        ready_if!(code == 0, "{api} returned error {code}")
+    })
 }

@@ -12,11 +12,11 @@ use super::queues_and_tiers::QueuesAndTiers;
 use crate::crash::node_failures::state;
 use crate::differential::{group_requests, requests};
 use crate::flat::flat;
-use crate::kit::broker::Node;
-use crate::kit::{Cluster, Stopwatch};
+use crate::kit::Cluster;
 use crate::raw::record::{self, BatchOptions, Codec, NewRecord, encode_batch};
 use crate::raw::transaction::TransactionalProducer;
 use crate::raw::{Connection, Producer, admin, quotas};
+use crate::wait;
 
 /// The topic whose first records are deleted.
 pub const TRIMMED: &str = "trimmed";
@@ -32,7 +32,7 @@ pub const PLAIN: BatchOptions = BatchOptions { codec: Codec::None, producer: Non
 /// quota, a rule for topics, and [`QueuesAndTiers`].
 pub fn fill(cluster: &Cluster, release: &Release) -> Result<()> {
     // All partitions get the same leader, so that one connection serves all requests.
-    let ids: Vec<i32> = cluster.nodes().iter().map(|node| node.layout().node_id).collect();
+    let ids: Vec<i32> = cluster.nodes().into_iter().map(|node| node.layout().node_id).collect();
     let connection = &mut Connection::open(&cluster.nodes().first().context("no nodes")?.address())?;
     let any_time = i64::MAX.to_string();
     let topic = |name: &str, policy: &str| {
@@ -79,7 +79,7 @@ pub fn fill(cluster: &Cluster, release: &Release) -> Result<()> {
 }
 
 fn queues_and_tiers(cluster: &Cluster) -> QueuesAndTiers {
-    QueuesAndTiers { topic: "tiered".to_owned(), addresses: cluster.nodes().iter().map(Node::address).collect() }
+    QueuesAndTiers { topic: "tiered".to_owned(), addresses: cluster.address_list() }
 }
 
 fn fill_transactions_and_security(connection: &mut Connection) -> Result<()> {
@@ -111,12 +111,8 @@ fn fill_transactions_and_security(connection: &mut Connection) -> Result<()> {
 /// Produces one more record, and creates one more topic.
 pub fn add_more(cluster: &Cluster) -> Result<()> {
     let produce = requests::produce(TOPICS[0], 0, encode_batch(&records(9), PLAIN)?);
-    let since = Stopwatch::start();
     // Retry, because the followers may not be in sync yet.
-    while let Err(error) = leader(cluster, TOPICS[0]).and_then(|mut it| succeed(&mut it, 9, &produce)) {
-        ensure!(since.left_of(Duration::from_secs(60)).is_some(), error);
-        crate::pause::short();
-    }
+    wait::retry(Duration::from_secs(60), || succeed(&mut leader(cluster, TOPICS[0])?, 9, &produce))?;
     admin::request_topic(&mut leader(cluster, TOPICS[0])?, "later", 1, &[])
 }
 

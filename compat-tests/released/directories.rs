@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::schemas_and_mirrors::{self, SchemasAndMirrors};
 use super::{Release, Size, archive, contents, hole, queues_and_tiers};
 use crate::differential::difference;
 use crate::kit::broker::{Broker, Node};
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, cluster, port, programs};
+use crate::kit::{Cluster, Kind, Layout, Stopwatch, cluster, port, programs, topology};
 use crate::pause;
-use crate::raw::leader::eventually;
+use crate::wait::{self, eventually, ready_if};
 
 /// How long the nodes may take until all partitions and coordinators are loaded.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -55,7 +55,7 @@ fn write(release: &Release, size: Size, dir: &Path, stored: &Path) -> Result<()>
         source = Some(started);
     }
     if release.has_holes() {
-        hole::fill(&cluster.nodes()[0], &log_dir(&cluster.nodes()[0])?)?;
+        hole::fill(cluster.nodes()[0], &log_dir(cluster.nodes()[0])?)?;
     }
     let lines = eventually("the release serves its contents", || describe(&cluster, release, source.as_ref()))?;
     // The log start offset survives a kill only once it is in its checkpoint.
@@ -101,21 +101,17 @@ pub fn open(release: &Release, size: Size, dir: &Path) -> Result<String> {
         source = Some(node.start(Kind::Ottla)?);
     }
     let expected: Vec<String> = std::fs::read_to_string(stored.join(CONTENTS))?.lines().map(str::to_owned).collect();
-    let (cluster, since) = (Cluster::start_on(Kind::Ottla, nodes)?, Stopwatch::start());
-    loop {
-        match describe(&cluster, release, source.as_ref()).map(|lines| difference(&expected, &lines)) {
-            Ok(lines) if lines.is_empty() => break,
-            _ if since.left_of(TIMEOUT).is_some() => pause::short(),
-            Ok(lines) => bail!("the contents differ (-: the release, +: under test)\n{}", lines.join("\n")),
-            Err(error) => return Err(error),
-        }
-    }
+    let cluster = Cluster::start_on(Kind::Ottla, nodes)?;
+    wait::retry(TIMEOUT, || {
+        let lines = difference(&expected, &describe(&cluster, release, source.as_ref())?);
+        ready_if!(lines.is_empty(), "the contents differ (-: the release, +: under test)\n{}", lines.join("\n"))
+    })?;
     contents::add_more(&cluster)?;
     if let Some(source) = &source {
         mirrors(&cluster, source).add_more(1)?;
     }
     if release.has_holes() {
-        hole::skip(&cluster.nodes()[0])?;
+        hole::skip(cluster.nodes()[0])?;
     }
     for node in cluster.end(true)? {
         programs::ottla(&["log", "verify", &log_dir(&node)?.to_string_lossy()], &[])?.ok()?;
@@ -126,7 +122,7 @@ pub fn open(release: &Release, size: Size, dir: &Path) -> Result<String> {
 fn describe(cluster: &Cluster, release: &Release, source: Option<&Broker>) -> Result<Vec<String>> {
     let mut lines = contents::describe(cluster, release)?;
     if release.has_holes() {
-        lines.extend(hole::describe(&cluster.nodes()[0])?);
+        lines.extend(hole::describe(cluster.nodes()[0])?);
     }
     if let Some(source) = source {
         lines.extend(mirrors(cluster, source).describe()?);
@@ -158,7 +154,7 @@ fn nodes(release: &Release, size: Size, program: Option<PathBuf>, dir: &Path) ->
     if size == Size::One {
         return Ok(vec![Node::new(dir, layout)?]);
     }
-    let nodes = Cluster::prepare(dir, &layout)?;
+    let nodes = topology::three(dir, &layout)?;
     if !release.has_dynamic_quorum() {
         return Ok(nodes);
     }

@@ -9,8 +9,9 @@ use crate::kit::broker::Node;
 use crate::kit::programs;
 use crate::kit::segments::segments;
 use crate::raw::Connection;
-use crate::raw::leader::{self, Leader, eventually};
+use crate::raw::leader::{self, Leader};
 use crate::raw::record::{self, encode_batch};
+use crate::wait::eventually;
 
 const TOPIC: &str = "damaged";
 /// The number of batches. A segment has three batches of two records.

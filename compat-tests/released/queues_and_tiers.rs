@@ -11,11 +11,12 @@ use serde_json::{Value as Json, json};
 
 use super::contents::{self, PLAIN, records, succeed};
 use crate::flat::flat;
-use crate::raw::leader::{self, EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, Leader, eventually};
+use crate::raw::leader::{self, EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, Leader};
 use crate::raw::record::{self, encode_batch};
 use crate::raw::share::{self, Session};
 use crate::raw::{Connection, admin};
 use crate::schema;
+use crate::wait::eventually;
 
 /// The number of batches, and the start of the last segment. A segment has three batches of two records.
 const BATCHES: i32 = 7;

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::kit::broker::Node;
 use crate::kit::{Layout, programs};
-use crate::raw::leader::eventually;
+use crate::wait::eventually;
 
 /// The mirrors. Each copies the topic of its name.
 const RUNNING: &str = "running";

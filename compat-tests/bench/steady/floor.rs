@@ -15,7 +15,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::kit::Stopwatch;
 use crate::pause;
-use crate::raw::leader::TIMEOUT;
+use crate::wait::TIMEOUT;
 
 /// What the Java producer makes of the load.
 const BATCH_BYTES: usize = 5000;

@@ -6,15 +6,16 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use serde_json::json;
 
 use super::super::harness::Harness;
 use super::output;
 use crate::kit::process::Process;
 use crate::kit::stopwatch::now_ms;
-use crate::kit::{Stopwatch, jars, port};
+use crate::kit::{jars, port};
 use crate::raw::{Connection, admin};
+use crate::wait::{self, ready_if};
 
 const LINES: usize = 100_000;
 /// Lines per batch; each batch is one transaction. The last batch must be larger than the connector's 1,024-byte read
@@ -69,16 +70,11 @@ fn create_connector(worker: &Process, port: u16, dir: &Path, topic: &str) -> Res
         "batch.size": BATCH_SIZE,
     }})
     .to_string();
-    let since = Stopwatch::start();
-    loop {
-        let response = post(port, "/connectors", &body).unwrap_or_default();
-        if response.starts_with("HTTP/1.1 201") {
-            return Ok(());
-        }
+    wait::until(START_TIMEOUT, || {
         worker.ensure_running()?;
-        ensure!(since.left_of(START_TIMEOUT).is_some(), "the worker did not create the connector: {response:?}");
-        crate::pause::short();
-    }
+        let response = post(port, "/connectors", &body).unwrap_or_default();
+        ready_if!(response.starts_with("HTTP/1.1 201"), "the worker did not create the connector: {response:?}")
+    })
 }
 
 fn post(port: u16, path: &str, body: &str) -> Result<String> {

@@ -20,7 +20,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let dir = harness.folder(name)?;
     let (records, timeout_secs) = if harness.options.all { (1_000_000, 1200) } else { (100_000, 180) };
     let mut nodes = kills::start(harness.options.against, &dir)?;
-    let addresses = nodes.addresses();
+    let addresses = nodes.address_list();
     let mut connection = Connection::open(addresses.first().context("no nodes")?)?;
     for topic in ["original", "copy"] {
         state::create(&mut connection, topic, PARTITIONS)?;

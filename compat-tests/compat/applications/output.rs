@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::kit::{Stopwatch, programs};
+use crate::kit::programs;
+use crate::wait::{self, not_yet};
 
 /// Time limit for the expected records to be committed to the output topic.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -70,14 +71,12 @@ pub fn check_numbers(address: &str, topic: &str, partitions: i32, count: usize) 
 /// # Errors
 /// `check` fails, or there are fewer records after the time limit.
 pub fn wait_for(address: &str, topic: &str, count: usize, check: impl Fn() -> Result<()>) -> Result<()> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until_every(TIMEOUT, PAUSE, || {
         let found = committed(address, topic)?.len();
         if found >= count {
             return Ok(());
         }
         check()?;
-        ensure!(since.left_of(TIMEOUT).is_some(), "{topic} has {found} of {count} records after {TIMEOUT:?}");
-        crate::pause::until(Stopwatch::start(), PAUSE);
-    }
+        Err(not_yet(format!("{topic} has {found} of {count} records")))
+    })
 }

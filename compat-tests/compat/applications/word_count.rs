@@ -21,6 +21,7 @@ use crate::kit::process::Process;
 use crate::pause;
 use crate::raw::Connection;
 use crate::schema::json::call;
+use crate::wait::{self, ready_if};
 
 const PARTITIONS: i32 = 4;
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,7 +42,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let dir = harness.folder(name)?;
     let protocol = if name.contains("streams group") { "streams" } else { "classic" };
     let mut nodes = kills::start_with(harness.options.against, &dir, STREAMS_GROUPS)?;
-    let addresses = nodes.addresses();
+    let addresses = nodes.address_list();
     let mut connection = Connection::open(addresses.first().context("no nodes")?)?;
     for topic in ["lines", "counts"] {
         state::create(&mut connection, topic, PARTITIONS)?;
@@ -78,19 +79,15 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
 
 /// Waits until a coordinator describes a stable streams group in which two members have standby tasks.
 fn wait_for_standbys(addresses: &str) -> Result<()> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until(DELIVERY_TIMEOUT, || {
         let mut lines = Vec::new();
         for address in addresses.split(',') {
             lines.extend(call(&mut Connection::open(address)?, 89, 0, &json!({"GroupIds": ["word-count"]}))?.lines());
         }
         let standbys = lines.iter().filter(|line| line.contains("].assignment.standbytasks[0].subtopologyid")).count();
-        if standbys == 2 && lines.iter().any(|line| line.ends_with("groupstate: \"Stable\"")) {
-            return Ok(());
-        }
-        ensure!(since.left_of(DELIVERY_TIMEOUT).is_some(), "the group has no standbys:\n{}", lines.join("\n"));
-        pause::short();
-    }
+        let is_stable = lines.iter().any(|line| line.ends_with("groupstate: \"Stable\""));
+        ready_if!(standbys == 2 && is_stable, "the group has no standbys:\n{}", lines.join("\n"))
+    })
 }
 
 /// Returns the last count of each word. Fails unless each count is 1 more than the one before.

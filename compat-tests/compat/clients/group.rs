@@ -20,6 +20,7 @@ use super::program::{LIMIT, Program};
 use crate::kit::Stopwatch;
 use crate::kit::stopwatch::now_ms;
 use crate::raw::{Connection, admin, batch, frames};
+use crate::wait::{self, ready_if};
 
 /// Interval at which the background producer (the load) writes a record to each partition.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -97,8 +98,7 @@ impl GroupScenario<'_> {
     /// Waits until the group is stable and its members have the `expected` numbers of partitions, with no partition
     /// assigned twice. If `expected` is empty, waits for an empty group.
     fn wait_for_assignment(&self, connection: &mut Connection, expected: &[usize], limit: Duration) -> Result<()> {
-        let since = Stopwatch::start();
-        loop {
+        wait::until(limit, || {
             let (state, assignments) = if self.scenario == "group" {
                 self.describe_classic(connection)?
             } else {
@@ -108,14 +108,11 @@ impl GroupScenario<'_> {
             counts.sort_unstable();
             let distinct: BTreeSet<i32> = assignments.iter().flatten().copied().collect();
             let is_settled = if expected.is_empty() { state == "Empty" } else { state == "Stable" };
-            if is_settled && counts == expected && distinct.len() == expected.iter().sum::<usize>() {
-                return Ok(());
-            }
-            if since.left_of(limit).is_none() {
-                bail!("after {limit:?} the {state} group has assignments {assignments:?}; expected sizes {expected:?}");
-            }
-            crate::pause::short();
-        }
+            ready_if!(
+                is_settled && counts == expected && distinct.len() == expected.iter().sum::<usize>(),
+                "the {state} group has assignments {assignments:?}; expected sizes {expected:?}"
+            )
+        })
     }
 
     fn describe_classic(&self, connection: &mut Connection) -> Result<(String, Vec<BTreeSet<i32>>)> {
@@ -153,19 +150,12 @@ impl GroupScenario<'_> {
         let request = OffsetFetchRequest::default()
             .with_group_id(GroupId(StrBytes::from_string(self.topic.to_owned())))
             .with_topics(Some(vec![topic]));
-        let since = Stopwatch::start();
-        loop {
+        wait::until(LIMIT, || {
             let response = connection.call(7, &request)?;
             let parts = response.topics.into_iter().flat_map(|topic| topic.partitions);
             let found: BTreeMap<i32, i64> = parts.map(|it| (it.partition_index, it.committed_offset)).collect();
-            if found.values().eq(expected) {
-                return Ok(());
-            }
-            if since.left_of(LIMIT).is_none() {
-                bail!("after {LIMIT:?} the group has committed {found:?}, not {expected:?}");
-            }
-            crate::pause::short();
-        }
+            ready_if!(found.values().eq(expected), "the group has committed {found:?}, not {expected:?}")
+        })
     }
 
     fn ends(&self, connection: &mut Connection) -> Result<Vec<i64>> {
@@ -178,8 +168,7 @@ impl GroupScenario<'_> {
 /// members, each must read that far in at least half of the partitions.
 fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
     let share = ends.len() / members.len();
-    let since = Stopwatch::start();
-    loop {
+    wait::until(LIMIT, || {
         let mut seen = BTreeSet::new();
         let mut counts = Vec::new();
         for member in members {
@@ -190,14 +179,11 @@ fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
             counts.push(beyond.len());
             seen.extend(beyond);
         }
-        if seen.len() == ends.len() && counts.iter().all(|count| *count >= share) {
-            return Ok(());
-        }
-        if since.left_of(LIMIT).is_none() {
-            bail!("timed out: only partitions {seen:?} were read past {ends:?}; partitions per member: {counts:?}");
-        }
-        crate::pause::short();
-    }
+        ready_if!(
+            seen.len() == ends.len() && counts.iter().all(|count| *count >= share),
+            "only partitions {seen:?} were read past {ends:?}; partitions per member: {counts:?}"
+        )
+    })
 }
 
 /// Parses a member's output lines: partition, offset and value. Verifies that each value encodes the partition and

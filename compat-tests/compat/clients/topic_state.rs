@@ -1,6 +1,6 @@
 //! Checks a topic on the broker while a client creates, changes and deletes it (scenario `admin`).
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -8,8 +8,8 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::protocol::StrBytes;
 
 use super::program::Program;
-use crate::kit::Stopwatch;
 use crate::raw::{Connection, admin};
+use crate::wait::{self, ready_if};
 
 /// Time limit for a change to appear. Apache Kafka responds from a metadata image that may be slightly stale.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
@@ -37,17 +37,10 @@ pub fn check(program: &mut Program, address: &str, topic: &str) -> Result<()> {
 }
 
 fn wait_for(connection: &mut Connection, topic: &str, expected: &State) -> Result<()> {
-    let stopwatch = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         let seen = describe(connection, topic)?;
-        if seen == *expected {
-            return Ok(());
-        }
-        if stopwatch.left_of(TIMEOUT).is_none() {
-            bail!("the broker returns {seen:?} for {topic}, not {expected:?}");
-        }
-        crate::pause::short();
-    }
+        ready_if!(seen == *expected, "the broker returns {seen:?} for {topic}, not {expected:?}")
+    })
 }
 
 fn describe(connection: &mut Connection, topic: &str) -> Result<State> {

@@ -5,14 +5,13 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 
-use crate::kit::Stopwatch;
 use crate::kit::dump_log::cleaner_offsets;
 use crate::kit::segments::segments;
-use crate::pause;
 use crate::raw::record::{self, StoredBatch};
 use crate::raw::{Connection, reader};
+use crate::wait::{self, ready_if};
 
 /// Long enough to compact these small logs, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -26,20 +25,13 @@ pub type Passes = Vec<RangeInclusive<i64>>;
 /// # Errors
 /// The wait times out. The error includes the offsets in the cleaner checkpoint.
 pub fn wait_cleaned(log_dir: &Path, expected: &[(&str, i64)]) -> Result<()> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         let found = cleaner_offsets(log_dir);
         let is_there = |(partition, offset): &(&str, i64)| {
             found.as_ref().is_ok_and(|found| found.get(*partition).copied() == Some(*offset))
         };
-        if expected.iter().all(is_there) {
-            return Ok(());
-        }
-        if since.left_of(TIMEOUT).is_none() {
-            bail!("compaction timed out: expected the cleaner offsets {expected:?}, found {found:?}");
-        }
-        pause::short();
-    }
+        ready_if!(expected.iter().all(is_there), "expected the cleaner offsets {expected:?}, found {found:?}")
+    })
 }
 
 /// A partition's log, and how to format it.

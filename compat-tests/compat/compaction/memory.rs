@@ -11,9 +11,9 @@ use crate::bench::compaction;
 use crate::kit::dump_log::cleaner_offsets;
 use crate::kit::segments::active_base;
 use crate::kit::{Broker, Kind, Layout, Stopwatch};
-use crate::pause;
 use crate::raw::record::Codec;
 use crate::raw::{Connection, admin, reader};
+use crate::wait::{self, ready_if};
 
 /// The number of distinct keys. Each key is written once, and a quarter of the keys are then overwritten.
 const KEYS: u64 = 1_000_000;
@@ -41,16 +41,11 @@ pub fn bounded(kind: Kind, dir: &Path) -> Result<String> {
     let since = Stopwatch::start();
     admin::alter(&mut connection, "many", &[("min.cleanable.dirty.ratio", "0")])?;
     let (mut checkpoints, mut peak_kib) = (BTreeSet::new(), before_kib);
-    while !checkpoints.contains(&end) {
+    wait::until(TIMEOUT.saturating_sub(since.elapsed()), || {
         peak_kib = peak_kib.max(broker.process().resident_kib()?.0);
         checkpoints.extend(cleaner_offsets(&log_dir).unwrap_or_default().into_values());
-        ensure!(
-            since.left_of(TIMEOUT).is_some(),
-            "cleaner at offset {:?} of {end} after {TIMEOUT:?}",
-            checkpoints.last()
-        );
-        pause::short();
-    }
+        ready_if!(checkpoints.contains(&end), "cleaner at offset {:?} of {end}", checkpoints.last())
+    })?;
     let took = since.elapsed();
     // Passes are counted by their cleaner checkpoints, so leave out the initial checkpoint at offset 0.
     checkpoints.remove(&0);

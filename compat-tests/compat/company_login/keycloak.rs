@@ -76,7 +76,7 @@ fn wait_for(process: &Process, address: &str, path: &str) -> Result<()> {
 
 /// The service `billing` is in the group. It writes with librdkafka, and reads with Java and with the tools.
 fn services(company: &Company, url: &str, folder: &Path) -> Result<()> {
-    let node = &company.cluster.nodes()[0];
+    let node = company.cluster.nodes()[0];
     let address = address_for_users(node);
     let common = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url={url}"

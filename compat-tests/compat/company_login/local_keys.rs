@@ -14,7 +14,7 @@ use crate::differential::bearer_tokens::create_key;
 use crate::kit::jwt::SigningKey;
 use crate::kit::{http, stopwatch};
 use crate::raw::Connection;
-use crate::raw::leader::eventually;
+use crate::wait::eventually;
 
 pub const ISSUER: &str = "https://login.invalid";
 
@@ -93,7 +93,7 @@ fn forwarded_requests(company: &Company, key: &SigningKey, folder: &Path) -> Res
 }
 
 fn reauthentication(company: &Company, key: &SigningKey) -> Result<()> {
-    let mut connection = Connection::open(&address_for_users(&company.cluster.nodes()[0]))?;
+    let mut connection = Connection::open(&address_for_users(company.cluster.nodes()[0]))?;
     for (groups, sees_topics) in [(json!(["/payments"]), true), (json!([]), false)] {
         log_in(&mut connection, &token(key, &json!({"groups": groups}))?)?;
         let topics = connection.call(9, &MetadataRequest::default().with_topics(None))?.topics;

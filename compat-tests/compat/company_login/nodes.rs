@@ -63,7 +63,7 @@ impl Company {
     }
 
     pub fn logs(&self) -> Result<String> {
-        let logs = self.cluster.nodes().iter().map(|node| std::fs::read_to_string(node.log(Kind::Ottla)));
+        let logs = self.cluster.nodes().into_iter().map(|node| std::fs::read_to_string(node.log(Kind::Ottla)));
         Ok(logs.collect::<Result<_, _>>()?)
     }
 }

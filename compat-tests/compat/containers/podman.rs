@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
 use super::image;
-use crate::kit::Stopwatch;
 use crate::kit::cache::run;
 use crate::kit::process::Process;
+use crate::wait::{self, ready_if};
 
 /// The image's name without a tag.
 pub const REPOSITORY: &str = "localhost/ottla-kafka";
@@ -121,12 +121,10 @@ impl Podman {
         let mut podman = self.environment(Command::new("podman"));
         podman.args(["system", "service", "--time=0"]).arg(format!("unix://{}", socket.display()));
         let process = Process::start(podman, &self.folder.join("docker.log"))?;
-        let stopwatch = Stopwatch::start();
-        while !socket.exists() {
+        wait::until(Duration::from_secs(30), || {
             process.ensure_running()?;
-            ensure!(stopwatch.left_of(Duration::from_secs(30)).is_some(), "podman's Docker socket did not appear");
-            crate::pause::short();
-        }
+            ready_if!(socket.exists(), "podman's Docker socket did not appear")
+        })?;
         Ok(DockerApi { socket, _process: process })
     }
 }

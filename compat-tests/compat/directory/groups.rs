@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{DescribeGroupsRequest, GroupId, OffsetCommitRequest, OffsetFetchRequest};
@@ -21,6 +21,7 @@ use crate::kit::segments::{active_base, segments};
 use crate::kit::{Broker, Layout, Stopwatch, programs};
 use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait::{self, not_yet, ready_if};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Partition count of the topic `many`. Committing all its offsets `COMMITS` times fills more than one segment of
@@ -141,17 +142,12 @@ fn kill_static_member(broker: &Broker) -> Result<()> {
     let output = broker.node().properties().with_file_name("killed.txt");
     let member = Process::start(command, &output)?;
     let mut connection = Connection::open(&broker.address())?;
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
+        member.ensure_running()?;
         let request = DescribeGroupsRequest::default().with_groups(vec![id("killed")]);
         let state = connection.call(5, &request)?.groups.pop().context("no group in the response")?.group_state;
-        if &*state == "Stable" {
-            break;
-        }
-        ensure!(since.left_of(TIMEOUT).is_some(), "the group did not become stable: it is {state:?}");
-        member.ensure_running()?;
-        pause::short();
-    }
+        ready_if!(&*state == "Stable", "the group did not become stable: it is {state:?}")
+    })?;
     member.kill();
     Ok(())
 }
@@ -204,19 +200,15 @@ fn commit(broker: &Broker, group: &str, round: i64) -> Result<()> {
 /// segment.
 fn compacted(broker: &Broker) -> Result<i64> {
     let log_dir = broker.node().log_dirs().into_iter().next().context("no log directory")?;
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         let (active, cleaned_offset) =
             (active_base(&log_dir.join(OFFSETS))?, cleaner_offsets(&log_dir)?.get(OFFSETS).copied());
         // Require a second segment, so that a log that has never rolled does not count as compacted.
         if cleaned_offset == Some(active) && active > 0 && segments(&log_dir.join(OFFSETS))?.len() > 1 {
             return Ok(active);
         }
-        if since.left_of(TIMEOUT).is_none() {
-            bail!("compaction of {OFFSETS} timed out at offset {cleaned_offset:?}; it should reach {active}");
-        }
-        pause::short();
-    }
+        Err(not_yet(format!("compaction of {OFFSETS} is at offset {cleaned_offset:?}; it should reach {active}")))
+    })
 }
 
 /// Returns everything that a broker reports about its groups, as text.

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use super::{create, produce, same, tool, writer_and_reader};
 use crate::compat::harness::Harness;
 use crate::kit::cluster::IDS;
-use crate::kit::{Broker, Cluster, Layout};
+use crate::kit::{Broker, Layout, topology};
 
 const GROUP: &str = "workers";
 const TOPIC: &str = "jobs";
@@ -46,7 +46,7 @@ pub fn take_turns(harness: &Harness, name: &str) -> Result<String> {
 /// The first broker in the name leads the topic and coordinates the group. The second is the share coordinator.
 pub fn mixed(harness: &Harness, name: &str) -> Result<String> {
     let (leader, coordinator) = writer_and_reader(name);
-    let nodes = Cluster::prepare(&harness.folder(name)?, &layout().with("min.insync.replicas", "1"))?;
+    let nodes = topology::three(&harness.folder(name)?, &layout().with("min.insync.replicas", "1"))?;
     // Controllers of both kinds cannot form a quorum, so the first node is the only one.
     let voters = format!("{}@127.0.0.1:{}", IDS[0], nodes[0].controller_port());
     let mut brokers = Vec::new();

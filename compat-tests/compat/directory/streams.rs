@@ -9,10 +9,10 @@ use serde_json::json;
 use super::{create, same, writer_and_reader};
 use crate::compat::applications::{output, word_count};
 use crate::compat::harness::Harness;
-use crate::kit::{Broker, Layout, Stopwatch, programs};
-use crate::pause;
+use crate::kit::{Broker, Layout, programs};
 use crate::raw::Connection;
 use crate::schema::json::call;
+use crate::wait::{self, not_yet};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const WORDS: [&str; 5] = ["to", "be", "or", "not", "so"];
@@ -49,15 +49,13 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
 /// Waits until the group is stable and its coordinator has had a heartbeat, which gives the internal topics their
 /// partition counts. Returns the description, without the offsets that members report now and then.
 fn stable_group(address: &str) -> Result<String> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         let mut lines = call(&mut Connection::open(address)?, 89, 0, &json!({"GroupIds": ["word-count"]}))?.lines();
         lines.retain(|line| !line.contains("offsets") && !line.contains("topicconfigs"));
         let described = lines.join("\n");
         if described.contains("groupstate: \"Stable\"") && described.contains("statechangelogtopics[0].partitions: 2") {
             return Ok(described);
         }
-        ensure!(since.left_of(TIMEOUT).is_some(), "the group is not stable:\n{described}");
-        pause::short();
-    }
+        Err(not_yet(format!("the group is not stable:\n{described}")))
+    })
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 
 use super::{same, writer_and_reader};
 use crate::compat::harness::Harness;
@@ -11,7 +11,8 @@ use crate::compat::script::sort_isr;
 use crate::compat::{dump, state};
 use crate::kit::broker::Node;
 use crate::kit::cluster::IDS;
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, programs};
+use crate::kit::{Cluster, Kind, Layout, programs};
+use crate::wait::{self, ready_if};
 
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 const GROUPS: &str = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
@@ -131,26 +132,18 @@ fn reassign(harness: &Harness, cluster: &Cluster, partition: &str) -> Result<()>
     let main = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand";
     let file = file.display().to_string();
     tool(harness, cluster, main, &["--reassignment-json-file", &file, "--execute"])?;
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         let output = output_of(harness, cluster, main, &["--reassignment-json-file", &file, "--verify"])?;
-        if output.contains("is completed") {
-            return Ok(());
-        }
-        ensure!(since.left_of(TIMEOUT).is_some(), "the reassignment is not complete: {output}");
-    }
+        ready_if!(output.contains("is completed"), "the reassignment is not complete: {output}")
+    })
 }
 
 /// Returns the cluster's state as text, once all replicas are in sync and the preferred replicas lead.
 fn state_of(harness: &Harness, cluster: &Cluster) -> Result<String> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until(TIMEOUT, || {
         let under_replicated = output_of(harness, cluster, TOPICS, &["--describe", "--under-replicated-partitions"])?;
-        if under_replicated.trim().is_empty() {
-            break;
-        }
-        ensure!(since.left_of(TIMEOUT).is_some(), "partitions are still under-replicated: {under_replicated}");
-    }
+        ready_if!(under_replicated.trim().is_empty(), "partitions are still under-replicated: {under_replicated}")
+    })?;
     let elect = ["--election-type", "preferred", "--all-topic-partitions"];
     tool(harness, cluster, "org.apache.kafka.tools.LeaderElectionCommand", &elect)?;
     let mut lines = Vec::new();
@@ -222,7 +215,8 @@ fn tool(harness: &Harness, cluster: &Cluster, main: &str, args: &[&str]) -> Resu
 fn output_of(harness: &Harness, cluster: &Cluster, main: &str, args: &[&str]) -> Result<String> {
     let addresses = cluster.addresses();
     let all_args = [&["--bootstrap-server", &addresses], args].concat();
-    harness.tools.run(main, &all_args)?.ok().with_context(|| format!("{main} {args:?} on {}", cluster.kind().name()))
+    let kind = cluster.server(IDS[0])?.kind;
+    harness.tools.run(main, &all_args)?.ok().with_context(|| format!("{main} {args:?} on {}", kind.name()))
 }
 
 fn produce(cluster: &Cluster, topic: &str, options: &[&str], input: &str) -> Result<()> {

@@ -13,7 +13,7 @@ use crate::kit::broker::{Broker, Node};
 use crate::kit::secure::Authority;
 use crate::kit::{Cluster, Kind, Layout, http, metrics, port, programs, stopwatch};
 use crate::raw::Connection;
-use crate::raw::leader::eventually;
+use crate::wait::eventually;
 
 const DAY: u64 = 86_400;
 

@@ -12,7 +12,7 @@ use crate::kit::jars::Release;
 use crate::kit::process::Process;
 use crate::kit::secure::{self, Authority};
 use crate::kit::{Kind, Layout, Output, Quorum, Stopwatch, port, programs};
-use crate::pause;
+use crate::wait::{self, not_yet};
 
 pub const BROKERS: [i32; 3] = [1, 2, 3];
 const DEDICATED_CONTROLLERS: [i32; 3] = [11, 12, 13];
@@ -171,14 +171,10 @@ impl SecureCluster {
 
     /// Repeats `attempt` until it succeeds. Fails at once if a node has exited.
     fn retry(&self, attempt: impl Fn() -> Result<()>) -> Result<()> {
-        let since = Stopwatch::start();
-        loop {
+        wait::until_every(TIMEOUT, POLL, || {
             self.running.values().try_for_each(Process::ensure_running)?;
-            match attempt() {
-                Err(_) if since.left_of(TIMEOUT).is_some() => pause::until(Stopwatch::start(), POLL),
-                result => return result,
-            }
-        }
+            attempt().map_err(not_yet)
+        })
     }
 
     /// Waits until the brokers have the same bytes in each partition of these topics, and checks that Ottla has not

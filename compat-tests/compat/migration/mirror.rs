@@ -11,8 +11,8 @@ use crate::compat::harness::Harness;
 use crate::kit::jars::Release;
 use crate::kit::process::Process;
 use crate::kit::secure::{Login, SecureNode};
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, paths, programs};
-use crate::pause;
+use crate::kit::{Cluster, Kind, Layout, paths, programs};
+use crate::wait::{self, not_yet};
 
 const TIMEOUT: Duration = Duration::from_secs(400);
 const PARTITIONS: [&str; 2] = ["0", "1"];
@@ -127,12 +127,8 @@ fn resumes_at(address: &str, group: &str, end: u32) -> Result<Vec<u32>> {
 }
 
 fn retry(mirror: &Process, attempt: &dyn Fn() -> Result<()>) -> Result<()> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until_every(TIMEOUT, Duration::from_secs(1), || {
         mirror.ensure_running()?;
-        match attempt() {
-            Err(_) if since.left_of(TIMEOUT).is_some() => pause::until(Stopwatch::start(), Duration::from_secs(1)),
-            result => return result,
-        }
-    }
+        attempt().map_err(not_yet)
+    })
 }

@@ -6,14 +6,14 @@ use super::logs::{ABORT, END_OF_MIRROR, Log};
 use super::source::Source;
 use super::{ottla, start_destination};
 use crate::compat::harness::Harness;
-use crate::kit::broker::Node;
 use crate::kit::jars::Release;
 use crate::kit::{Cluster, Kind, programs, stopwatch};
 use crate::pause;
-use crate::raw::leader::{self, LATEST, Leader, eventually};
+use crate::raw::leader::{self, LATEST, Leader};
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::TransactionalProducer;
 use crate::raw::{Connection, Producer, admin, batch};
+use crate::wait::eventually;
 
 const TOPIC: &str = "events";
 const PARTITION: &str = "events-0";
@@ -23,13 +23,13 @@ const COPIED: i64 = 200;
 pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let dir = harness.folder(name)?;
     let (source, cluster) = (Source::start(Release::of(name), &dir)?, start_destination(&dir)?);
-    let (new, addresses) = (cluster.addresses(), Vec::from_iter(cluster.nodes().iter().map(Node::address)));
+    let (new, addresses) = (cluster.addresses(), cluster.address_list());
     let (id, epoch) = admin::producer_id(&mut Connection::open(&addresses[0])?)?;
     let twin = Producer { id, epoch, sequence: 0 };
     let connection = &mut Connection::open(&source.broker.address())?;
     write_history(connection, twin)?;
     source.mirror_to(&cluster)?;
-    eventually("the topic is copied", || Log::read(&cluster.nodes()[0], PARTITION))?;
+    eventually("the topic is copied", || Log::read(cluster.nodes()[0], PARTITION))?;
     let mut copy = Leader::create(&addresses, TOPIC, &crate::kit::cluster::IDS, &[])?;
     kill_under_load(&source, connection, &mut copy)?;
 

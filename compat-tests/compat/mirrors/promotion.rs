@@ -15,9 +15,10 @@ use crate::kit::cluster::IDS;
 use crate::kit::jars::{self, Release};
 use crate::kit::process::Process;
 use crate::kit::{Cluster, Kind, paths, programs, stopwatch};
-use crate::raw::leader::{self, eventually};
+use crate::raw::leader;
 use crate::raw::record::{BatchOptions, Codec, NewRecord, encode_batch};
 use crate::raw::{Connection, admin};
+use crate::wait::eventually;
 
 const PARTITIONS: usize = 2;
 const COMPACT: (&str, &str) = ("cleanup.policy", "compact");
@@ -42,7 +43,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         cluster.start_again(id)?;
         eventually("all replicas are in sync", || check_in_sync(&cluster))?;
     }
-    for node in cluster.nodes().iter().chain([source.broker.node()]) {
+    for node in cluster.nodes().into_iter().chain([source.broker.node()]) {
         eventually("the cleaner has run", || check_gaps(node, "latest-0"))?;
     }
     java.call("leave", &old)?;

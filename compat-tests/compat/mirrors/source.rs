@@ -12,7 +12,7 @@ use crate::kit::jars::Release;
 use crate::kit::process::Process;
 use crate::kit::secure::{Login, SecureNode, scram_client};
 use crate::kit::{Broker, Cluster, Kind, Layout, port, programs};
-use crate::raw::leader::eventually;
+use crate::wait::eventually;
 
 pub struct Source {
     pub broker: Broker,

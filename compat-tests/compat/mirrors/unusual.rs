@@ -11,8 +11,9 @@ use crate::kit::authorization_server::AuthorizationServer;
 use crate::kit::jars::Release;
 use crate::kit::remote_store::{Folder, plugin};
 use crate::kit::{Layout, programs};
-use crate::raw::leader::{self, EARLIEST_LOCAL, eventually};
+use crate::raw::leader::{self, EARLIEST_LOCAL};
 use crate::raw::{Connection, admin};
+use crate::wait::eventually;
 
 const TOPIC: &str = "events";
 const PARTITIONS: i32 = 3;

@@ -25,7 +25,7 @@ const PROBE: usize = usize::MAX;
 
 pub fn during_writes(stage: &mut Stage<'_>, accident: Accident) -> Result<Counts> {
     let replicas = Vec::from_iter(LEADER..=stage.row.replicas);
-    let leader = &mut Leader::create(&stage.nodes.addresses(), TOPIC, &replicas, &[])?;
+    let leader = &mut Leader::create(&stage.nodes.address_list(), TOPIC, &replicas, &[])?;
     let acks = acks(stage)?;
     let is_over = AtomicBool::new(false);
     let written = std::thread::scope(|scope| {
@@ -73,14 +73,14 @@ fn strike(stage: &mut Stage<'_>, accident: Accident) -> Result<()> {
 /// Starts all nodes. That follower comes last: when the partition has taken a write, or has had its time.
 fn is_served_without_last_follower(stage: &mut Stage<'_>, leader: &mut Leader) -> Result<bool> {
     let last = stage.row.replicas;
-    stage.nodes.start(&Vec::from_iter(stage.nodes.ids().into_iter().filter(|id| *id != last)))?;
+    stage.nodes.start_nodes(&Vec::from_iter(stage.nodes.ids().into_iter().filter(|id| *id != last)))?;
     let since = Stopwatch::start();
     let mut is_served = false;
     while !is_served && since.left_of(ELECTION_WAIT).is_some() {
         is_served = write(leader, 1, &batch_of(PROBE)?);
         pause::until(Stopwatch::start(), Duration::from_millis(100));
     }
-    stage.nodes.start(&[last])?;
+    stage.nodes.start_nodes(&[last])?;
     Ok(is_served)
 }
 

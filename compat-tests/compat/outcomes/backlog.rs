@@ -11,9 +11,9 @@ use super::stage::{LEADER, Stage, TOPIC};
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::admin;
-use crate::raw::leader::{TIMEOUT, eventually};
 use crate::raw::record::{BatchOptions, Codec};
 use crate::raw::transaction::TransactionalProducer;
+use crate::wait::{TIMEOUT, eventually};
 
 const TRANSACTIONS: usize = 60;
 const TRANSACTION_RECORDS: usize = 20;
@@ -43,7 +43,7 @@ pub fn write_and_read(stage: &Stage<'_>, kib: usize) -> Result<Counts> {
 
 pub fn catch_up(stage: &mut Stage<'_>, kib: usize) -> Result<Counts> {
     let follower = stage.row.replicas;
-    stage.nodes.terminate(follower)?;
+    stage.nodes.stop(follower)?;
     let producer = write(stage, kib)?;
     let all = stage.kib_kept(LEADER)?;
     stage.nodes.spawn(follower)?;

@@ -8,7 +8,8 @@ use super::stage::{LEADER, Stage, TOPIC};
 use super::{backlog, consumer};
 use crate::kit::segments;
 use crate::raw::admin;
-use crate::raw::leader::{EARLIEST, eventually, list_offset};
+use crate::raw::leader::{EARLIEST, list_offset};
+use crate::wait::eventually;
 
 pub fn compaction(stage: &Stage<'_>, keys: usize, rounds: usize) -> Result<Counts> {
     let mut producer = Producer::new(stage)?;

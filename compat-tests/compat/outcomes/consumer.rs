@@ -10,8 +10,9 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use super::counts::{Count, Counts};
 use super::stage::{LEADER, Stage, TOPIC};
 use crate::kit::Stopwatch;
-use crate::raw::leader::{EARLIEST, TIMEOUT};
+use crate::raw::leader::EARLIEST;
 use crate::raw::{admin, frames, record, split_batches};
+use crate::wait::TIMEOUT;
 
 /// So long that no busy machine takes it for a fetch.
 const WAIT_MS: i32 = 5_000;

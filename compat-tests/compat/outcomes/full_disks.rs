@@ -11,7 +11,7 @@ use super::producer::Producer;
 use super::stage::{LEADER, Stage};
 use crate::kit::Stopwatch;
 use crate::pause;
-use crate::raw::leader::eventually;
+use crate::wait::eventually;
 
 /// The smallest disk on which Ottla's marks are the usual 1 and 2 %.
 pub const DISK_BYTES: u64 = 1_700 << 20;
@@ -27,14 +27,14 @@ pub fn write_and_read(stage: &mut Stage<'_>, rounds: usize) -> Result<Counts> {
     let mut first = Producer::new(stage)?;
     first.write(FIRST_BYTES / stage.row.record_bytes)?;
     // After a restart, XFS allocates ahead of all active segments at once.
-    stage.nodes.terminate(LEADER)?;
+    stage.nodes.stop(LEADER)?;
     let dir = stage.nodes.log_dir(LEADER)?;
     let space = rustix::fs::statvfs(&dir)?;
     let free = space.f_bavail * space.f_frsize;
     let mut filler = Command::new("fallocate");
     filler.args(["-l", &(free - FREE_BYTES).to_string()]).arg(dir.join("other-files"));
     checks::shell::output(filler)?;
-    stage.nodes.start(&[LEADER])?;
+    stage.nodes.start_nodes(&[LEADER])?;
     eventually("the topic is served", || stage.committed())?;
 
     let mut producer = Producer::new(stage)?;

@@ -13,12 +13,11 @@ use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DescribeClusterReq
 use seed::Dice;
 
 use super::row::{Controllers, Load, Row, Settings};
-use crate::crash::node_failures::nodes::Nodes;
 use crate::crash::node_failures::state;
 use crate::crash::power::disk::Disk;
-use crate::kit::{Kind, Layout, paths, segments};
-use crate::raw::leader::eventually;
+use crate::kit::{Cluster, Kind, Layout, paths, segments, topology};
 use crate::raw::{Connection, admin};
+use crate::wait::eventually;
 
 pub const TOPIC: &str = "outcome";
 pub const LEADER: i32 = 1;
@@ -34,7 +33,7 @@ const PATIENT: (&str, &str) = ("broker.session.timeout.ms", "60000");
 
 pub struct Stage<'a> {
     pub row: &'a Row,
-    pub nodes: Nodes,
+    pub nodes: Cluster,
     dir: PathBuf,
     disk: Option<Disk>,
 }
@@ -51,7 +50,7 @@ impl<'a> Stage<'a> {
             stage.slow_down_syncs()?;
         }
         stage.nodes.set_variable("_JAVA_OPTIONS", Path::new(JAVA_OPTIONS));
-        stage.nodes.start(&stage.nodes.ids())?;
+        stage.nodes.start_nodes(&stage.nodes.ids())?;
         stage.create_topic()?;
         stage.check_in_effect(BROKER_RESOURCE, "1", &row.broker)?;
         stage.check_in_effect(TOPIC_RESOURCE, TOPIC, &row.topic)?;
@@ -163,15 +162,17 @@ impl<'a> Stage<'a> {
     }
 }
 
-fn nodes_of(row: &Row, kind: Kind, dir: &Path) -> Result<Nodes> {
+fn nodes_of(row: &Row, kind: Kind, dir: &Path) -> Result<Cluster> {
     match row.load {
-        Load::Stream(_, Controllers::Combined) => return Nodes::in_network(kind, dir, row.broker.all()),
-        Load::Stream(_, Controllers::Separate) => return Nodes::with_separate_controllers(kind, dir, row.broker.all()),
+        Load::Stream(_, Controllers::Combined) => return topology::in_network(kind, dir, row.broker.all()),
+        Load::Stream(_, Controllers::Separate) => {
+            return topology::with_separate_controllers(kind, dir, row.broker.all());
+        }
         _ => {}
     }
     let keys = [row.broker.all(), &[PATIENT]].concat();
     if row.replicas > 1 {
-        return Nodes::new(kind, dir, &keys);
+        return topology::combined(kind, dir, &keys);
     }
-    Nodes::alone(kind, dir, keys.iter().fold(Layout::default(), |layout, (key, value)| layout.with(key, value)))
+    topology::alone(kind, dir, keys.iter().fold(Layout::default(), |layout, (key, value)| layout.with(key, value)))
 }

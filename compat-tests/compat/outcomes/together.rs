@@ -11,9 +11,9 @@ use super::stage::{Stage, TOPIC};
 use crate::bench::commits::{check_committed, commit};
 use crate::kit::stopwatch::now_ms;
 use crate::raw::connection::frame;
-use crate::raw::leader::eventually;
 use crate::raw::transaction::Transactional;
 use crate::raw::{admin, batch, frames};
+use crate::wait::eventually;
 
 const CLIENTS: usize = 32;
 const ROUNDS: usize = 4;

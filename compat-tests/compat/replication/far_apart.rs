@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::crash::node_failures::link::Links;
-use crate::crash::node_failures::nodes::Nodes;
 use crate::crash::node_failures::state::{self, Partitions};
-use crate::kit::Stopwatch;
 use crate::kit::broker::Kind;
+use crate::kit::link::Links;
+use crate::kit::{Cluster, Stopwatch, topology};
 use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait::{self, not_yet};
 
 const ROUND_TRIP: Duration = Duration::from_millis(150);
 /// 4 Mbit/s.
@@ -25,8 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(240);
 
 pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
     let since = Stopwatch::start();
-    let mut nodes = Nodes::far_apart(kind, dir, &[], Links::new(ROUND_TRIP, BYTES_PER_SECOND))?;
-    nodes.start(&nodes.ids())?;
+    let mut nodes = topology::far_apart(kind, dir, &[], Links::new(ROUND_TRIP, BYTES_PER_SECOND))?;
+    nodes.start_nodes(&nodes.ids())?;
     let started = since.elapsed();
 
     let since = Stopwatch::start();
@@ -45,14 +45,8 @@ pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
     let since = Stopwatch::start();
     nodes.kill(active)?;
     let survivor = nodes.ids().into_iter().find(|id| *id != active).context("the cluster has no other node")?;
-    loop {
-        let created = open(&nodes, survivor).and_then(|mut connection| state::create(&mut connection, "after", 1));
-        match created {
-            Ok(()) => break,
-            Err(error) => ensure!(since.left_of(TIMEOUT).is_some(), "no topic can be created after a kill: {error:#}"),
-        }
-        pause::short();
-    }
+    wait::retry(TIMEOUT.saturating_sub(since.elapsed()), || state::create(&mut open(&nodes, survivor)?, "after", 1))
+        .context("no topic can be created after a kill")?;
     let controller_replaced = since.elapsed();
     until(&nodes, "all leaders are live nodes", |all| all.values().all(|it| it.leader != active && it.leader >= 0))?;
     let leaders_elected = since.elapsed();
@@ -80,23 +74,19 @@ fn of<'a>(all: &'a Partitions, topic: &'a str) -> impl Iterator<Item = &'a state
     all.iter().filter(move |((name, _), _)| name == topic).map(|(_, it)| it)
 }
 
-fn open(nodes: &Nodes, id: i32) -> Result<Connection> {
+fn open(nodes: &Cluster, id: i32) -> Result<Connection> {
     Connection::open(&nodes.server(id)?.node.address())
 }
 
-fn active(nodes: &Nodes) -> Result<i32> {
-    let since = Stopwatch::start();
-    loop {
-        match state::active_controller(&mut open(nodes, 1)?)? {
-            ..0 => ensure!(since.left_of(TIMEOUT).is_some(), "no controller is active"),
-            id => return Ok(id),
-        }
-        pause::short();
-    }
+fn active(nodes: &Cluster) -> Result<i32> {
+    wait::until(TIMEOUT, || match state::active_controller(&mut open(nodes, 1)?)? {
+        ..0 => Err(not_yet("no controller is active")),
+        id => Ok(id),
+    })
 }
 
 /// Waits until `holds` is true for the metadata of every running node.
-fn until(nodes: &Nodes, what: &str, holds: impl Fn(&Partitions) -> bool) -> Result<()> {
+fn until(nodes: &Cluster, what: &str, holds: impl Fn(&Partitions) -> bool) -> Result<()> {
     let since = Stopwatch::start();
     for id in nodes.ids().into_iter().filter(|id| nodes.process(*id).is_ok()) {
         while !holds(&state::partitions(&mut open(nodes, id)?)?) {

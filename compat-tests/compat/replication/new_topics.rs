@@ -7,9 +7,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use crate::crash::node_failures::nodes::Nodes;
 use crate::kit::broker::Kind;
 use crate::kit::tools::Tools;
+use crate::kit::topology;
 
 const TOPICS: &str = "240";
 const RECORDS: &str = "50";
@@ -19,9 +19,9 @@ const RECORDS: &str = "50";
 /// # Errors
 /// A record was not acknowledged.
 pub fn acknowledged(kind: Kind, dir: &Path, runs: usize) -> Result<String> {
-    let mut nodes = Nodes::new(kind, dir, &[])?;
-    nodes.start(&nodes.ids())?;
-    let (tools, addresses) = (Tools::default(), nodes.addresses().join(","));
+    let mut nodes = topology::combined(kind, dir, &[])?;
+    nodes.start_nodes(&nodes.ids())?;
+    let (tools, addresses) = (Tools::default(), nodes.addresses());
     let mut results = Vec::new();
     for run in 1..=runs {
         let output = tools.run("NewTopics", &[&addresses, TOPICS, RECORDS])?;

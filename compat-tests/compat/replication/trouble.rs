@@ -12,12 +12,12 @@ use super::OFFSETS;
 use crate::compat::harness::Harness;
 use crate::crash::node_failures::member::{Member, partition_of};
 use crate::crash::node_failures::metadata_client::MetadataClient;
-use crate::crash::node_failures::nodes::Nodes;
 use crate::crash::node_failures::state;
 use crate::crash::node_failures::test_run::TestRun;
-use crate::kit::Stopwatch;
+use crate::kit::{Cluster, Stopwatch, topology};
 use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait;
 
 /// `offsets.commit.timeout.ms`: shorter than a broker session timeout, so that the frozen node is still in the ISR
 /// when the commit times out.
@@ -34,7 +34,7 @@ const GROUP: &str = "group";
 
 /// A cluster, and the only member of a group.
 struct TroubleTest<'a> {
-    nodes: &'a mut Nodes,
+    nodes: &'a mut Cluster,
     run: &'a TestRun,
     member: Member,
     slowest: Duration,
@@ -44,10 +44,10 @@ pub fn run(harness: &Harness, dir: &Path) -> Result<String> {
     let timeout = COMMIT_TIMEOUT.as_millis().to_string();
     // With a session timeout that is set, Ottla waits for the frozen node as long as Apache Kafka does.
     let settings = [("offsets.commit.timeout.ms", timeout.as_str()), ("broker.session.timeout.ms", "9000")];
-    let mut nodes = Nodes::new(harness.options.against, dir, &settings)?;
+    let mut nodes = topology::combined(harness.options.against, dir, &settings)?;
     let ids = nodes.ids();
-    nodes.start(&ids)?;
-    let run = TestRun::new(nodes.addresses());
+    nodes.start_nodes(&ids)?;
+    let run = TestRun::new(nodes.address_list());
     let mut connection = Connection::open(run.addresses.first().context("no nodes")?)?;
     state::create(&mut connection, "raw", 1)?;
     let member = Member::new(GROUP.to_owned());
@@ -93,7 +93,7 @@ impl TroubleTest<'_> {
         let leader = self.leader()?;
         self.nodes.kill(leader)?;
         let (took, _) = self.failing_commit()?;
-        self.nodes.start(&[leader])?;
+        self.nodes.start_nodes(&[leader])?;
         self.commit_until_success()?;
         Ok(took)
     }
@@ -125,42 +125,32 @@ impl TroubleTest<'_> {
 
     /// Waits until a commit of the member succeeds, and checks the committed offset.
     fn commit_until_success(&mut self) -> Result<()> {
-        let since = Stopwatch::start();
-        loop {
-            let done = self.coordinator().and_then(|mut connection| {
-                if self.member.joins == 0 {
-                    self.member.join(&mut connection)?;
-                }
-                let code = self.member.commit_next(&mut connection)?;
-                ensure!(code == 0, "OffsetCommit returned error {code}");
-                self.member.check_committed(&mut connection)
-            });
-            match done {
-                Ok(None) => return Ok(()),
-                Ok(Some(fault)) => anyhow::bail!(fault),
-                Err(error) if since.left_of(TIMEOUT).is_none() => return Err(error.context("no commit succeeds")),
-                Err(_) => pause::short(),
+        let checked = wait::retry(TIMEOUT, || {
+            let mut connection = self.coordinator()?;
+            if self.member.joins == 0 {
+                self.member.join(&mut connection)?;
             }
+            let code = self.member.commit_next(&mut connection)?;
+            ensure!(code == 0, "OffsetCommit returned error {code}");
+            self.member.check_committed(&mut connection)
+        });
+        match checked.context("no commit succeeds")? {
+            None => Ok(()),
+            Some(fault) => anyhow::bail!(fault),
         }
     }
 
     /// Returns a connection to a coordinator that responds.
     fn coordinator(&self) -> Result<Connection> {
-        let since = Stopwatch::start();
         // Use one metadata client for all attempts: it moves on to the next node if one does not respond.
         let mut metadata_client = MetadataClient::new(self.run, 0);
-        loop {
-            let open = metadata_client.coordinator(&self.member.group).and_then(|address| {
-                let mut connection = Connection::open_with_timeout(&address, TIMEOUT)?;
-                read(&mut connection)?;
-                Ok(connection)
-            });
-            match open {
-                Ok(connection) => return Ok(connection),
-                Err(error) if since.left_of(TIMEOUT).is_none() => return Err(error.context("no coordinator responds")),
-                Err(_) => pause::short(),
-            }
-        }
+        wait::retry(TIMEOUT, || {
+            let address = metadata_client.coordinator(&self.member.group)?;
+            let mut connection = Connection::open_with_timeout(&address, TIMEOUT)?;
+            read(&mut connection)?;
+            Ok(connection)
+        })
+        .context("no coordinator responds")
     }
 
     fn leader(&self) -> Result<i32> {
@@ -170,11 +160,8 @@ impl TroubleTest<'_> {
     }
 
     fn all_in_sync(&self) -> Result<()> {
-        let since = Stopwatch::start();
-        while state::partitions(&mut self.coordinator()?)?.values().any(|it| it.in_sync.len() < 3) {
-            ensure!(since.left_of(TIMEOUT).is_some(), "some replicas did not rejoin the ISR in time");
-            pause::short();
-        }
+        let fetch = || state::partitions(&mut self.coordinator()?);
+        state::wait_until(TIMEOUT, "all ISRs are full", fetch, |all| all.values().all(|it| it.in_sync.len() >= 3))?;
         Ok(())
     }
 }

@@ -10,11 +10,12 @@ use anyhow::{Context, Result, bail};
 use regex::Regex;
 
 use super::super::harness::Target;
-use crate::kit::{Cluster, Output, Stopwatch, Tools, programs, stopwatch};
+use crate::kit::{Cluster, Output, Tools, programs, stopwatch};
 use crate::raw::Connection;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::TransactionalProducer;
 use crate::schema;
+use crate::wait::{self, ready_if};
 
 /// Kafka's tools: the name used in scripts, the main class, and the option for the broker's address.
 const TOOLS: &[(&str, &str, &str)] = &[
@@ -181,16 +182,12 @@ impl<'a> ScriptRunner<'a> {
             "await" => {
                 let (pattern, command) = name_and_rest()?;
                 let pattern = Regex::new(pattern)?;
-                let since = Stopwatch::start();
-                loop {
+                wait::until(TIMEOUT, || {
                     let output = self.run(command)?;
-                    if pattern.is_match(&output.stdout) {
-                        return Ok(output);
-                    }
-                    if since.left_of(TIMEOUT).is_none() {
-                        bail!("the output still does not match the pattern:\n{}{}", output.stdout, output.stderr);
-                    }
-                }
+                    let (stdout, stderr) = (&output.stdout, &output.stderr);
+                    ready_if!(pattern.is_match(stdout), "the output does not match the pattern:\n{stdout}{stderr}")?;
+                    Ok(output)
+                })
             }
             "ottla" => {
                 let address = ["--bootstrap-server", self.target.address.as_str()];

@@ -9,8 +9,8 @@ use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 
 use crate::kit::remote_store::Store;
-use crate::raw::leader::eventually;
 use crate::raw::{Connection, admin, reader};
+use crate::wait::eventually;
 
 const TOPIC: &str = "__remote_log_metadata";
 /// `RemoteLogSegmentState.COPY_SEGMENT_FINISHED`. The states of a segment only go up.

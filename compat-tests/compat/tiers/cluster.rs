@@ -6,12 +6,12 @@ use super::accounts::settled;
 use super::history::History;
 use super::{MIB, Shape, broker_keys};
 use crate::compat::harness::Harness;
-use crate::crash::node_failures::nodes::Nodes;
 use crate::kit::jars::Release;
 use crate::kit::remote_store::{Folder, plugin};
-use crate::kit::{Kind, segments};
-use crate::raw::leader::{self, EARLIEST_PENDING_UPLOAD, eventually};
+use crate::kit::{Cluster, Kind, segments, topology};
+use crate::raw::leader::{self, EARLIEST_PENDING_UPLOAD};
 use crate::raw::{Producer, admin};
+use crate::wait::eventually;
 
 const TOPIC: &str = "shared";
 const ALL: [i32; 3] = [1, 2, 3];
@@ -21,10 +21,11 @@ const CONTROLLER: i32 = 4;
 pub fn mixed(harness: &Harness, name: &str) -> Result<String> {
     let dir = harness.folder(name)?;
     let store = Folder(dir.join("store"));
-    let mut nodes = Nodes::under(Kind::Ottla, &[Kind::Kafka, Kind::Ottla, Kind::Ottla], plugin::RELEASE, &dir, false)?;
+    let mut nodes =
+        topology::under(Kind::Ottla, &[Kind::Kafka, Kind::Ottla, Kind::Ottla], plugin::RELEASE, &dir, false)?;
     nodes.configure(&ALL, &broker_keys(plugin::keys(&store, 200_000)?))?;
     start(&mut nodes)?;
-    let mut history = Shape::SMALL.create(&nodes.addresses(), TOPIC, &ALL)?;
+    let mut history = Shape::SMALL.create(&nodes.address_list(), TOPIC, &ALL)?;
     let first = Idempotent::write(&mut history)?;
     for id in [1, 2, 3, 1] {
         history.leader.move_to(id)?;
@@ -47,11 +48,11 @@ pub fn mixed(harness: &Harness, name: &str) -> Result<String> {
 pub fn replaced(harness: &Harness, name: &str) -> Result<String> {
     let (dir, shape) = (harness.folder(name)?, Shape { segment: MIB, local: 4 * MIB });
     let store = Folder(dir.join("store"));
-    let mut nodes = Nodes::under(Kind::Ottla, &[Kind::Ottla; 3], Release::Judge, &dir, false)?;
+    let mut nodes = topology::under(Kind::Ottla, &[Kind::Ottla; 3], Release::Judge, &dir, false)?;
     nodes.configure(&ALL, &broker_keys(vec![("ottla.remote.storage.url", format!("file://{}", store.0.display()))]))?;
     nodes.configure(&[3], &[("follower.fetch.last.tiered.offset.enable", "true".to_owned())])?;
     start(&mut nodes)?;
-    let mut history = shape.create(&nodes.addresses(), TOPIC, &ALL)?;
+    let mut history = shape.create(&nodes.address_list(), TOPIC, &ALL)?;
     let first = Idempotent::write(&mut history)?;
     history.write_transactions(12 * MIB, shape.segment)?;
     let mut copied = Vec::new();
@@ -76,17 +77,17 @@ pub fn replaced(harness: &Harness, name: &str) -> Result<String> {
     Ok(format!("of {} offsets, the new brokers copied {copied:?}", history.end()))
 }
 
-fn start(nodes: &mut Nodes) -> Result<()> {
+fn start(nodes: &mut Cluster) -> Result<()> {
     nodes.configure(&[CONTROLLER], &[("remote.log.storage.system.enable", "true".to_owned())])?;
-    nodes.start(&ALL)
+    nodes.start_nodes(&ALL)
 }
 
 /// Replaces a follower by a broker with the same id and an empty disk, and waits until that is in sync.
-fn replace(nodes: &mut Nodes, history: &mut History, id: i32) -> Result<()> {
-    nodes.terminate(id)?;
+fn replace(nodes: &mut Cluster, history: &mut History, id: i32) -> Result<()> {
+    nodes.stop(id)?;
     history.leader.wait_for_isr(&ALL.into_iter().filter(|it| *it != id).collect::<Vec<_>>())?;
     std::fs::remove_dir_all(nodes.log_dir(id)?)?;
-    nodes.start(&[id])?;
+    nodes.start_nodes(&[id])?;
     history.leader.wait_for_isr(&ALL)
 }
 

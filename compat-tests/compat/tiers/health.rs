@@ -8,19 +8,18 @@ use anyhow::{Context, Result, ensure};
 use super::history::History;
 use super::{MIB, Shape, broker_keys};
 use crate::compat::harness::Harness;
-use crate::crash::node_failures::nodes::Nodes;
 use crate::kit::remote_store::{Folder, Store};
-use crate::kit::{Kind, programs};
-use crate::raw::leader::eventually;
+use crate::kit::{Cluster, Kind, programs, topology};
+use crate::wait::eventually;
 
 const QUOTA: &str = "remote.log.manager.copy.max.bytes.per.second";
 
 pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let dir = harness.folder(name)?;
     let (store, other) = (Folder(dir.join("store")), Folder(dir.join("other")));
-    let mut nodes = Nodes::new(Kind::Ottla, &dir, &[])?;
+    let mut nodes = topology::combined(Kind::Ottla, &dir, &[])?;
     nodes.configure(&nodes.ids(), &broker_keys(vec![url(&store.0)]))?;
-    nodes.start(&nodes.ids())?;
+    nodes.start_nodes(&nodes.ids())?;
     let address = nodes.server(2)?.node.address();
     let ottla = |arguments: &[&str]| programs::ottla(&[arguments, &["-b", &address]].concat(), b"");
     let health = || ottla(&["cluster", "health", "--max-disk-usage", "100"]);
@@ -36,7 +35,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         history.verify(0)?;
         eventually("the cluster is healthy", || health()?.ok().map(drop))
     };
-    let mut history = Shape::SMALL.create(&nodes.addresses(), "t", &[1, 2, 3])?;
+    let mut history = Shape::SMALL.create(&nodes.address_list(), "t", &[1, 2, 3])?;
     history.write(3 * MIB)?;
     is_mended(&mut history)?;
 
@@ -74,10 +73,10 @@ fn url(store: &Path) -> (&'static str, String) {
 }
 
 /// Restarts broker 1 with this store, and makes it the leader.
-fn lead_with(nodes: &mut Nodes, history: &mut History, store: &Path) -> Result<()> {
-    nodes.terminate(1)?;
+fn lead_with(nodes: &mut Cluster, history: &mut History, store: &Path) -> Result<()> {
+    nodes.stop(1)?;
     nodes.configure(&[1], &[url(store)])?;
-    nodes.start(&[1])?;
+    nodes.start_nodes(&[1])?;
     history.leader.wait_for_isr(&[1, 2, 3])?;
     history.leader.move_to(1)
 }

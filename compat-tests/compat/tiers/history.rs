@@ -14,6 +14,7 @@ use crate::raw::leader::{self, EARLIEST, LATEST, Leader, MAX_TIMESTAMP};
 use crate::raw::record::{BatchOptions, Codec, NewRecord, encode_batch};
 use crate::raw::transaction::TransactionalProducer;
 use crate::raw::{Connection, Producer, admin, split_batches};
+use crate::wait::eventually;
 
 /// The records of a batch. Their timestamps are one apart.
 pub const RECORDS: i64 = 8;
@@ -115,7 +116,7 @@ impl History {
     /// Writes about `bytes`, in turns: a batch without a transaction, one of a short transaction, and one of a
     /// transaction that is longer than a segment. Every other transaction is aborted. The leader must not change.
     pub fn write_transactions(&mut self, bytes: u64, segment_bytes: u64) -> Result<()> {
-        let (partition, address) = leader::eventually("there is a leader", || self.leader.describe())?;
+        let (partition, address) = eventually("there is a leader", || self.leader.describe())?;
         let mut connection = Connection::open(&address)?;
         let mut open = Vec::new();
         for (name, length) in [("short", 2), ("long", segment_bytes.div_ceil(2 * BATCH_BYTES))] {
@@ -185,7 +186,7 @@ impl History {
     pub fn read(&mut self, mut from: i64, to: i64, is_committed: bool) -> Result<()> {
         while from < to {
             let what = format!("{} has records at {from}", self.leader.topic);
-            from = leader::eventually(&what, || match self.fetch(from, is_committed) {
+            from = eventually(&what, || match self.fetch(from, is_committed) {
                 Ok(Fetched::Nothing(why)) => Err(why),
                 Ok(Fetched::UpTo(next)) => Ok(Ok(next)),
                 Err(wrong) => Ok(Err(wrong)),
@@ -255,7 +256,7 @@ fn crc_of(batch: &[u8]) -> Result<u32> {
 /// Returns a transactional id that `broker` coordinates, so that one connection serves all of a producer's requests.
 fn coordinated_by(connection: &mut Connection, broker: i32, prefix: &str) -> Result<String> {
     let mut number = 0;
-    leader::eventually(&format!("broker {broker} coordinates transactions"), || {
+    eventually(&format!("broker {broker} coordinates transactions"), || {
         number += 1;
         let id = format!("{prefix}-{number}");
         let request = FindCoordinatorRequest::default().with_key(admin::group(&id).0).with_key_type(1);

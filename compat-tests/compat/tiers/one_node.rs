@@ -11,9 +11,10 @@ use super::{MIB, Shape, layout};
 use crate::compat::harness::Harness;
 use crate::kit::remote_store::{Azurite, Folder, Keys, SeaweedFs, Store};
 use crate::kit::{Broker, Kind, http, metrics, programs, segments, stopwatch};
-use crate::raw::leader::{EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST_TIERED, eventually};
+use crate::raw::leader::{EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST_TIERED};
 use crate::raw::share::{self, Session};
 use crate::raw::{Connection, admin};
+use crate::wait::eventually;
 
 const TOPIC: &str = "long";
 /// Segments of this size are uploaded in several parts.

@@ -9,7 +9,8 @@ use crate::compat::harness::Harness;
 use crate::kit::remote_store::SeaweedFs;
 use crate::kit::remote_store::proxy::{Fault, Proxy};
 use crate::kit::{Broker, Kind, programs};
-use crate::raw::leader::{EARLIEST_LOCAL, eventually};
+use crate::raw::leader::EARLIEST_LOCAL;
+use crate::wait::eventually;
 
 pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let dir = harness.folder(name)?;

@@ -11,14 +11,13 @@ use super::accounts::{Segment, settled};
 use super::history::{Fetched, History};
 use super::{MIB, Shape, broker_keys};
 use crate::compat::harness::Harness;
-use crate::crash::node_failures::nodes::Nodes;
 use crate::crash::node_failures::state;
 use crate::kit::remote_store::SeaweedFs;
 use crate::kit::remote_store::proxy::{Fault, Proxy};
-use crate::kit::{Kind, Stopwatch};
+use crate::kit::{Cluster, Kind, Stopwatch, topology};
 use crate::pause;
-use crate::raw::leader::eventually;
 use crate::raw::{Connection, admin};
+use crate::wait::eventually;
 
 const KEYS: [(&str, &str); 5] = [
     ("broker.session.timeout.ms", "3000"),
@@ -35,10 +34,10 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let dir = harness.folder(name)?;
     let store = SeaweedFs::start(&dir.join("store"))?;
     let proxy = Proxy::start(store.address())?;
-    let mut nodes = Nodes::new(Kind::Ottla, &dir, &KEYS)?;
+    let mut nodes = topology::combined(Kind::Ottla, &dir, &KEYS)?;
     nodes.configure(&nodes.ids(), &broker_keys(SeaweedFs::keys(proxy.address())))?;
-    nodes.start(&nodes.ids())?;
-    let addresses = nodes.addresses();
+    nodes.start_nodes(&nodes.ids())?;
+    let addresses = nodes.address_list();
     let replicas = [("a", [1, 2, 3]), ("b", [2, 3, 1]), ("c", [3, 1, 2])];
     let create = |(topic, replicas): &(&str, [i32; 3])| Shape::SMALL.create(&addresses, topic, replicas);
     let mut histories = replicas.iter().map(create).collect::<Result<Vec<_>>>()?;
@@ -75,7 +74,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
             }
         })?;
     }
-    nodes.start(&[leader])?;
+    nodes.start_nodes(&[leader])?;
     settled(&address, &store, "nothing is left", <[Segment]>::is_empty)?;
     nodes.check_health()?;
     let records: usize = histories.iter().map(|it| it.records_from(0, false)).sum();
@@ -98,7 +97,7 @@ fn load(history: &mut History, is_over: &AtomicBool) -> Result<()> {
     Ok(())
 }
 
-fn disturb(nodes: &mut Nodes, rounds: u64) -> Result<()> {
+fn disturb(nodes: &mut Cluster, rounds: u64) -> Result<()> {
     let mut dice = Dice::seeded();
     for round in 0..rounds {
         pause::until(Stopwatch::start(), Duration::from_millis(1_000 + dice.below(2_000)));
@@ -106,7 +105,7 @@ fn disturb(nodes: &mut Nodes, rounds: u64) -> Result<()> {
         if round % 2 == 0 {
             nodes.kill(id)?;
             pause::until(Stopwatch::start(), Duration::from_millis(dice.below(4_000)));
-            nodes.start(&[id])?;
+            nodes.start_nodes(&[id])?;
         } else {
             nodes.process(id)?.pause();
             pause::until(Stopwatch::start(), PAUSE);
@@ -117,9 +116,9 @@ fn disturb(nodes: &mut Nodes, rounds: u64) -> Result<()> {
     Ok(())
 }
 
-fn wait_until_in_sync(nodes: &Nodes) -> Result<()> {
+fn wait_until_in_sync(nodes: &Cluster) -> Result<()> {
     eventually("all replicas are in sync", || {
-        for address in nodes.addresses() {
+        for address in nodes.address_list() {
             let partitions = state::partitions(&mut Connection::open(&address)?)?;
             let behind = partitions.iter().find(|(_, it)| it.in_sync.len() < it.replicas.len());
             anyhow::ensure!(behind.is_none(), "{behind:?}");
@@ -129,8 +128,8 @@ fn wait_until_in_sync(nodes: &Nodes) -> Result<()> {
 }
 
 /// Node 1 tiers records that node 2 never gets. Node 2 then writes others at the same offsets, and tiers them too.
-fn elect_uncleanly(nodes: &mut Nodes) -> Result<History> {
-    let mut history = Shape::SMALL.create(&nodes.addresses(), "few", &[1, 2])?;
+fn elect_uncleanly(nodes: &mut Cluster) -> Result<History> {
+    let mut history = Shape::SMALL.create(&nodes.address_list(), "few", &[1, 2])?;
     history.leader.alter(&[("min.insync.replicas", "1")])?;
     history.write(5 * MIB / 2)?;
     Shape::SMALL.wait_until_tiered(&mut history)?;
@@ -142,13 +141,13 @@ fn elect_uncleanly(nodes: &mut Nodes) -> Result<History> {
     Shape::SMALL.wait_until_tiered(&mut history)?;
     history.leader.alter(&[("unclean.leader.election.enable", "true")])?;
     nodes.kill(1)?;
-    nodes.start(&[2])?;
+    nodes.start_nodes(&[2])?;
     history.lose_from(kept);
     history.leader.wait_for_isr(&[2])?;
     history.write(5 * MIB)?;
     Shape::SMALL.wait_until_tiered(&mut history)?;
     history.verify(0)?;
-    nodes.start(&[1])?;
+    nodes.start_nodes(&[1])?;
     wait_until_in_sync(nodes)?;
     history.leader.move_to(1)?;
     history.verify(0).context("on the former leader")?;

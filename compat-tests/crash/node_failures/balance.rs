@@ -8,13 +8,12 @@ use anyhow::{Context, Result, ensure};
 use seed::Dice;
 use serde_json::Value;
 
-use super::nodes::Nodes;
 use super::state::{self, Partitions};
-use super::{Cluster, TIMEOUT, TOPIC, under_load};
+use super::{TIMEOUT, TOPIC, UnderLoad, under_load};
 use crate::kit::broker::Kind;
-use crate::kit::{Stopwatch, paths};
-use crate::pause;
+use crate::kit::{paths, topology};
 use crate::raw::admin;
+use crate::wait::{self, ready_if};
 
 const BROKERS: [i32; 4] = [1, 2, 3, 4];
 
@@ -26,8 +25,8 @@ const BROKERS: [i32; 4] = [1, 2, 3, 4];
 pub fn add_a_broker(dir: &Path, rng: &mut Dice) -> Result<String> {
     // Without automatic elections, even leaders are the command's own work.
     let keys = [("auto.leader.rebalance.enable", "false")];
-    let mut nodes = Nodes::with_a_spare_broker(Kind::Ottla, dir, &keys)?;
-    nodes.start(&BROKERS[..3])?;
+    let mut nodes = topology::with_a_spare_broker(Kind::Ottla, dir, &keys)?;
+    nodes.start_nodes(&BROKERS[..3])?;
     let mut story = String::new();
     let summary = under_load(nodes, (None, BTreeMap::new()), rng, |cluster| {
         story = cluster.balance_with_a_new_broker()?;
@@ -36,10 +35,10 @@ pub fn add_a_broker(dir: &Path, rng: &mut Dice) -> Result<String> {
     Ok(format!("{story}; {summary}"))
 }
 
-impl Cluster<'_> {
+impl UnderLoad<'_> {
     fn balance_with_a_new_broker(&mut self) -> Result<String> {
         let before = self.wait_in_sync().context("before the fourth broker starts")?;
-        self.nodes.start(&BROKERS[3..])?;
+        self.nodes.start_nodes(&BROKERS[3..])?;
         let preview = self.wait_for_a_plan_with_all_brokers()?;
         let placed = |all: &Partitions| all.values().map(|it| it.replicas.clone()).collect::<Vec<_>>();
         ensure!(
@@ -74,24 +73,20 @@ impl Cluster<'_> {
 
     /// The new broker responds a moment before the others know of it.
     fn wait_for_a_plan_with_all_brokers(&self) -> Result<Value> {
-        let since = Stopwatch::start();
-        loop {
+        wait::until(TIMEOUT, || {
             let plan = self.balance(&["--dry-run"])?;
-            if plan["brokers"].as_array().is_some_and(|brokers| brokers.len() == BROKERS.len()) {
-                return Ok(plan);
-            }
-            ensure!(since.left_of(TIMEOUT).is_some(), "the plan lacks the new broker: {plan}");
-            pause::short();
-        }
+            let has_all = plan["brokers"].as_array().is_some_and(|brokers| brokers.len() == BROKERS.len());
+            ready_if!(has_all, "the plan lacks the new broker: {plan}")?;
+            Ok(plan)
+        })
     }
 
     fn wait_for_no_throttle(&self) -> Result<()> {
-        let (since, mut connection) = (Stopwatch::start(), self.connect_except(0)?);
-        while !admin::config(&mut connection, TOPIC, "follower.replication.throttled.replicas")?.is_empty() {
-            ensure!(since.left_of(TIMEOUT).is_some(), "the throttle was not removed");
-            pause::short();
-        }
-        Ok(())
+        let mut connection = self.connect_except(0)?;
+        wait::until(TIMEOUT, || {
+            let throttled = admin::config(&mut connection, TOPIC, "follower.replication.throttled.replicas")?;
+            ready_if!(throttled.is_empty(), "the throttle was not removed")
+        })
     }
 
     fn balance(&self, options: &[&str]) -> Result<Value> {

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::ElectLeadersRequest;
 
-use super::Cluster;
+use super::UnderLoad;
 use super::state::{self, Partitions};
 
 /// Failure that is injected in a round.
@@ -73,7 +73,7 @@ impl Target {
     }
 }
 
-impl Cluster<'_> {
+impl UnderLoad<'_> {
     /// Waits until all replicas are in sync. Then makes a random choice among four options: the active controller, the
     /// node that leads the most partitions, the node that leads the fewest, or any node. Half of the time, a preferred
     /// leader election precedes the choice.

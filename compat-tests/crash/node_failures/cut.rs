@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result};
 
-use super::Cluster;
+use super::UnderLoad;
 use super::figures::ms;
 
-impl Cluster<'_> {
+impl UnderLoad<'_> {
     /// Cuts the network, waits until every client gets responses despite the cut, and restores the network.
     pub fn cut_round(&mut self) -> Result<String> {
         let target = self.choose()?;

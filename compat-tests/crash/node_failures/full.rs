@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::figures::ms;
 use super::state::Partitions;
-use super::{Cluster, TOPIC};
+use super::{TOPIC, UnderLoad};
 use crate::kit::Kind;
 
 /// The mount option that sets the disk size. The disk is large enough for the records of a few test rounds.
@@ -52,7 +52,7 @@ impl Drop for SmallDisk {
     }
 }
 
-impl Cluster<'_> {
+impl UnderLoad<'_> {
     /// Fills the disk of node 1 under load. The topic must go on without the node, which must keep running, and catch
     /// up by itself when the space is freed. Apache Kafka exits, and is restarted.
     pub fn full_round(&mut self) -> Result<String> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use super::Cluster;
+use super::UnderLoad;
 use super::choice::{Act, Target};
 use super::figures::ms;
 use super::timeline::RequestKind;
@@ -16,14 +16,14 @@ use crate::raw::split_batches;
 /// The name of the figure that says how long the client with the longest wait waited after a kill.
 pub const FAILOVER: &str = "SIGKILL longest wait of any client";
 
-impl Cluster<'_> {
+impl UnderLoad<'_> {
     /// Chooses a node, stops it with SIGKILL or SIGTERM, and restarts it. Returns a description of the effects.
     pub fn kill_round(&mut self, act: Act) -> Result<String> {
         let target = self.choose()?;
         self.kill_chosen(&target, act)
     }
 
-    /// Like [`Cluster::kill_round`], but sends the signal to node `id`.
+    /// Like [`UnderLoad::kill_round`], but sends the signal to node `id`.
     pub fn kill_node(&mut self, id: i32, act: Act) -> Result<String> {
         let target = self.choose_node(id)?;
         self.kill_chosen(&target, act)
@@ -37,7 +37,7 @@ impl Cluster<'_> {
         let at = self.run.now();
         self.timelines.iter().for_each(|timeline| timeline.discard_before(at));
         match act {
-            Act::Term => self.nodes.terminate(id)?,
+            Act::Term => self.nodes.stop(id)?,
             _ => self.nodes.kill(id)?,
         }
         let time_to_exit = self.run.now().saturating_sub(at);

@@ -7,10 +7,10 @@ use anyhow::{Context, Result};
 use seed::Dice;
 
 use super::choice::Act;
-use super::nodes::Nodes;
 use super::under_load;
 use crate::kit::broker::Kind;
 use crate::kit::jars::Release;
+use crate::kit::topology;
 
 /// Kills and restarts each broker once under load. Afterwards the replicas must be equal, and contain every
 /// acknowledged record exactly once.
@@ -25,9 +25,9 @@ pub fn kill_each_broker(
     dir: &Path,
     rng: &mut Dice,
 ) -> Result<String> {
-    let mut nodes = Nodes::under(controller, brokers, release, dir, is_secure)?;
+    let mut nodes = topology::under(controller, brokers, release, dir, is_secure)?;
     let ids = nodes.ids();
-    nodes.start(&ids)?;
+    nodes.start_nodes(&ids)?;
     let mut rounds = Vec::new();
     let summary = under_load(nodes, (None, BTreeMap::new()), rng, |cluster| {
         cluster.wait_in_sync().context("before the first broker is killed")?;

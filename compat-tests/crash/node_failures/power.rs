@@ -9,11 +9,10 @@ use seed::Dice;
 
 use super::choice::Act;
 use super::figures::ms;
-use super::nodes::Nodes;
-use super::{Cluster, Plan, TOPIC, run_rounds, state, truncated};
+use super::{Plan, TOPIC, UnderLoad, run_rounds, state, truncated};
 use crate::crash::power::chance;
 use crate::crash::power::disk::{Disk, FileSystem};
-use crate::kit::Stopwatch;
+use crate::kit::{Cluster, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};
 
@@ -52,7 +51,7 @@ pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Dice) -> Result<()> {
 ///
 /// # Errors
 /// Mounting is not permitted.
-pub fn disks(nodes: &Nodes, rng: &mut Dice) -> Result<BTreeMap<i32, Disk>> {
+pub fn disks(nodes: &Cluster, rng: &mut Dice) -> Result<BTreeMap<i32, Disk>> {
     let kinds = FileSystem::all();
     let kind = *kinds.get(rng.index(kinds.len())).context("no file system")?;
     nodes.ids().into_iter().map(|id| Ok((id, Disk::new(kind, &nodes.log_dir(id)?, rng)?))).collect()
@@ -67,7 +66,7 @@ pub fn roll_often(connection: &mut Connection) -> Result<()> {
     admin::alter(connection, TOPIC, &[("internal.segment.bytes", "49152")])
 }
 
-impl Cluster<'_> {
+impl UnderLoad<'_> {
     /// Cuts the power of one node. Some rounds first restart a random node. In some rounds the power returns
     /// immediately.
     pub fn power_round(&mut self) -> Result<String> {
@@ -75,7 +74,7 @@ impl Cluster<'_> {
         if self.rng.below(3) == 0 {
             let ids = self.nodes.ids();
             let restarted = *ids.get(self.rng.index(ids.len())).context("no nodes")?;
-            self.nodes.terminate(restarted)?;
+            self.nodes.stop(restarted)?;
             self.restart(restarted)?;
             summary = format!("{restarted} was restarted; ");
         }

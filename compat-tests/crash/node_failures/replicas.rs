@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
-use super::nodes::Nodes;
+use crate::kit::Cluster;
 use crate::kit::segments::segments;
 use crate::raw::split_batches;
 
@@ -13,7 +13,7 @@ use crate::raw::split_batches;
 ///
 /// # Errors
 /// Two replicas differ. The error describes the first difference.
-pub fn compare(nodes: &Nodes, topics: &[(&str, i32)]) -> Result<u64> {
+pub fn compare(nodes: &Cluster, topics: &[(&str, i32)]) -> Result<u64> {
     compare_where(nodes, topics, |_, _, _| true)
 }
 
@@ -22,7 +22,7 @@ pub fn compare(nodes: &Nodes, topics: &[(&str, i32)]) -> Result<u64> {
 /// # Errors
 /// As for [`compare`].
 pub fn compare_where(
-    nodes: &Nodes,
+    nodes: &Cluster,
     topics: &[(&str, i32)],
     has_replica: impl Fn(i32, &str, i32) -> bool,
 ) -> Result<u64> {

@@ -12,14 +12,13 @@ use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
 use seed::Dice;
 use serde_json::Value;
 
-use super::nodes::Nodes;
 use super::state::Partitions;
-use super::{Cluster, PARTITIONS, TOPIC, power, under_load};
+use super::{PARTITIONS, TOPIC, UnderLoad, power, under_load};
 use crate::kit::broker::Kind;
 use crate::kit::jars::Release;
-use crate::kit::programs;
 use crate::kit::segments::segments;
 use crate::kit::tools::Tools;
+use crate::kit::{programs, topology};
 use crate::raw::{admin, split_batches};
 
 const BROKERS: [i32; 3] = [1, 2, 3];
@@ -33,10 +32,10 @@ const FIELDS: [usize; 5] = [6, 10, 15, 18, 70];
 /// # Errors
 /// The damage is not reported or not repaired, a consumer misses a record, or the replicas differ in the end.
 pub fn flip_and_verify(third: Kind, tools: &Tools, dir: &Path, rng: &mut Dice) -> Result<String> {
-    let mut nodes = Nodes::under(Kind::Ottla, &[Kind::Ottla, Kind::Ottla, third], Release::default(), dir, false)?;
+    let mut nodes = topology::under(Kind::Ottla, &[Kind::Ottla, Kind::Ottla, third], Release::default(), dir, false)?;
     // Without the scrubber, the repairs are the command's own work.
     nodes.configure(&BROKERS, &[("ottla.scrub.interval.ms", "0".to_owned())])?;
-    nodes.start(&BROKERS)?;
+    nodes.start_nodes(&BROKERS)?;
     under_load(nodes, (None, BTreeMap::new()), rng, |cluster| {
         let damaged = if third == Kind::Ottla { [(1, 0), (2, 1), (3, 2)].as_slice() } else { &[(1, 0), (2, 0)] };
         cluster.wait_for_sealed_segments()?;
@@ -45,14 +44,14 @@ pub fn flip_and_verify(third: Kind, tools: &Tools, dir: &Path, rng: &mut Dice) -
         cluster.verify_finds("whole", damaged.len())?;
         BROKERS.into_iter().try_for_each(|id| cluster.read_from(id, tools))?;
 
-        cluster.nodes.terminate(1)?;
+        cluster.nodes.stop(1)?;
         cluster.nodes.set_kind(1, Kind::Kafka);
-        cluster.nodes.start(&[1])?;
+        cluster.nodes.start_nodes(&[1])?;
         cluster.read_from(1, tools).context("with Apache Kafka on the repaired directory")
     })
 }
 
-impl Cluster<'_> {
+impl UnderLoad<'_> {
     fn segment_files(&self, id: i32, partition: i32) -> Result<Vec<PathBuf>> {
         Ok(segments(&self.nodes.log_dir(id)?.join(format!("{TOPIC}-{partition}")))?.into_values().collect())
     }

@@ -1,6 +1,7 @@
 //! Cluster state according to one node: leaders, in-sync replicas, and the active controller.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -10,6 +11,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, DescribeQuorumRequest, Metad
 use uuid::Uuid;
 
 use crate::raw::{Connection, admin};
+use crate::wait::{self, not_yet};
 
 /// Leader and replicas of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +43,29 @@ pub fn partitions(connection: &mut Connection) -> Result<Partitions> {
         }
     }
     Ok(found)
+}
+
+/// Polls `fetch` until `holds` is true for the partitions, and returns them.
+///
+/// # Errors
+/// Those of [`wait::until`]. A timeout shows up to 100 partitions.
+pub fn wait_until(
+    limit: Duration,
+    what: &str,
+    mut fetch: impl FnMut() -> Result<Partitions>,
+    holds: impl Fn(&Partitions) -> bool,
+) -> Result<Partitions> {
+    wait::until(limit, || {
+        let all = fetch()?;
+        if holds(&all) {
+            return Ok(all);
+        }
+        let mut shown = Vec::from_iter(&all);
+        shown.sort_by_key(|(_, it)| it.in_sync.len());
+        shown.truncate(100);
+        Err(not_yet(format!("{} partitions, smallest ISRs first: {shown:?}", all.len())))
+    })
+    .with_context(|| format!("waiting until {what}"))
 }
 
 /// Returns the id of the active controller, or -1 if there is none.

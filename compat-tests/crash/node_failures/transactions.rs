@@ -17,10 +17,11 @@ use seed::Dice;
 
 use super::metadata_client::MetadataClient;
 use super::test_run::TestRun;
-use super::{Cluster, state};
+use super::{UnderLoad, state};
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait::{self, ready_if};
 pub use late_markers::run as run_late_markers;
 use producer::Producer;
 
@@ -33,19 +34,12 @@ const PRODUCERS: usize = 6;
 const LIMIT: Duration = Duration::from_secs(60);
 /// Topics whose replicas are compared on all nodes at the end.
 const TOPICS: &[(&str, i32)] = &[(TOPIC, PARTITIONS), ("__transaction_state", 50)];
-/// Additional configuration of the nodes: coordinators check for timed-out transactions every second, and
-/// `__transaction_state` has three replicas.
-pub const KEYS: &[(&str, &str)] = &[
-    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
-    ("transaction.state.log.replication.factor", "3"),
-    ("transaction.state.log.min.isr", "2"),
-];
 
 /// Runs transactions while `inject` injects failures, and verifies their history. Returns a summary.
 ///
 /// # Errors
 /// `inject` fails, or a transaction is lost, partly visible, duplicated, visible after its abort, or does not end.
-pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> Result<()>) -> Result<String> {
+pub fn run(cluster: &mut UnderLoad<'_>, inject: impl FnOnce(&mut UnderLoad<'_>) -> Result<()>) -> Result<String> {
     let run = TestRun::new(cluster.run.addresses.clone());
     state::create(&mut cluster.connect_except(0)?, TOPIC, PARTITIONS)?;
     MetadataClient::new(&run, 0).wait_served(TOPIC, PARTITIONS)?;
@@ -109,13 +103,11 @@ pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> R
 
 /// Waits until `PRODUCERS` more transactions have been committed, by any of the producers.
 fn wait_for_commits(run: &TestRun, commits: &AtomicU64) -> Result<()> {
-    let (since, before) = (Stopwatch::start(), commits.load(Ordering::Acquire));
-    while commits.load(Ordering::Acquire) < before + PRODUCERS as u64 {
+    let goal = commits.load(Ordering::Acquire) + PRODUCERS as u64;
+    wait::until(LIMIT, || {
         run.no_fault()?;
-        ensure!(since.left_of(LIMIT).is_some(), "too few transactions were committed within {LIMIT:?}");
-        pause::short();
-    }
-    Ok(())
+        ready_if!(commits.load(Ordering::Acquire) >= goal, "too few transactions were committed")
+    })
 }
 
 fn views(consumer: &'static str) -> impl Iterator<Item = View> {

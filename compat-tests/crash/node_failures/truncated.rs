@@ -12,11 +12,10 @@ use kafka_protocol::messages::{CreateTopicsRequest, ElectLeadersRequest};
 use kafka_protocol::protocol::StrBytes;
 use seed::Dice;
 
-use super::nodes::Nodes;
 use super::state::{self, PartitionState};
 use super::{Plan, TIMEOUT, power};
 use crate::crash::{say, verify};
-use crate::kit::{Stopwatch, segments, stopwatch};
+use crate::kit::{Cluster, Stopwatch, segments, stopwatch, topology};
 use crate::pause;
 use crate::raw::{Connection, admin, batch, frames};
 
@@ -37,9 +36,9 @@ const CONFIGS: [(&str, &str); 2] = [("internal.segment.bytes", "49152"), ("min.i
 pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Dice) -> Result<()> {
     // The paused follower must stay in the ISR for its whole session.
     let settings = [("offsets.topic.num.partitions", "1"), ("broker.session.timeout.ms", "9000")];
-    let mut nodes = Nodes::new(plan.kind, dir, &settings)?;
+    let mut nodes = topology::combined(plan.kind, dir, &settings)?;
     let mut disks = power::disks(&nodes, rng)?;
-    nodes.start(&nodes.ids())?;
+    nodes.start_nodes(&nodes.ids())?;
     for round in 1..=rounds {
         let topic = format!("truncated-{round}");
         let mut connection = Connection::open(&nodes.server(CUT)?.node.address())?;
@@ -50,7 +49,7 @@ pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Dice) -> Resul
         let old_end = produce(&mut connection, &topic, 1, SURPLUS)?;
         // Shut the leader down cleanly, so that it checkpoints its recovery point. The other node then becomes leader
         // without the surplus records.
-        nodes.terminate(CUT)?;
+        nodes.stop(CUT)?;
         nodes.process(OTHER)?.resume();
         wait_until(&nodes, &topic, "the second replica leads", |it| it.leader == OTHER)?;
         nodes.spawn(CUT)?;
@@ -137,7 +136,7 @@ fn produce(connection: &mut Connection, topic: &str, acks: i16, (batches, size):
 }
 
 /// Waits until the partition's state satisfies `holds`, according to at least one running node.
-fn wait_until(nodes: &Nodes, topic: &str, what: &str, holds: impl Fn(&PartitionState) -> bool) -> Result<()> {
+fn wait_until(nodes: &Cluster, topic: &str, what: &str, holds: impl Fn(&PartitionState) -> bool) -> Result<()> {
     let since = Stopwatch::start();
     loop {
         let mut last = None;
@@ -159,7 +158,7 @@ fn wait_until(nodes: &Nodes, topic: &str, what: &str, holds: impl Fn(&PartitionS
 }
 
 /// Elects the truncated replica as leader again, so that the test can fetch from its log.
-fn elect_preferred_leader(nodes: &Nodes, topic: &str) -> Result<()> {
+fn elect_preferred_leader(nodes: &Cluster, topic: &str) -> Result<()> {
     let mut connection = Connection::open(&nodes.server(OTHER)?.node.address())?;
     let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
     let code = connection.call(2, &request)?.error_code;

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::figures::ms;
 use super::timeline::RequestKind;
-use super::{Cluster, TOPIC};
+use super::{TOPIC, UnderLoad};
 use crate::crash::verify;
 use crate::kit::Stopwatch;
 use crate::pause;
@@ -16,7 +16,7 @@ use crate::raw::Connection;
 /// How long to watch the clients after two nodes are killed. No produce or commit may be acknowledged in that time.
 const OBSERVATION: Duration = Duration::from_secs(3);
 
-impl Cluster<'_> {
+impl UnderLoad<'_> {
     /// Pauses a node (SIGSTOP) until the others have removed it from every ISR, and resumes it.
     pub fn pause_round(&mut self) -> Result<String> {
         let target = self.choose()?;

@@ -6,17 +6,16 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use seed::Dice;
 
-use super::nodes::Nodes;
-use super::{Act, Cluster, TIMEOUT, TOPIC, state, transactions, under_load};
+use super::{Act, TIMEOUT, TOPIC, UnderLoad, state, transactions, under_load};
 use crate::differential::difference;
 use crate::kit::broker::Broker;
-use crate::kit::{Kind, Stopwatch, port, programs};
+use crate::kit::{Kind, Stopwatch, port, programs, topology};
 use crate::pause;
-use crate::raw::leader::eventually;
 use crate::raw::{Connection, admin};
 use crate::released::Release;
 use crate::released::queues_and_tiers::{self, QueuesAndTiers};
 use crate::released::schemas_and_mirrors::{self, SchemasAndMirrors};
+use crate::wait::eventually;
 
 /// Topic configurations that may have long values, and have no effect while no throttle rate is set.
 const LONG_CONFIGS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
@@ -27,7 +26,7 @@ const LONG_CONFIGS: [&str; 2] = ["leader.replication.throttled.replicas", "follo
 /// # Errors
 /// A node does not come back, a change does not reach every node, or something is lost, duplicated or moved.
 pub fn run(release: &Release, dir: &Path) -> Result<String> {
-    let (old, mut nodes) = (release.program()?, Nodes::new(Kind::Ottla, dir, transactions::KEYS)?);
+    let (old, mut nodes) = (release.program()?, topology::combined(Kind::Ottla, dir, topology::TRANSACTION_KEYS)?);
     let ids = nodes.ids();
     ids.iter().for_each(|id| nodes.set_program(*id, Some(&old)));
     if release.has_queues_and_tiers() {
@@ -43,7 +42,7 @@ pub fn run(release: &Release, dir: &Path) -> Result<String> {
         let node = schemas_and_mirrors::source(&dir.join("source"), port::free()?, Some(old))?;
         source = Some(node.start(Kind::Ottla)?);
     }
-    nodes.start(&ids)?;
+    nodes.start_nodes(&ids)?;
     under_load(nodes, (None, BTreeMap::new()), &mut Dice::seeded(), |cluster| {
         match release.has_transactions_and_security() {
             true => transactions::run(cluster, |cluster| upgrade(cluster, release, source.as_ref())).map(drop),
@@ -52,12 +51,12 @@ pub fn run(release: &Release, dir: &Path) -> Result<String> {
     })
 }
 
-fn upgrade(cluster: &mut Cluster<'_>, release: &Release, source: Option<&Broker>) -> Result<()> {
+fn upgrade(cluster: &mut UnderLoad<'_>, release: &Release, source: Option<&Broker>) -> Result<()> {
     let mut stored = Vec::new();
     if release.has_queues_and_tiers() {
         check_and_add_state(cluster, &mut stored).context("before the upgrade")?;
     }
-    let addresses = cluster.nodes.addresses().join(",");
+    let addresses = cluster.nodes.addresses();
     let mirrors = source.map(|source| SchemasAndMirrors { addresses, source: source.node() });
     let mut mirrored = Vec::new();
     if let Some(mirrors) = &mirrors {
@@ -90,7 +89,7 @@ fn upgrade(cluster: &mut Cluster<'_>, release: &Release, source: Option<&Broker>
 }
 
 /// Checks that the nodes serve what they have stored at each earlier stage, and has them store the same anew.
-fn check_and_add_state(cluster: &Cluster<'_>, stored: &mut Vec<(QueuesAndTiers, Vec<String>)>) -> Result<()> {
+fn check_and_add_state(cluster: &UnderLoad<'_>, stored: &mut Vec<(QueuesAndTiers, Vec<String>)>) -> Result<()> {
     cluster.wait_in_sync()?;
     for (state, expected) in stored.iter() {
         eventually(&format!("{} and its groups are as they were", state.topic), || {
@@ -102,7 +101,7 @@ fn check_and_add_state(cluster: &Cluster<'_>, stored: &mut Vec<(QueuesAndTiers, 
     // Each node gets to lead a topic.
     let mut replicas = cluster.nodes.ids();
     replicas.rotate_left(stored.len() % 3);
-    let state = QueuesAndTiers { topic: format!("tiered-{}", stored.len()), addresses: cluster.nodes.addresses() };
+    let state = QueuesAndTiers { topic: format!("tiered-{}", stored.len()), addresses: cluster.nodes.address_list() };
     state.fill(&replicas)?;
     let lines = eventually("the new state is served", || state.describe())?;
     stored.push((state, lines));
@@ -120,7 +119,7 @@ fn check_and_add_to_mirrors(mirrors: &SchemasAndMirrors<'_>, expected: &[String]
     eventually("the schemas and mirrors are served", || mirrors.describe())
 }
 
-fn remove_and_add_voter(cluster: &Cluster<'_>, id: i32) -> Result<()> {
+fn remove_and_add_voter(cluster: &UnderLoad<'_>, id: i32) -> Result<()> {
     let voters = || state::voters(&mut cluster.connect_except(0)?);
     let (before, address) = (eventually("the voters are known", voters)?, cluster.nodes.server(id)?.node.address());
     for (command, is_voter) in [("remove-controller", false), ("add-controller", true)] {
@@ -138,18 +137,18 @@ fn remove_and_add_voter(cluster: &Cluster<'_>, id: i32) -> Result<()> {
     Ok(())
 }
 
-fn active_controller(cluster: &Cluster<'_>) -> Result<i32> {
+fn active_controller(cluster: &UnderLoad<'_>) -> Result<i32> {
     cluster.wait_in_sync()?;
     state::active_controller(&mut cluster.connect_except(0)?)
 }
 
 /// Makes a change that is larger than one message between voters, and waits until all nodes have it.
-fn make_large_change(cluster: &Cluster<'_>, number: i32) -> Result<()> {
+fn make_large_change(cluster: &UnderLoad<'_>, number: i32) -> Result<()> {
     let value = vec![format!("{number}:1"); 8_000].join(",");
     let configs = LONG_CONFIGS.map(|key| (key, value.as_str()));
     admin::alter_all(&mut cluster.connect_except(0)?, &[TOPIC, super::OFFSETS.0], &configs)?;
     let since = Stopwatch::start();
-    for address in cluster.nodes.addresses() {
+    for address in cluster.nodes.address_list() {
         while admin::config(&mut Connection::open(&address)?, TOPIC, LONG_CONFIGS[0])? != value {
             ensure!(since.left_of(TIMEOUT).is_some(), "a large change does not reach the node at {address}");
             pause::short();

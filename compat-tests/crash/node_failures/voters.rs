@@ -9,10 +9,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use seed::Dice;
 
-use super::nodes::Nodes;
-use super::{Act, Cluster, state, under_load};
+use super::{Act, UnderLoad, state, under_load};
 use crate::kit::broker::Kind;
-use crate::kit::programs;
+use crate::kit::{programs, topology};
 use controllers::Controllers;
 
 /// Grows the quorum from one controller to three and to five, and replaces each of the five, while three brokers are
@@ -23,9 +22,9 @@ use controllers::Controllers;
 pub fn grow_and_replace(dir: &Path, rng: &mut Dice) -> Result<String> {
     let mut controllers = Controllers::new(dir, 11..=18, 15)?;
     controllers.start(11, Kind::Ottla)?;
-    let mut nodes = Nodes::joining(&[Kind::Ottla, Kind::Kafka, Kind::Ottla], dir, &controllers.addresses())?;
+    let mut nodes = topology::joining(&[Kind::Ottla, Kind::Kafka, Kind::Ottla], dir, &controllers.addresses())?;
     let brokers = nodes.ids();
-    nodes.start(&brokers)?;
+    nodes.start_nodes(&brokers)?;
     let mut longest_gap = Duration::ZERO;
     let summary = under_load(nodes, (None, BTreeMap::new()), rng, |cluster| {
         cluster.wait_in_sync()?;
@@ -40,7 +39,7 @@ pub fn grow_and_replace(dir: &Path, rng: &mut Dice) -> Result<String> {
     Ok(format!("{summary}; while the voters changed, no client waited more than {} ms", longest_gap.as_millis()))
 }
 
-fn grow(cluster: &Cluster<'_>, controllers: &mut Controllers) -> Result<()> {
+fn grow(cluster: &UnderLoad<'_>, controllers: &mut Controllers) -> Result<()> {
     for id in [12, 13] {
         controllers.start(id, Kind::Ottla)?;
         controllers.add_with_kafkas_tool(id, ("--bootstrap-server", &cluster.nodes.server(id - 11)?.node.address()))?;
@@ -53,7 +52,7 @@ fn grow(cluster: &Cluster<'_>, controllers: &mut Controllers) -> Result<()> {
     kill_leader(cluster, controllers, &[11, 12, 13, 14, 15])
 }
 
-fn replace(cluster: &Cluster<'_>, controllers: &mut Controllers) -> Result<()> {
+fn replace(cluster: &UnderLoad<'_>, controllers: &mut Controllers) -> Result<()> {
     // Two controllers lose their disks, and return under their ids.
     controllers.wipe(14)?;
     controllers.start(14, Kind::Ottla)?;
@@ -84,22 +83,22 @@ fn replace(cluster: &Cluster<'_>, controllers: &mut Controllers) -> Result<()> {
     Ok(())
 }
 
-fn add(cluster: &Cluster<'_>, controllers: &Controllers, id: i32) -> Result<()> {
+fn add(cluster: &UnderLoad<'_>, controllers: &Controllers, id: i32) -> Result<()> {
     controllers.wait_for_observer(id)?;
     ottla(cluster, "add-controller", id)
 }
 
-fn ottla(cluster: &Cluster<'_>, command: &str, id: i32) -> Result<()> {
+fn ottla(cluster: &UnderLoad<'_>, command: &str, id: i32) -> Result<()> {
     let args = ["cluster", "quorum", command, &id.to_string(), "-b", &cluster.nodes.server(1)?.node.address()];
     programs::ottla(&args, b"")?.ok().map(drop).with_context(|| format!("{command} {id}"))
 }
 
 /// Waits for these voters, kills the active controller, and has each broker create a topic without it.
-fn kill_leader(cluster: &Cluster<'_>, controllers: &mut Controllers, voters: &[i32]) -> Result<()> {
+fn kill_leader(cluster: &UnderLoad<'_>, controllers: &mut Controllers, voters: &[i32]) -> Result<()> {
     controllers.wait_for_voters(voters)?;
     let leader = controllers.leader()?;
     controllers.kill(leader)?;
-    for (id, address) in cluster.nodes.ids().into_iter().zip(cluster.nodes.addresses()) {
+    for (id, address) in cluster.nodes.ids().into_iter().zip(cluster.nodes.address_list()) {
         let topic = format!("at-{}-through-{id}", cluster.run.now().as_millis());
         let created = state::create(&mut crate::raw::Connection::open(&address)?, &topic, 1);
         created.with_context(|| format!("through broker {id}, with the voters {voters:?} and without {leader}"))?;

@@ -6,8 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use seed::Dice;
 
-use crate::kit::Stopwatch;
-use crate::pause;
+use crate::wait;
 
 /// Size of the disk image. The file is sparse, so only written blocks take space.
 const SIZE: u64 = 1 << 30;
@@ -147,11 +146,7 @@ impl Disk {
     /// # Errors
     /// The file system cannot be mounted.
     pub fn restore(&mut self, rng: &mut Dice) -> Result<()> {
-        let since = Stopwatch::start();
-        while let Err(error) = run(Command::new("umount").arg(&self.at)) {
-            ensure!(since.left_of(TIMEOUT).is_some(), "cannot unmount the disk: {error:#}");
-            pause::short();
-        }
+        wait::retry(TIMEOUT, || run(Command::new("umount").arg(&self.at))).context("cannot unmount the disk")?;
         self.mount(rng)
     }
 

@@ -1,6 +1,8 @@
 //! Builds the requests that members and admin clients send for classic groups.
 
-use anyhow::{Result, bail};
+use std::time::Duration;
+
+use anyhow::Result;
 use bytes::Bytes;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
@@ -16,6 +18,7 @@ use kafka_protocol::messages::{
 use super::super::client::Client;
 use super::super::requests::{LONG_TIMEOUT_MS, name, s};
 use crate::kit::Stopwatch;
+use crate::wait::{self, ready_if};
 
 pub const TOPIC: &str = "grouped";
 /// A `ConsumerProtocolSubscription` v0 for [`TOPIC`]. It must be well-formed, or Apache Kafka's coordinator fails and
@@ -26,17 +29,12 @@ pub const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x07grouped\xff\xff\xff\xff";
 pub fn wait_for_coordinators(client: &mut Client, groups: &[&str]) -> Result<()> {
     let since = Stopwatch::start();
     for group in groups {
-        loop {
+        wait::until(Duration::from_secs(60).saturating_sub(since.elapsed()), || {
             let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(s(group))]);
             client.call(3, &FindCoordinatorRequest::default().with_key(s(group)))?;
-            if client.call(5, &request)?.groups.iter().all(|group| group.error_code == 0) {
-                break;
-            }
-            if since.left_of(std::time::Duration::from_secs(60)).is_none() {
-                bail!("{group:?} has no coordinator");
-            }
-            crate::pause::short();
-        }
+            let described = client.call(5, &request)?.groups;
+            ready_if!(described.iter().all(|it| it.error_code == 0), "{group:?} has no coordinator")
+        })?;
     }
     Ok(())
 }
@@ -128,28 +126,8 @@ pub fn forget(group: &str, topic: &str, partitions: &[i32]) -> OffsetDeleteReque
 ///
 /// # Errors
 /// The condition does not hold within 60 seconds.
-pub fn wait(client: &mut Client, what: &str, condition: impl FnMut(&mut Client) -> Result<bool>) -> Result<()> {
-    wait_seconds(client, what, 60, condition)
-}
-
-/// The same as [`wait`], with the given time limit.
-///
-/// # Errors
-/// The condition does not hold within that many seconds.
-pub fn wait_seconds(
-    client: &mut Client,
-    what: &str,
-    seconds: u64,
-    mut condition: impl FnMut(&mut Client) -> Result<bool>,
-) -> Result<()> {
-    let since = Stopwatch::start();
-    while !condition(client)? {
-        if since.left_of(std::time::Duration::from_secs(seconds)).is_none() {
-            bail!("timed out waiting for: {what}");
-        }
-        crate::pause::short();
-    }
-    Ok(())
+pub fn wait(client: &mut Client, what: &str, mut condition: impl FnMut(&mut Client) -> Result<bool>) -> Result<()> {
+    wait::until(Duration::from_secs(60), || ready_if!(condition(client)?, "waiting for: {what}"))
 }
 
 /// Waits until a group is in the given state.

@@ -2,16 +2,18 @@
 //! the last commit. Otherwise it counts from when the group became empty. Offsets never expire while a member
 //! subscribes to their topic.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use kafka_protocol::messages::OffsetFetchRequest;
 
 use super::super::client::{Client, Step};
 use super::super::requests::topic;
 use super::requests::{
-    TOPIC, commit, describe, fetch, heartbeat, join, leave, sync, wait_for, wait_for_coordinators, wait_seconds,
-    with_protocol,
+    TOPIC, commit, describe, fetch, heartbeat, join, leave, sync, wait_for, wait_for_coordinators, with_protocol,
 };
 use crate::kit::{Broker, Layout};
+use crate::wait::{self, ready_if};
 
 /// Configures the shortest retention that Kafka accepts.
 pub fn layout(layout: Layout) -> Layout {
@@ -58,11 +60,11 @@ fn stable_group_of_one(client: &mut Client, group: &str) -> Result<String> {
 
 /// Waits until the offsets of a group have expired. Meanwhile the member of the group "working" sends heartbeats.
 fn wait_until_expired(client: &mut Client, group: &str, working_member: &str) -> Result<()> {
-    wait_seconds(client, &format!("the offsets of {group} to expire"), 120, |client| {
+    wait::until(Duration::from_secs(120), || {
         client.call(4, &heartbeat("working", working_member, 1))?;
         let response = client.call(8, &fetch(group, None))?;
         let mut topics = response.groups.iter().flat_map(|group| &group.topics);
-        Ok(topics.all(|topic| topic.partitions.is_empty()))
+        ready_if!(topics.all(|topic| topic.partitions.is_empty()), "the offsets of {group} have not expired")
     })
 }
 

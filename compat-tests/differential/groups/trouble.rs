@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use kafka_protocol::messages::{GroupId, ListGroupsRequest, MetadataRequest};
 
 use super::super::client::{Client, Step};
@@ -12,8 +12,8 @@ use super::requests::{
     TOPIC, commit, describe, fetch, heartbeat, join, sync, wait, wait_for_coordinators, with_protocol,
 };
 use crate::kit::cluster::IDS;
-use crate::kit::{Cluster, Layout, Stopwatch};
-use crate::pause;
+use crate::kit::{Cluster, Layout};
+use crate::wait::{self, ready_if};
 
 /// `offsets.commit.timeout.ms`: a commit fails if it is not replicated within this time.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,11 +38,7 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
 
     let paused = cluster.broker(c)?.process();
     paused.pause();
-    let since = Stopwatch::start();
-    while !paused.is_paused() {
-        ensure!(since.left_of(Duration::from_secs(60)).is_some(), "node {c} did not pause in time");
-        pause::short();
-    }
+    wait::until(Duration::from_secs(60), || ready_if!(paused.is_paused(), "node {c} did not pause"))?;
     client.send("a follower is paused", 8, &commit("simple", "", -1, &[(0, 2, "late")]))?;
     send_reads(client, "a follower is paused", &member)?;
     client.send("a follower is paused, as a member", 8, &commit("stable", &member, 1, &[(0, 2, "late")]))?;

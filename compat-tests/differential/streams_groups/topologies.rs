@@ -2,16 +2,15 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use serde_json::{Value as Json, json};
+use anyhow::Result;
+use serde_json::json;
 
 use super::super::client::Client;
 use super::super::requests::topic;
 use super::requests::*;
-use crate::kit::Stopwatch;
-use crate::pause;
 use crate::raw::Connection;
 use crate::schema::json::call;
+use crate::wait::{self, ready_if};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -102,11 +101,7 @@ fn internal_topics(client: &mut Client) -> Result<()> {
 }
 
 pub fn wait_for_topic(client: &mut Client, name: &str) -> Result<()> {
-    let since = Stopwatch::start();
-    while client.id(name)?.is_nil() {
-        ensure!(since.left_of(TIMEOUT).is_some(), "the internal topic {name} was not created");
-        pause::short();
-    }
+    wait::until(TIMEOUT, || ready_if!(!client.id(name)?.is_nil(), "the internal topic {name} was not created"))?;
     client.settle()
 }
 
@@ -115,13 +110,10 @@ fn failed_creation(client: &mut Client, address: &str) -> Result<()> {
     let changelog = json!({"Name": "s-unmade", "TopicConfigs": [{"Key": "no.such.key", "Value": "1"}]});
     let subtopologies = json!([{"SubtopologyId": "0", "SourceTopics": [INPUT], "StateChangelogTopics": [changelog]}]);
     send(client, "joins", &joins_with(group, "a", subtopologies))?;
-    let (since, mut connection) = (Stopwatch::start(), Connection::open(address)?);
-    let has_failed = |connection: &mut Connection, heartbeat: &Json| {
-        anyhow::Ok(call(connection, 88, 1, heartbeat)?.lines().iter().any(|line| line.contains("Creation failed")))
-    };
-    while !has_failed(&mut connection, &beat(group, "a", 2))? {
-        ensure!(since.left_of(TIMEOUT).is_some(), "the failed creation was not reported");
-        pause::short();
-    }
+    let mut connection = Connection::open(address)?;
+    wait::until(TIMEOUT, || {
+        let lines = call(&mut connection, 88, 1, &beat(group, "a", 2))?.lines();
+        ready_if!(lines.iter().any(|line| line.contains("Creation failed")), "the failed creation was not reported")
+    })?;
     send(client, "learns why", &beat(group, "a", 2))
 }

@@ -14,9 +14,8 @@ use kafka_protocol::protocol::StrBytes;
 use super::fill::{GROUP, TOPIC};
 use super::kinds::CONSUMERS;
 use super::nodes::{Nodes, WIDTH};
-use crate::kit::Stopwatch;
-use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait::{self, ready_if};
 
 /// Session timeout that is longer than any test run.
 pub const SESSION_MS: i32 = 1_800_000;
@@ -31,7 +30,7 @@ const SUBSCRIPTIONS: usize = 5000;
 /// # Errors
 /// A coordinator rejects a valid request.
 pub fn prepare(nodes: &Nodes) -> Result<()> {
-    let address = nodes.running().next().context("no node is running")?.1.address();
+    let address = nodes.cluster.running().next().context("no node is running")?.address();
     let mut connection = coordinator(&address, GROUP)?;
     for from in (0..WIDTH).step_by(200) {
         let metadata = StrBytes::from_string("x".repeat(COMMIT_METADATA));
@@ -85,20 +84,12 @@ pub fn prepare(nodes: &Nodes) -> Result<()> {
 /// # Errors
 /// There is no coordinator after a minute.
 pub fn coordinator(address: &str, id: &str) -> Result<Connection> {
-    let since = Stopwatch::start();
-    loop {
+    wait::until(std::time::Duration::from_secs(60), || {
         let found =
             Connection::open(address)?.call(3, &FindCoordinatorRequest::default().with_key(admin::group(id).0))?;
-        if found.error_code == 0 {
-            let mut connection = Connection::open(&format!("{}:{}", found.host, found.port))?;
-            admin::wait_for_coordinator(&mut connection, id)?;
-            return Ok(connection);
-        }
-        ensure!(
-            since.left_of(std::time::Duration::from_secs(60)).is_some(),
-            "FindCoordinator still returns error {} after a minute",
-            found.error_code
-        );
-        pause::short();
-    }
+        ready_if!(found.error_code == 0, "FindCoordinator returned error {}", found.error_code)?;
+        let mut connection = Connection::open(&format!("{}:{}", found.host, found.port))?;
+        admin::wait_for_coordinator(&mut connection, id)?;
+        Ok(connection)
+    })
 }

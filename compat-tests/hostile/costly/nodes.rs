@@ -4,18 +4,20 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ElectLeadersRequest, MetadataRequest};
 use uuid::Uuid;
 
 use super::super::honest;
 use super::fill::TOPIC;
-use crate::bench::contender::{Contender, Running, Site};
+use crate::bench::contender::Contender;
 use crate::crash::node_failures::state;
-use crate::kit::{Cluster, Layout, Stopwatch};
+use crate::kit::broker::Node;
+use crate::kit::{Cluster, Layout, Stopwatch, topology};
 use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of partitions of the topic used by the expensive requests.
@@ -23,8 +25,7 @@ pub const WIDTH: i32 = 1000;
 
 /// The nodes under test. Their processes are killed on drop.
 pub struct Nodes {
-    sites: BTreeMap<i32, Site>,
-    running: BTreeMap<i32, Running>,
+    pub cluster: Cluster,
 }
 
 /// Leader, leader epoch, ISR size and preferred leader of a partition.
@@ -47,61 +48,18 @@ impl Nodes {
             ("group.consumer.session.timeout.ms", "1800000"),
             ("auto.create.topics.enable", "true"),
         ];
-        let sites = if count == 1 {
-            BTreeMap::from([(Layout::default().node_id, Site::new(contender, dir, &settings)?)])
-        } else {
-            let layout = settings.iter().fold(Layout::default(), |layout, (key, value)| layout.with(key, value));
-            let nodes = Cluster::prepare(dir, &layout)?;
-            nodes.iter().map(|it| Ok((it.layout().node_id, Site::on(contender, it.clone())?))).collect::<Result<_>>()?
-        };
-        let mut nodes = Self { sites, running: BTreeMap::new() };
-        nodes.restart_stopped()?;
+        let layout = settings.iter().fold(Layout::default(), |layout, (key, value)| layout.with(key, value));
+        let layout = contender.layout(layout)?;
+        let nodes = if count == 1 { vec![Node::new(dir, layout)?] } else { topology::three(dir, &layout)? };
+        let nodes = Self { cluster: Cluster::start_on(contender.kind(), nodes)? };
         for (topic, partitions) in [(honest::TOPIC, i32::try_from(count)?), (TOPIC, WIDTH)] {
-            let since = Stopwatch::start();
             // Retry the topic creation, because a broker that has just started may not see the others yet.
-            while let Err(error) = nodes.any().and_then(|mut it| state::create(&mut it, topic, partitions)) {
-                ensure!(since.left_of(TIMEOUT).is_some(), "timed out creating the topic: {error:#}");
-                pause::short();
-            }
+            wait::retry(TIMEOUT, || {
+                state::create(&mut nodes.cluster.any()?, topic, partitions).context("creating the topic")
+            })?;
             nodes.wait_in_sync(topic)?;
         }
         Ok(nodes)
-    }
-
-    /// Starts all stopped nodes. Returns true if there were any.
-    ///
-    /// # Errors
-    /// A node does not start.
-    pub fn restart_stopped(&mut self) -> Result<bool> {
-        self.running.retain(|_, it| it.process.wait(Duration::ZERO).is_none());
-        let down: Vec<_> = self.sites.iter().filter(|(id, _)| !self.running.contains_key(id)).collect();
-        let started = std::thread::scope(|scope| {
-            let starts: Vec<_> = down.iter().map(|(id, site)| (**id, scope.spawn(|| site.start()))).collect();
-            let join = |(id, it): (i32, std::thread::ScopedJoinHandle<'_, Result<Running>>)| {
-                Ok((id, it.join().unwrap_or_else(|_| bail!("a thread panicked while starting a node"))?))
-            };
-            starts.into_iter().map(join).collect::<Result<Vec<_>>>()
-        })?;
-        let any = !started.is_empty();
-        self.running.extend(started);
-        Ok(any)
-    }
-
-    /// Kills all nodes (SIGKILL).
-    pub fn kill(&self) {
-        self.running.values().for_each(|it| it.process.kill());
-    }
-
-    pub fn running(&self) -> impl Iterator<Item = (i32, &Running)> {
-        self.running.iter().map(|(id, it)| (*id, it))
-    }
-
-    /// Connects to a running node.
-    ///
-    /// # Errors
-    /// No node is running, or the connection fails.
-    pub fn any(&self) -> Result<Connection> {
-        Connection::open(&self.running.values().next().context("no node is running")?.address())
     }
 
     /// Returns the topic id and the state of each partition, as reported by one of the nodes.
@@ -111,7 +69,7 @@ impl Nodes {
     pub fn leaders(&self, topic: &str) -> Result<(Uuid, BTreeMap<i32, LeaderState>)> {
         let wanted = MetadataRequestTopic::default().with_name(Some(admin::name(topic)));
         let request = MetadataRequest::default().with_topics(Some(vec![wanted])).with_allow_auto_topic_creation(false);
-        let response = self.any()?.call(12, &request)?;
+        let response = self.cluster.any()?.call(12, &request)?;
         let found = response.topics.first().filter(|it| it.error_code == 0).context("the topic is unknown")?;
         let partitions = found.partitions.iter().map(|it| {
             let preferred = it.replica_nodes.first().map_or(-1, |id| id.0);
@@ -132,19 +90,20 @@ impl Nodes {
         loop {
             let found = self.leaders(topic);
             if let Ok((_, partitions)) = &found {
-                let are_in_sync = partitions.values().all(|it| it.in_sync == self.sites.len());
+                let are_in_sync = partitions.values().all(|it| it.in_sync == self.cluster.ids().len());
                 if are_in_sync && partitions.values().all(|it| it.leader == it.preferred) && self.serve(topic)? {
                     return Ok(());
                 }
                 if are_in_sync && since.elapsed() > Duration::from_secs(1) {
-                    self.any()?.call(2, &elect_preferred)?;
+                    self.cluster.any()?.call(2, &elect_preferred)?;
                 }
             }
             if since.left_of(TIMEOUT).is_none() {
                 let (_, partitions) =
                     found.with_context(|| format!("timed out waiting for the metadata of {topic}"))?;
-                let not_ready =
-                    partitions.iter().find(|(_, it)| it.leader != it.preferred || it.in_sync != self.sites.len());
+                let not_ready = partitions
+                    .iter()
+                    .find(|(_, it)| it.leader != it.preferred || it.in_sync != self.cluster.ids().len());
                 bail!("timed out waiting for {topic} to be in sync and served by its preferred leaders: {not_ready:?}");
             }
             pause::short();
@@ -154,7 +113,8 @@ impl Nodes {
     /// Returns true if every running node reports an end offset for each partition of `topic` that it leads.
     fn serve(&self, topic: &str) -> Result<bool> {
         let (_, states) = self.leaders(topic)?;
-        for (id, it) in self.running() {
+        for it in self.cluster.running() {
+            let id = it.id();
             let ends = admin::end_offsets(&mut Connection::open(&it.address())?, topic, i32::try_from(states.len())?)?;
             let serves = |partition: i32| ends.get(partition as usize).is_some_and(Option::is_some);
             if !states.iter().all(|(partition, state)| state.leader != id || serves(*partition)) {

@@ -11,17 +11,17 @@ use kafka_protocol::messages::create_topics_request::{
 };
 
 use super::client::{Client, Receiver};
-use super::{KEYS, TOPIC, consumer, wait_for_ends};
+use super::{TOPIC, consumer, wait_for_ends};
 use crate::crash::node_failures::metadata_client::MetadataClient;
-use crate::crash::node_failures::nodes::Nodes;
 use crate::crash::node_failures::test_run::TestRun;
 use crate::crash::say;
 use crate::kit::broker::Kind;
-use crate::kit::{Stopwatch, stopwatch};
+use crate::kit::{Cluster, Stopwatch, stopwatch, topology};
 use crate::pause;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Versions, added, produced};
 use crate::raw::{Connection, admin};
+use crate::wait::not_yet;
 
 /// Node ids. `COORDINATOR` coordinates all transactions. `SUCCESSOR` takes over when `COORDINATOR` is killed. `LEADER`
 /// leads the partition whose marker is late.
@@ -36,12 +36,12 @@ const OPTIONS: BatchOptions = BatchOptions { codec: Codec::None, producer: None,
 /// # Errors
 /// A transaction is not committed on all partitions, although EndTxn succeeded.
 pub fn run(kind: Kind, dir: &Path) -> Result<()> {
-    let mut nodes = Nodes::new(kind, dir, KEYS)?;
-    nodes.start(&nodes.ids())?;
+    let mut nodes = topology::combined(kind, dir, topology::TRANSACTION_KEYS)?;
+    nodes.start_nodes(&nodes.ids())?;
     let mut connection = Connection::open(&nodes.server(SUCCESSOR)?.node.address())?;
     create(&mut connection, "__transaction_state", &[[COORDINATOR, SUCCESSOR].as_slice(); 50])?;
     create(&mut connection, TOPIC, &[&[LEADER], &[SUCCESSOR], &[LEADER], &[SUCCESSOR]])?;
-    let run = TestRun::new(nodes.addresses());
+    let run = TestRun::new(nodes.address_list());
     MetadataClient::new(&run, 0).wait_served(TOPIC, super::PARTITIONS)?;
     run.end();
     let since = Stopwatch::start();
@@ -62,7 +62,7 @@ pub fn run(kind: Kind, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, kill_leader: bool) -> Result<()> {
+fn one(nodes: &mut Cluster, run: &TestRun, number: usize, versions: Versions, kill_leader: bool) -> Result<()> {
     wait_for_coordinator(nodes)?;
     let mut client = Client::new(run, 0, format!("late-{number}"));
     let instance = client.init(versions, 60_000)?;
@@ -114,29 +114,20 @@ fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, kill
 }
 
 /// Waits until `COORDINATOR` coordinates all transactions again, and `SUCCESSOR` is in sync and could take over.
-fn wait_for_coordinator(nodes: &Nodes) -> Result<()> {
+fn wait_for_coordinator(nodes: &Cluster) -> Result<()> {
     use crate::crash::node_failures::state;
     use kafka_protocol::messages::ElectLeadersRequest;
-    let since = Stopwatch::start();
-    loop {
-        let all = Connection::open(&nodes.server(SUCCESSOR)?.node.address()).and_then(|mut connection| {
-            let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
-            // Keep requesting a preferred leader election: it fails until the preferred replica is back in the ISR.
-            connection.call(2, &request)?;
-            state::partitions(&mut connection)
-        });
-        let is_ready = |all: &state::Partitions| {
-            all.values().all(|it| it.in_sync.len() == it.replicas.len() && it.replicas.first() == Some(&it.leader))
-        };
-        if all.as_ref().is_ok_and(is_ready) {
-            return Ok(());
-        }
-        ensure!(
-            since.left_of(super::LIMIT).is_some(),
-            "timed out waiting for full ISRs and preferred leaders: {all:?}"
-        );
-        pause::short();
-    }
+    let address = nodes.server(SUCCESSOR)?.node.address();
+    let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
+    let fetch = || -> Result<state::Partitions> {
+        let mut connection = Connection::open(&address).map_err(not_yet)?;
+        // Keep requesting a preferred leader election: it fails until the preferred replica is back in the ISR.
+        connection.call(2, &request).and_then(|_| state::partitions(&mut connection)).map_err(not_yet)
+    };
+    state::wait_until(super::LIMIT, "the ISRs are full and the preferred replicas lead", fetch, |all| {
+        all.values().all(|it| it.in_sync.len() == it.replicas.len() && it.replicas.first() == Some(&it.leader))
+    })
+    .map(drop)
 }
 
 /// Creates a topic with these replicas for each partition.

@@ -5,17 +5,17 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{PartitionData as Described, ReplicaState};
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeQuorumRequest};
 
 use crate::kit::broker::{Kind, Layout, Node, Quorum};
+use crate::kit::port;
 use crate::kit::process::Process;
 use crate::kit::tools::Tools;
-use crate::kit::{Stopwatch, port};
-use crate::pause;
 use crate::raw::{Connection, admin};
+use crate::wait::{self, not_yet};
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 
@@ -148,16 +148,14 @@ impl Controllers {
     }
 
     fn wait_until(&self, what: &str, holds: impl Fn(&Described) -> bool) -> Result<Described> {
-        let since = Stopwatch::start();
-        loop {
+        wait::until(TIMEOUT, || {
             self.check_health()?;
             let all = self.running.keys().filter_map(|id| describe(&self.address(*id).ok()?).ok());
             match all.max_by_key(|quorum| quorum.leader_epoch) {
-                Some(quorum) if holds(&quorum) => return Ok(quorum),
-                last => ensure!(since.left_of(TIMEOUT).is_some(), "timed out waiting until {what}: {last:?}"),
+                Some(quorum) if holds(&quorum) => Ok(quorum),
+                last => Err(not_yet(format!("waiting until {what}: {last:?}"))),
             }
-            pause::short();
-        }
+        })
     }
 }
 
