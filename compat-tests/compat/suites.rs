@@ -8,7 +8,6 @@ mod table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -96,8 +95,8 @@ struct CheckRun<'a> {
     brokers: usize,
     /// True if brokers are killed during the check.
     under_kills: bool,
-    /// How often a test has been run again because a kill interrupted it.
-    reruns: AtomicUsize,
+    /// The errors of a kill that have interrupted tests, and how often each did.
+    interruptions: Mutex<BTreeMap<&'static str, usize>>,
 }
 
 /// Returns the checks of one part of `cargo x test --all`.
@@ -194,7 +193,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
             limit,
             brokers,
             under_kills: false,
-            reruns: AtomicUsize::new(0),
+            interruptions: Mutex::default(),
         };
         let against = harness.options.against;
         let faults = |outcomes: &BTreeMap<String, Outcome>| -> Vec<String> {
@@ -238,7 +237,7 @@ fn run_under_kills(harness: &Harness, name: &str) -> Result<String> {
         limit: UNDER_KILLS_LIMIT,
         brokers: 3,
         under_kills: true,
-        reruns: AtomicUsize::new(0),
+        interruptions: Mutex::default(),
     };
     let (outcomes, kills) = kills::during(&mut nodes, || suite.run(&check_run))?;
     let tests = rows(suite)?.into_iter().filter(|row| suite.check(row.test) == check);
@@ -247,8 +246,8 @@ fn run_under_kills(harness: &Harness, name: &str) -> Result<String> {
     if !failed.is_empty() {
         bail!("these tests did not pass: {failed:?}\n{}", check_run.last_output());
     }
-    let reruns = check_run.reruns.load(Ordering::Relaxed);
-    Ok(format!("brokers were killed {kills} times; {reruns} interrupted tests were run again"))
+    let errors = check_run.interruptions.into_inner().unwrap_or_else(PoisonError::into_inner);
+    Ok(format!("brokers were killed {kills} times; tests were run again after {errors:?}"))
 }
 
 /// Deletes the topics whose names contain the name of a test, so that a second try does not find topics left by the

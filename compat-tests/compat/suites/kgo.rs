@@ -5,8 +5,7 @@ mod interrupted;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::OnceLock;
-use std::sync::atomic::Ordering;
+use std::sync::{OnceLock, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -118,7 +117,13 @@ fn run_test(check_run: &CheckRun<'_>, name: &str) -> Result<String> {
         command.env("KGO_TEST_SCRAM_SEEDS", &address).env("KGO_TEST_SCRAM", "testuser:testpass");
         command.env("KGO_TEST_OAUTH_SEEDS", &address);
     }
-    check_run.finish(command)
+    let output = check_run.finish(command)?;
+    let mut interruptions = check_run.interruptions.lock().unwrap_or_else(PoisonError::into_inner);
+    let subtests = interrupted::subtests(&output, check_run.check);
+    for error in subtests.iter().filter_map(|subtest| interrupted::error_of(&output, subtest)) {
+        *interruptions.entry(error).or_default() += 1;
+    }
+    Ok(output)
 }
 
 /// Runs each of these subtests until it passes. Any failure that is not an interruption counts at once.
@@ -135,7 +140,6 @@ fn passes_again(check_run: &CheckRun<'_>, subtest: &str) -> Result<bool> {
     for _ in 0..MORE_TRIES {
         // The log is appended to, so keep the last one under another name.
         std::fs::rename(check_run.log(), check_run.log().with_extension("before"))?;
-        check_run.reruns.fetch_add(1, Ordering::Relaxed);
         let output = run_test(check_run, subtest)?;
         // The pattern also selects the subtests whose names go on from this one's.
         let interrupted = interrupted::subtests(&output, check_run.check);

@@ -17,7 +17,7 @@ pub fn subtests<'a>(output: &'a str, test: &str) -> Vec<&'a str> {
     }
     let failed = output.lines().filter_map(|line| line.trim_start().strip_prefix("--- FAIL: ")?.split(' ').next());
     let failed: Vec<&str> = failed.filter(|name| *name != test).collect();
-    if failed.iter().all(|name| is_interrupted(output, name)) { failed } else { Vec::new() }
+    if failed.iter().all(|name| error_of(output, name).is_some()) { failed } else { Vec::new() }
 }
 
 /// Returns the pattern for `-test.run` that selects a test or a subtest.
@@ -25,17 +25,17 @@ pub fn pattern(name: &str) -> String {
     format!("^{}$", name.replace('/', "$/^"))
 }
 
-/// Returns true if the first thing that a subtest has logged is an error of a kill.
-fn is_interrupted(output: &str, subtest: &str) -> bool {
+/// Returns the error of a kill, if one is the first thing that a subtest has logged.
+pub fn error_of(output: &str, subtest: &str) -> Option<&'static str> {
     let mut speaker = "";
     for line in output.lines() {
         if line.starts_with("=== ") {
             speaker = line.split_whitespace().last().unwrap_or_default();
         } else if speaker == subtest && line.contains("_test.go:") {
-            return ERRORS_OF_A_KILL.iter().any(|error| line.contains(error));
+            return ERRORS_OF_A_KILL.iter().copied().find(|error| line.contains(error));
         }
     }
-    false
+    None
 }
 
 #[cfg(test)]
