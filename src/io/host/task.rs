@@ -30,7 +30,7 @@ pub use condition::{wait_for, wait_for_until};
 pub use control_plane::{NodeRuntime, on_control_plane, on_data_plane};
 #[cfg(feature = "simulation")]
 pub(crate) use cpu_bound::outside_cpu_bound;
-pub use cpu_bound::{TimeSlice, cpu_bound};
+pub use cpu_bound::{TimeSlice, cpu_bound, cpu_bound_at_once};
 pub use errands::Errands;
 #[cfg(feature = "simulation")]
 pub(crate) use essential::panic_message;

@@ -19,6 +19,11 @@ pub struct Quiet {
 }
 
 impl FetchSessions {
+    /// Returns the number of the session's partitions whose rest is over at `now`.
+    pub fn rests_over(&self, context: &FetchContext, now: Timestamp) -> usize {
+        self.get(context.session_id()).map_or(0, |session| session.lock().rests_over(now))
+    }
+
     /// Updates the partitions of an incremental fetch. Those that have `changed`, and those whose rest is over at
     /// `now`, are added. Then each quiet one is left out until the time that `rest_until` returns, if it returns one.
     /// The caller must watch such a partition, and pass it as `changed`. A consumer's partition is read between two

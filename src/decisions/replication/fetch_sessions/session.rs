@@ -196,6 +196,10 @@ impl FetchSession {
         }
     }
 
+    pub(super) fn rests_over(&self, now: Timestamp) -> usize {
+        self.rest_ends.iter().take_while(|(until, _)| *until <= now).count()
+    }
+
     /// Ends the rests that are over at `now`, and another one if all partitions rest. With `must_read`, these partitions
     /// are read before they can rest again.
     pub(super) fn end_rests(&mut self, now: Timestamp, must_read: bool) {

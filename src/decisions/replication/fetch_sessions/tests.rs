@@ -319,6 +319,14 @@ fn a_rest_ends_with_a_change_a_request_or_its_time() {
 }
 
 #[test]
+fn rests_count_as_over_from_their_end_on() {
+    let sessions = with_resting_partitions();
+    let context = sessions.begin(request(7, 5, &[], &[]), NOW).unwrap();
+    assert_eq!(sessions.rests_over(&context, Timestamp(99)), 0);
+    assert_eq!(sessions.rests_over(&context, Timestamp(100)), 2);
+}
+
+#[test]
 fn a_fetch_keeps_one_partition_and_no_forgotten_one() {
     let sessions = with_resting_partitions();
     assert_eq!(fetch_with_rests(&sessions, request(7, 5, &[], &[0, 1]), &[1], 0), [2]);

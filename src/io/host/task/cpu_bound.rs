@@ -67,6 +67,15 @@ pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
     .await
 }
 
+/// As [`cpu_bound`], for some milliseconds of work that must not queue for a permit. Under a light load there is only one
+/// worker, so all other tasks would wait for such work.
+pub fn cpu_bound_at_once(work: &mut dyn FnMut()) {
+    if IS_CPU_BOUND.get() {
+        return work();
+    }
+    compute(None, work);
+}
+
 /// The part of [`cpu_bound`] that is the same for all futures.
 #[derive(Default)]
 struct Computation {
@@ -167,5 +176,15 @@ mod tests {
         });
         assert_eq!(long.await.unwrap(), Ok(()), "the short task should run during the computation");
         short.await.unwrap().unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn work_without_a_permit_does_not_delay_other_tasks() {
+        let long = spawn(async {
+            let (release, released) = std::sync::mpsc::channel();
+            let _short = spawn(async move { release.send(()) });
+            cpu_bound_at_once(&mut || released.recv_timeout(Duration::from_secs(30)).unwrap());
+        });
+        long.await.unwrap();
     }
 }

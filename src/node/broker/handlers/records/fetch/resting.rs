@@ -15,6 +15,8 @@ const MAX_REST_MS: i64 = 5_000;
 /// The same for a consumer, which also learns late that it has lost its right to an idle partition. It is less than a
 /// consumer's usual wait, so one that gets no records at all reads every partition with each fetch.
 const MAX_CONSUMER_REST_MS: i64 = 400;
+/// To renew this many rests takes about half a millisecond.
+const MANY_RESTS: usize = 100;
 
 impl Node {
     /// Returns the alarm of the session, if partitions may rest in it.
@@ -56,7 +58,13 @@ impl Node {
             let early_ms = scatter % (longest_ms / 2);
             has_begun.then_some(now.plus_ms(longest_ms - early_ms))
         };
-        self.fetches.sessions.rest(session, &changed, now, rest_until);
+        let are_many = self.fetches.sessions.rests_over(session, now) >= MANY_RESTS;
+        let mut update = || self.fetches.sessions.rest(session, &changed, now, rest_until);
+        if are_many {
+            host::task::cpu_bound_at_once(&mut update);
+        } else {
+            update();
+        }
     }
 
     /// Returns `None` if this fetch begins no rests.
