@@ -1,13 +1,8 @@
 //! kgo's ETL tests are not written for brokers that die: a subtest ends at its first error, even one that any broker's
 //! death can cause. Such a try never compares its records and proves nothing, so the subtest must run again to its end.
 
-/// What a client may report when a broker dies. The classic protocol stores a generation only with its assignment, so a
-/// new coordinator does not know a rebalance that was under way.
-const ERRORS_OF_A_KILL: &[&str] = &[
-    "connect: connection refused",
-    "unable to join group session: UNKNOWN_MEMBER_ID",
-    "unable to join group session: ILLEGAL_GENERATION",
-];
+/// What a client may report when a broker dies: only the errors that these tests meet on Apache Kafka too.
+const ERRORS_OF_A_KILL: &[&str] = &["connect: connection refused"];
 
 /// Returns the failed subtests of a run of `go test -v`, if a kill has interrupted each of them. Returns none if
 /// anything else has gone wrong.
@@ -52,7 +47,8 @@ mod tests {
 
     #[test]
     fn only_the_errors_of_a_kill_allow_another_try() {
-        assert_eq!(subtests(&output("unable to join group session: UNKNOWN_MEMBER_ID"), "T"), ["T/a", "T/b/c"]);
+        assert_eq!(subtests(&output("connect: connection refused"), "T"), ["T/a", "T/b/c"]);
+        assert!(subtests(&output("unable to join group session: UNKNOWN_MEMBER_ID"), "T").is_empty());
         assert!(subtests(&output("saw double offset"), "T").is_empty());
         assert!(subtests(&output("connect: connection refused\npanic: consumed too much"), "T").is_empty());
     }
