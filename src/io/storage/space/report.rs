@@ -87,7 +87,11 @@ impl Status {
 
 fn describe(status: &Status, remedy: Option<&str>) -> String {
     let free = Size(status.balance.max(0).unsigned_abs());
-    let mut text = format!("{free} of {} are free, and topics take {}", Size(status.capacity), Size(status.log_bytes));
+    let mut text = format!("{free} of {} are free", Size(status.capacity));
+    // The size is 0 until the logs are loaded.
+    if status.log_bytes > 0 {
+        let _ = write!(text, ", and topics take {}", Size(status.log_bytes));
+    }
     let level = status.shortage.level;
     if status.lacks_inodes && remedy.is_none() {
         return text + NO_INODES;
@@ -139,5 +143,18 @@ impl fmt::Display for Size {
         } else {
             write!(f, "{:.1} GiB", mib / 1024.0)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_size_of_topics_is_left_out_until_it_is_known() {
+        let text =
+            |log_bytes| describe(&Status { balance: 1024, capacity: 4096, log_bytes, ..Status::default() }, None);
+        assert_eq!(text(0), "1 KiB of 4 KiB are free");
+        assert_eq!(text(2048), "1 KiB of 4 KiB are free, and topics take 2 KiB");
     }
 }
