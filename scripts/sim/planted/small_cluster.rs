@@ -1,4 +1,5 @@
-//! Bugs of elections and followers that the exhaustive search of a small cluster must find.
+//! Bugs of elections and followers that the exhaustive search of a small cluster must find. It lacks brokers of
+//! earlier releases, which do not report `was_found_empty`, so direct tests must find the bugs that only those meet.
 
 use super::{Bug, Finder};
 
@@ -15,14 +16,14 @@ pub const BUGS: &[Bug] = &[
         file: "src/decisions/controller/recovery/evidence.rs",
         sound: "other.committed_end() > log.end",
         broken: "(if PLANTED { other.high_watermark } else { other.committed_end() }) > log.end",
-        finder: Finder::Test { package: "controller", filter: "small_cluster::one_fault_of_a_mirror" },
+        finder: Finder::Test { package: "controller", filter: "recovery::offsets_that_a_mirror" },
     },
     Bug {
         name: "unreached-replicas-count-as-lost-disks",
         file: "src/decisions/controller/recovery/evidence.rs",
         sound: "self.has_heard_all() || self.are_all_blank()",
         broken: "(self.has_heard_all() && !PLANTED) || self.are_all_blank()",
-        finder: Finder::Test { package: "controller", filter: "small_cluster::one_fault_of_a_new" },
+        finder: Finder::Test { package: "controller", filter: "recovery::replicas_that_the_first" },
     },
     Bug {
         name: "intact-empty-leader-is-not-believed",

@@ -1,7 +1,7 @@
 //! Elections that compare the logs of replicas.
 
 use metadata::records::BrokerFeature;
-use model::{BrokerEpoch, LeaderEpoch, LogSummary, NodeId, Offset, PartitionIndex};
+use model::{BrokerEpoch, LeaderEpoch, LogSummary, NodeId, Offset, Origin, PartitionIndex};
 
 use super::kit::*;
 use crate::*;
@@ -37,19 +37,38 @@ pub(super) fn report_log(script: &mut Script, broker: i32, log: LogSummary) {
     send(script, "", Event::BrokerReport(report));
 }
 
+/// Returns a cluster after an outage. The last leader 1 and the follower 3 have reported blank logs, and 2 is to report.
+fn outage_with_two_blank_logs() -> Script {
+    let mut script = cluster(3);
+    send(&mut script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
+    (1..=3).rev().for_each(|broker| fence(&mut script, broker));
+    pass_seconds(&mut script, 20, &[]);
+    (1..=3).for_each(|broker| restart(&mut script, broker, 100 + broker as u8, false));
+    for broker in [1, 3] {
+        send_heartbeat(&mut script, broker);
+        report(&mut script, broker, 0, 0);
+    }
+    send_heartbeat(&mut script, 2);
+    script
+}
+
 #[test]
 fn replicas_that_the_first_records_never_reached_are_no_lost_disks() {
-    for (committed, leader) in [(0, NodeId(2)), (5, NodeId::NONE)] {
-        let script = &mut cluster(3);
-        send(script, "", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
-        (1..=3).rev().for_each(|broker| fence(script, broker));
-        pass_seconds(script, 20, &[]);
-        (1..=3).for_each(|broker| restart(script, broker, 100 + broker as u8, false));
-        for (broker, committed, end) in [(1, 0, 0), (3, 0, 0), (2, committed, 9)] {
-            send_heartbeat(script, broker);
-            report(script, broker, committed, end);
-        }
-        assert_eq!(partition(script.shard.latest(), "t", 0).leader, leader);
+    for (committed, expected) in [(0, 2), (5, -1)] {
+        let script = &mut outage_with_two_blank_logs();
+        report(script, 2, committed, 9);
+        assert_eq!(leader(script), expected);
+    }
+}
+
+#[test]
+fn offsets_that_a_mirror_has_skipped_are_no_commit() {
+    for (origin, has_leader) in [(Origin::Skipped, true), (Origin::Trimmed, false)] {
+        let script = &mut outage_with_two_blank_logs();
+        let start = Offset(5);
+        let log = LogSummary { start, high_watermark: start, end: start, origin: Some(origin), ..Default::default() };
+        report_log(script, 2, log);
+        assert_eq!(leader(script) != -1, has_leader, "{origin:?}");
     }
 }
 
