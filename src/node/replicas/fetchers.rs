@@ -96,6 +96,8 @@ struct LeaderFetcher {
 /// How a follower's log is truncated.
 enum Cut {
     At(Offset),
+    /// As `At`, but the leader has each committed record from there on, unless compaction has removed it.
+    Compacted(Offset),
     /// Entirely. It starts over at the end offset of this state.
     Fully(Producers),
 }
@@ -269,16 +271,16 @@ impl LeaderFetcher {
     /// a follower in `epoch`.
     fn truncate(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, cut: Cut) {
         let now = host::clock::now();
-        let high_watermark = partition.log().high_watermark();
         let end_before = partition.log().end_offset();
+        let lost_below = if let Cut::Compacted(offset) = cut { offset } else { partition.log().high_watermark() };
         let (target, result) = match cut {
-            Cut::At(offset) => (offset, partition.truncate_to(epoch, offset, now)),
+            Cut::At(offset) | Cut::Compacted(offset) => (offset, partition.truncate_to(epoch, offset, now)),
             Cut::Fully(producers) => (producers.end_offset(), partition.reset(epoch, Beginning::after(producers), now)),
         };
         let log = partition.log();
         match result {
             Ok(()) => {
-                self.report_truncation(partition, target, high_watermark);
+                self.report_truncation(partition, target, lost_below);
                 truncation::count(local, partition, end_before);
                 local.doubts.check(partition, epoch);
                 let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
@@ -288,10 +290,10 @@ impl LeaderFetcher {
         }
     }
 
-    fn report_truncation(&self, partition: &Partition, target: Offset, high_watermark: Offset) {
-        if target < high_watermark {
+    fn report_truncation(&self, partition: &Partition, target: Offset, lost_below: Offset) {
+        if target < lost_below {
             tracing::warn!(
-                partition = %partition.id, leader = %self.node, from = %target, upto = %high_watermark,
+                partition = %partition.id, leader = %self.node, from = %target, upto = %lost_below,
                 "truncated below the high watermark: the leader does not have these committed records"
             );
         }

@@ -6,6 +6,7 @@ pub mod share;
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, TopicId, TopicName};
 
+use crate::own_fields::{CompactedTail, OwnField};
 use crate::schema::write_varint;
 use crate::{Chunk, Context, Slice};
 
@@ -49,6 +50,8 @@ pub struct Partition<S> {
     /// The latest epoch in which the follower's log may still match the leader's, and that epoch's end offset
     /// (KIP-595).
     pub diverging: Option<(LeaderEpoch, Offset)>,
+    /// See [`CompactedTail`].
+    pub is_tail_compacted: bool,
     /// The current leader, sent with errors about leadership (KIP-951).
     pub current_leader: Option<(NodeId, LeaderEpoch)>,
     /// Aborted transactions in the fetched range, as producer id and first offset; null for READ_UNCOMMITTED.
@@ -69,6 +72,7 @@ impl<S> Partition<S> {
             last_stable_offset: Offset::NONE,
             log_start_offset: Offset::NONE,
             diverging: None,
+            is_tail_compacted: false,
             current_leader: None,
             aborted: None,
             preferred_read_replica: NodeId::NONE,
@@ -193,7 +197,9 @@ impl<S: Slice> Writer<S> {
             self.records(records);
         }
         if self.is_flexible() {
-            let count = u32::from(partition.diverging.is_some()) + u32::from(partition.current_leader.is_some());
+            let count = u32::from(partition.diverging.is_some())
+                + u32::from(partition.current_leader.is_some())
+                + u32::from(partition.is_tail_compacted);
             write_varint(&mut self.bytes, count);
             if let Some((epoch, end)) = partition.diverging {
                 self.bytes.put_slice(&[0, 13]); // Tag 0 (DivergingEpoch), 13 bytes long.
@@ -205,6 +211,10 @@ impl<S: Slice> Writer<S> {
                 self.bytes.put_slice(&[1, 9]); // Tag 1 (CurrentLeader), 9 bytes long.
                 self.bytes.put_i32(leader.0);
                 self.bytes.put_i32(epoch.0);
+                self.bytes.put_u8(0);
+            }
+            if partition.is_tail_compacted {
+                write_varint(&mut self.bytes, CompactedTail::TAG as u32);
                 self.bytes.put_u8(0);
             }
         }

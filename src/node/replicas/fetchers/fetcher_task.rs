@@ -283,7 +283,11 @@ impl LeaderFetcher {
             FollowerStep::ListOffsets => Some((epoch, OutOfRange::Unknown)),
             FollowerStep::StartAt(offset) => Some((epoch, OutOfRange::Below(offset, *fetching))),
             FollowerStep::Truncate(to) => {
-                let leader_end = if let PartitionResponse::Diverging { end, .. } = response { end } else { to };
+                let leader_end = match response {
+                    PartitionResponse::Diverging { .. } if request::is_tail_compacted(data) => log.end_offset(),
+                    PartitionResponse::Diverging { end, .. } => end,
+                    _ => to,
+                };
                 let leader_high_watermark = Offset(data.high_watermark);
                 let order = Truncation { to, leader_epoch: epoch, leader_end, leader_high_watermark };
                 self.truncate_or_object(local, &partition, order);

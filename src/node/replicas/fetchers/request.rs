@@ -10,6 +10,7 @@ use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, ListOffset
 use kafka_protocol::protocol::StrBytes;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicName};
 use replication::follower::{FetchRequestData, PartitionRequest, PartitionResponse, TopicIdPartition};
+use wire::own_fields::{CompactedTail, OwnField};
 
 use crate::metadata_cache::MetadataCache;
 
@@ -84,6 +85,11 @@ pub fn partition_response(data: &PartitionData) -> PartitionResponse {
         ErrorCode::None => PartitionResponse::Records { log_start: Offset(data.log_start_offset) },
         error => PartitionResponse::Failed(error),
     }
+}
+
+/// Returns true if the leader reports a diverging epoch only because it has compacted the end of the follower's log.
+pub fn is_tail_compacted(data: &PartitionData) -> bool {
+    data.unknown_tagged_fields.contains_key(&CompactedTail::TAG)
 }
 
 /// Returns a follower's ListOffsets request for one of the special negative timestamps.

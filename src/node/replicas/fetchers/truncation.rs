@@ -16,7 +16,11 @@ const HALF_OF_WARNING: Duration = Duration::from_secs(1_800);
 impl LeaderFetcher {
     pub(super) fn truncate_or_object(&self, local: &LocalReplicas, partition: &Partition, order: Truncation) {
         let epoch = order.leader_epoch;
-        let dropped = match order.cost(&*partition.log(), kind_of(partition)) {
+        let kind = kind_of(partition);
+        let dropped = match order.cost(&*partition.log(), kind) {
+            Cost::Nothing if kind == LogKind::Compacted => {
+                return self.truncate(local, partition, epoch, Cut::Compacted(order.to));
+            }
             Cost::Nothing => return self.truncate(local, partition, epoch, Cut::At(order.to)),
             Cost::Avoidable(_) if local.doubts.object(partition, epoch) => {
                 let cause = format!("broker {} lacks the committed records from offset {} on", self.node, order.to);

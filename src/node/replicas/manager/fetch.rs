@@ -114,6 +114,8 @@ pub enum Found {
     CloserReplica(NodeId),
     /// The reader's log diverges from this one, in which this epoch ends at this offset (KIP-595).
     Diverging(LeaderEpoch, Offset),
+    /// A follower's log ends in this epoch, whose records from this offset on were removed here by compaction.
+    CompactedTail(LeaderEpoch, Offset),
 }
 
 /// The outcome of a fetch.

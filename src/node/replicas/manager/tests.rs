@@ -212,7 +212,8 @@ fn a_follower_that_ends_in_a_gap_between_epochs_is_told_to_truncate() {
         let mut requested = at(&partition, offset);
         requested[0].last_fetched_epoch = LEADER_EPOCH;
         match only(broker.replicas.read_now(&requested, &params(reader))).unwrap() {
-            Found::Diverging(epoch, end) => Some((epoch.0, end.0)),
+            Found::CompactedTail(epoch, end) => Some((epoch.0, end.0)),
+            Found::Diverging(..) => panic!("the leader epochs agree"),
             _ => None,
         }
     };

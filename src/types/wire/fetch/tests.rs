@@ -24,6 +24,7 @@ fn response() -> Response<Bytes> {
         last_stable_offset: Offset(9),
         log_start_offset: Offset(1),
         diverging: Some((LeaderEpoch(4), Offset(8))),
+        is_tail_compacted: true,
         current_leader: Some((NodeId(2), LeaderEpoch(5))),
         aborted: Some(vec![(ProducerId(6), Offset(7))]),
         preferred_read_replica: NodeId::NONE,
@@ -59,6 +60,7 @@ fn reference(version: i16) -> FetchResponse {
     if version >= 12 {
         populated = populated
             .with_diverging_epoch(codec::EpochEndOffset::default().with_epoch(4).with_end_offset(8))
+            .with_unknown_tagged_field(CompactedTail::TAG, Bytes::new())
             .with_current_leader(codec::LeaderIdAndEpoch::default().with_leader_id(2.into()).with_leader_epoch(5));
     }
     let failed = codec::PartitionData::default()

@@ -14,6 +14,10 @@ schema! {
     /// from any replica, up to the log end offset.
     message RepairFetch versions 0-0, flexible 0+ {}
 
+    /// An empty field of a partition in a Fetch response to a follower. The leader has the diverging epoch up to the
+    /// fetch offset, but compaction has removed its records from the reported end offset on.
+    message CompactedTail versions 0-0, flexible 0+ {}
+
     /// Asks for [`ReplicaReports`], in a DescribeLogDirs request.
     message ReplicaQuery versions 0-0, flexible 0+ {
         /// The replicas; if empty, those that are damaged or have been repaired.
@@ -266,6 +270,10 @@ impl ReplicaOrder {
     pub fn offsets_per_digest(&self) -> i64 {
         self.upto.0.saturating_sub(self.from.0).max(0) / DIGESTS as i64 + 1
     }
+}
+
+impl OwnField for CompactedTail {
+    const TAG: i32 = 0x4fd8;
 }
 
 impl OwnField for RepairFetch {

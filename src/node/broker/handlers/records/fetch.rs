@@ -331,6 +331,7 @@ impl Node {
             last_stable_offset,
             log_start_offset: log_start,
             diverging: None,
+            is_tail_compacted: false,
             current_leader: None,
             aborted: params.committed_only.then(Vec::new),
             preferred_read_replica: NodeId::NONE,
@@ -340,6 +341,9 @@ impl Node {
             Found::Nothing | Found::Pending(_) => empty,
             Found::CloserReplica(closer) => fetch::Partition { preferred_read_replica: closer, aborted: None, ..empty },
             Found::Diverging(epoch, end) => fetch::Partition { diverging: Some((epoch, end)), ..empty },
+            Found::CompactedTail(epoch, from) => {
+                fetch::Partition { diverging: Some((epoch, from)), is_tail_compacted: true, ..empty }
+            }
             Found::Batches(Records { batches, aborted, .. }) => {
                 let records = match batches {
                     Batches::File(slice) => Chunk::Slice(FileSlice(slice)),

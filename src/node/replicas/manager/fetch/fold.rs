@@ -62,7 +62,9 @@ impl ReplicaManager {
                 }
                 // Let the fetch wait, or the client would ask again at once for as long as that lasts.
                 Err(ReadFailure::Unavailable) => {}
-                Ok(Found::CloserReplica(_) | Found::Diverging(..)) | Err(_) => result.urgent = true,
+                Ok(Found::CloserReplica(_) | Found::Diverging(..) | Found::CompactedTail(..)) | Err(_) => {
+                    result.urgent = true
+                }
             }
             result.partitions.push(read);
         }
@@ -118,7 +120,7 @@ impl ReplicaManager {
         };
         match unproven_tail(&log, requested, params.reader) {
             Ok(None) => {}
-            Ok(Some(from)) => return found(Found::Diverging(LeaderEpoch(requested.last_fetched_epoch), from)),
+            Ok(Some(from)) => return found(Found::CompactedTail(LeaderEpoch(requested.last_fetched_epoch), from)),
             Err(error) if error.would_block() => return found(Found::Pending(Pending::Disk)),
             Err(error) => return Err(self.reads.failure(partition, &error)),
         }
