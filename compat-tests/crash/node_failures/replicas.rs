@@ -1,15 +1,16 @@
 //! Compares the log directories of all nodes: the same batches must be at the same offsets. Reads the files directly.
 
+mod compacted;
+
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
 use crate::kit::Cluster;
-use crate::kit::segments::segments;
+use crate::kit::segments::{active_base, segments};
 use crate::raw::split_batches;
 
-/// Compares the replicas of these topics. Returns the total number of batches on one node, which is the same on all
-/// nodes. The nodes must be stopped.
+/// Compares the replicas of these topics. Returns the total number of batches on one node. The nodes must be stopped.
 ///
 /// # Errors
 /// Two replicas differ. The error describes the first difference.
@@ -32,10 +33,17 @@ pub fn compare_where(
         for index in 0..*partitions {
             let partition = format!("{topic}-{index}");
             let mut others = dirs.iter().filter(|(id, _)| has_replica(*id, topic, index));
+            // Each replica of a coordinator's topic rolls and compacts by itself, or copies what another has compacted.
+            let mut compacted_below = 0;
+            if topic.starts_with("__") {
+                for (_, dir) in others.clone() {
+                    compacted_below = compacted_below.max(active_base(&dir.join(&partition))?);
+                }
+            }
             let first = others.next().context("no nodes")?;
             let bytes = log(&first.1.join(&partition))?;
             for (id, dir) in others {
-                compare_logs(&bytes, &log(&dir.join(&partition))?)
+                compare_logs(&bytes, &log(&dir.join(&partition))?, compacted_below)
                     .with_context(|| format!("while comparing {partition} on nodes {} and {id}", first.0))?;
             }
             batches += split_batches(&bytes).count() as u64;
@@ -53,8 +61,12 @@ pub fn log(folder: &Path) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn compare_logs(one: &[u8], other: &[u8]) -> Result<()> {
-    let (mut one_batches, mut other_batches) = (split_batches(one), split_batches(other));
+fn compare_logs(one: &[u8], other: &[u8], compacted_below: i64) -> Result<()> {
+    if compacted_below > 0 {
+        compacted::compare(one, other, compacted_below)?;
+    }
+    let mut one_batches = split_batches(one).skip_while(|batch| (0..compacted_below).contains(&batch.base));
+    let mut other_batches = split_batches(other).skip_while(|batch| (0..compacted_below).contains(&batch.base));
     loop {
         match (one_batches.next(), other_batches.next()) {
             (Some(a), Some(b)) => ensure!(
@@ -95,9 +107,9 @@ mod tests {
         let batch_of = |values: &[&str]| batch(values.iter().map(|it| it.as_bytes()), None, 1).unwrap();
         let (a, b) = (batch_of(&["a"]), batch_of(&["b"]));
         let two = [&a[..], &b].concat();
-        assert!(compare_logs(&two, &two).is_ok());
-        assert!(compare_logs(&two, &[&a[..], &a].concat()).is_err());
-        assert!(compare_logs(&two, &a).is_err());
-        assert!(compare_logs(&two[..two.len() - 1], &two[..two.len() - 1]).is_err());
+        assert!(compare_logs(&two, &two, 0).is_ok());
+        assert!(compare_logs(&two, &[&a[..], &a].concat(), 0).is_err());
+        assert!(compare_logs(&two, &a, 0).is_err());
+        assert!(compare_logs(&two[..two.len() - 1], &two[..two.len() - 1], 0).is_err());
     }
 }
