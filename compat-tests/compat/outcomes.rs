@@ -91,7 +91,7 @@ fn run(harness: &Harness, name: &str, row: &Row, kind: Kind) -> Result<Counts> {
         Load::Compaction { keys, rounds } => cleanup::compaction(stage, keys, rounds),
         Load::Retention { kib } => cleanup::retention(stage, kib),
         Load::Stream(accident, _) => accidents::during_writes(stage, accident),
-        Load::NearlyFull { rounds, .. } => full_disks::write_and_read(stage, rounds),
+        Load::NearlyFull { free_mib, rounds, .. } => full_disks::write_and_read(stage, free_mib, rounds),
         Load::SlowUploads => uploads::beside_a_producer(stage),
         Load::Java { kib } => real_clients::java(stage, &harness.tools, kib),
         Load::Librdkafka { kib } => real_clients::librdkafka(stage, kib),

@@ -28,7 +28,7 @@ pub enum Load {
     /// After so much is written, `retention.bytes` is set to half of it.
     Retention { kib: usize },
     /// Other files leave a tenth of the disk. Then 8 MiB of keys are written again in each round.
-    NearlyFull { disk: FileSystem, rounds: usize },
+    NearlyFull { disk: FileSystem, free_mib: u64, rounds: usize },
     /// Twelve producers upload a record slowly, while another one writes small batches.
     SlowUploads,
     /// Kafka's `ProducerPerformance` writes so much, and its `ConsumerPerformance` reads the first half.

@@ -200,13 +200,14 @@ fn accidents() -> Vec<Row> {
 fn full_disks() -> Vec<Row> {
     let mut rows = Vec::new();
     for disk in [FileSystem::Ext4, FileSystem::Xfs] {
-        let on_disk = |topic: &str, rounds| {
+        let on_disk = |topic: &str, free_mib, rounds| {
             let name = format!("a {topic} topic on a nearly full {} disk", disk.text());
-            row(&name, Load::NearlyFull { disk, rounds }).record_bytes(128 << 10).slow()
+            row(&name, Load::NearlyFull { disk, free_mib, rounds }).record_bytes(128 << 10).slow()
         };
-        rows.push(on_disk("plain", 12).partitions(32));
+        rows.push(on_disk("plain", 160, 12).partitions(32));
+        // The topic grows by up to 117 MiB, the cleaner copies a segment of 16, and producers are refused below 34.
         rows.push(
-            on_disk("compacted", 24)
+            on_disk("compacted", 172, 24)
                 .topic("cleanup.policy=compact segment.bytes=16777216 file.delete.delay.ms=0")
                 .broker("log.cleaner.backoff.ms=200"),
         );
