@@ -96,7 +96,7 @@ struct LeaderFetcher {
 /// How a follower's log is truncated.
 enum Cut {
     At(Offset),
-    /// As `At`, but the leader has each committed record from there on, unless compaction has removed it.
+    /// As `At`, but as far as its epochs show, the leader lacks only committed records that compaction has removed.
     Compacted(Offset),
     /// Entirely. It starts over at the end offset of this state.
     Fully(Producers),
@@ -271,8 +271,9 @@ impl LeaderFetcher {
     /// a follower in `epoch`.
     fn truncate(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, cut: Cut) {
         let now = host::clock::now();
+        let high_watermark = partition.log().high_watermark();
         let end_before = partition.log().end_offset();
-        let lost_below = if let Cut::Compacted(offset) = cut { offset } else { partition.log().high_watermark() };
+        let is_compacted = matches!(cut, Cut::Compacted(_));
         let (target, result) = match cut {
             Cut::At(offset) | Cut::Compacted(offset) => (offset, partition.truncate_to(epoch, offset, now)),
             Cut::Fully(producers) => (producers.end_offset(), partition.reset(epoch, Beginning::after(producers), now)),
@@ -280,8 +281,16 @@ impl LeaderFetcher {
         let log = partition.log();
         match result {
             Ok(()) => {
-                self.report_truncation(partition, target, lost_below);
-                truncation::count(local, partition, end_before);
+                if is_compacted && target < high_watermark {
+                    tracing::info!(
+                        partition = %partition.id, leader = %self.node, to = %target, %high_watermark,
+                        "log truncated: these offsets cannot be compared with the leader's compacted log"
+                    );
+                    truncation::count(local, partition, end_before, high_watermark);
+                } else {
+                    self.report_truncation(partition, target, high_watermark);
+                    truncation::count(local, partition, end_before, log.end_offset());
+                }
                 local.doubts.check(partition, epoch);
                 let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
                 self.update(partition, epoch, |follower| follower.truncated(end, last_epoch));
@@ -290,10 +299,10 @@ impl LeaderFetcher {
         }
     }
 
-    fn report_truncation(&self, partition: &Partition, target: Offset, lost_below: Offset) {
-        if target < lost_below {
+    fn report_truncation(&self, partition: &Partition, target: Offset, high_watermark: Offset) {
+        if target < high_watermark {
             tracing::warn!(
-                partition = %partition.id, leader = %self.node, from = %target, upto = %lost_below,
+                partition = %partition.id, leader = %self.node, from = %target, upto = %high_watermark,
                 "truncated below the high watermark: the leader does not have these committed records"
             );
         }

@@ -52,10 +52,12 @@ fn kind_of(partition: &Partition) -> LogKind {
     }
 }
 
-/// Counts what a truncation has dropped, and tells health if this broker had acknowledged some of it.
-pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Offset) {
+/// Counts what a truncation has dropped, and tells health if this broker had acknowledged some of it from
+/// `lost_from` on.
+pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Offset, lost_from: Offset) {
     local.metrics.truncated_offsets.add(u64::try_from(end_before.0 - partition.log().end_offset().0).unwrap_or(0));
-    let lost = partition.take_lost_acknowledgements();
+    let acknowledged = partition.take_lost_acknowledgements();
+    let lost = acknowledged.start.max(lost_from)..acknowledged.end;
     if lost.is_empty() {
         return;
     }
