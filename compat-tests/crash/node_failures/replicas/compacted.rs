@@ -12,6 +12,9 @@ const ABORT: &[u8] = &[0, 0, 0, 0];
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Record {
     epoch: i32,
+    producer: (i64, i16),
+    is_marker: bool,
+    is_aborted: bool,
     key: Option<Bytes>,
     value: Option<Bytes>,
 }
@@ -21,18 +24,23 @@ type Records = BTreeMap<i64, Record>;
 
 /// Fails unless each record below `end` is on both replicas, is aborted, or is superseded below `end`.
 pub fn compare(one: &[u8], other: &[u8], end: i64) -> Result<()> {
-    let one = not_aborted(one, end)?;
-    let other = not_aborted(other, end)?;
+    let one = records_below(one, end)?;
+    let other = records_below(other, end)?;
     check_covers(&one, &other)?;
     check_covers(&other, &one)
 }
 
 fn check_covers(log: &Records, other: &Records) -> Result<()> {
-    let latest: BTreeMap<_, _> = log.iter().map(|(offset, record)| (record.key.as_deref(), *offset)).collect();
+    let latest: BTreeMap<_, _> = log
+        .iter()
+        .filter(|(_, record)| !record.is_marker && !record.is_aborted)
+        .map(|(offset, record)| (record.key.as_deref(), *offset))
+        .collect();
     for (offset, record) in other {
         if let Some(own) = log.get(offset) {
             ensure!(own == record, "the records at offset {offset} differ: {own:?} and {record:?}");
-        } else {
+        } else if !record.is_aborted {
+            ensure!(!record.is_marker, "one log lacks the marker at offset {offset}");
             let is_superseded = latest.get(&record.key.as_deref()) > Some(offset);
             ensure!(is_superseded, "one log lacks offset {offset}, and has no later record with its key");
         }
@@ -40,20 +48,26 @@ fn check_covers(log: &Records, other: &Records) -> Result<()> {
     Ok(())
 }
 
-/// Returns the records below `end`, without markers and aborted transactions.
-fn not_aborted(log: &[u8], end: i64) -> Result<Records> {
+fn records_below(log: &[u8], end: i64) -> Result<Records> {
     let batches = RecordBatchDecoder::decode_all(&mut Bytes::copy_from_slice(log))?;
     let mut is_next_marker_an_abort = BTreeMap::new();
     let mut records = Records::new();
     for record in batches.into_iter().flat_map(|batch| batch.records).rev() {
         if record.control {
             is_next_marker_an_abort.insert(record.producer_id, record.key.as_deref() == Some(ABORT));
-            continue;
         }
-        let is_aborted = record.transactional && is_next_marker_an_abort.get(&record.producer_id) == Some(&true);
-        if record.offset < end && !is_aborted {
-            let epoch = record.partition_leader_epoch;
-            records.insert(record.offset, Record { epoch, key: record.key, value: record.value });
+        let is_in_transaction = record.transactional && !record.control;
+        let is_aborted = is_in_transaction && is_next_marker_an_abort.get(&record.producer_id) == Some(&true);
+        if record.offset < end {
+            let kept = Record {
+                epoch: record.partition_leader_epoch,
+                producer: (record.producer_id, record.producer_epoch),
+                is_marker: record.control,
+                is_aborted,
+                key: record.key,
+                value: record.value,
+            };
+            records.insert(record.offset, kept);
         }
     }
     Ok(records)
