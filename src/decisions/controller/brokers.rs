@@ -57,14 +57,11 @@ impl Controller {
         let caught_up = request.metadata_offset >= registration_offset;
         let proves_alive = session.liveness.on_heartbeat(elapsed);
         let state = BrokerState::of(broker, session);
-        let mut next = match proves_alive {
+        let next = match proves_alive {
             true => self.next_state(image, state, caught_up, &request),
             false if request.want_shut_down => BrokerState::ShutdownNow,
             false => state,
         };
-        if (state, next) == (BrokerState::Fenced, BrokerState::Unfenced) && self.delays_return(image, id, elapsed) {
-            next = state;
-        }
         let mut draft = Draft::new(image);
         if state != next {
             let (image, records) = draft.next_step();

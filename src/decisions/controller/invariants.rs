@@ -1,8 +1,10 @@
 //! The invariants of partitions, as debug assertions.
 
-use metadata::Partition;
 use metadata::records::PartitionChangeRecord;
+use metadata::{Image, Partition};
 use model::NodeId;
+
+use crate::SilentBroker;
 
 /// Checks a change that this controller is about to write. The partition may come from another controller's records, so
 /// the change only has to keep a sound partition sound.
@@ -17,6 +19,26 @@ pub(crate) fn assert_change(before: &Partition, change: &PartitionChangeRecord) 
         after.leader_epoch > before.leader_epoch || before.replicas.iter().all(|id| after.replicas.contains(id)),
         "the leader epoch should rise when a replica is removed: {change:?} on {before:?}"
     );
+}
+
+/// Checks the metadata before and after a decision about silent brokers. A partition that is being reassigned may lose
+/// replicas for that reason.
+pub(crate) fn assert_early_removals(before: &Image, after: &Image, silent: &[SilentBroker]) {
+    for topic in before.topics() {
+        let Some(changed) = after.topic_by_id(topic.id) else { continue };
+        for (old, new) in topic.partitions.values().zip(changed.partitions.values()) {
+            if old.is_reassigning() || new.isr.len() >= old.isr.len() {
+                continue;
+            }
+            let heard = new.isr.iter().filter(|id| silent.iter().all(|it| it.broker != **id)).count();
+            debug_assert!(heard >= 2, "an early removal should leave two replicas that are heard: {old:?} to {new:?}");
+            let is_claimed = silent.iter().any(|it| it.broker == old.leader && it.has_claimed(topic.id));
+            debug_assert!(
+                !is_claimed || new.leader == old.leader,
+                "a leader should keep a topic that it has claimed: {old:?} to {new:?}"
+            );
+        }
+    }
 }
 
 /// Returns the first invariant that a partition breaks.

@@ -23,9 +23,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp};
+use model::{BrokerEpoch, DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionEpoch, Timestamp};
 
-pub use isr::{IsrChange, IsrChangeResult};
+pub use isr::{Eviction, IsrChange, IsrChangeResult};
 pub use progress::FollowerFetch;
 pub use replica_selector::{Candidate, closest_replica};
 
@@ -41,6 +41,8 @@ pub struct PartitionLeadership {
     pub partition_epoch: PartitionEpoch,
     /// All replicas, including this broker.
     pub replicas: Vec<NodeId>,
+    /// The log directories of the replicas, in the same order. A replica without one counts as online.
+    pub directories: Vec<DirectoryId>,
     /// The in-sync replicas.
     pub isr: Vec<NodeId>,
     /// The replicas that a reassignment adds, and that are neither in sync nor eligible to lead.
@@ -55,6 +57,10 @@ pub trait BrokerView {
     fn registered(&self, broker: NodeId) -> Option<BrokerEpoch>;
     /// Returns true if a broker is registered and not fenced; it may be in controlled shutdown.
     fn is_alive(&self, broker: NodeId) -> bool;
+    /// Returns true if a log directory of a broker has failed or is gone (KIP-858).
+    fn is_offline(&self, _broker: NodeId, directory: DirectoryId) -> bool {
+        directory == DirectoryId::LOST_DIR
+    }
 }
 
 /// Actions for the caller.
@@ -81,6 +87,7 @@ pub struct Leader {
     /// leader may have committed records up to this offset.
     epoch_start: Offset,
     replicas: Vec<NodeId>,
+    directories: Vec<DirectoryId>,
     isr: Vec<NodeId>,
     /// Without those that have joined the ISR since the last metadata.
     newcomers: Vec<NodeId>,
@@ -123,6 +130,7 @@ impl Leader {
             partition_epoch: leadership.partition_epoch,
             epoch_start: end,
             replicas: Vec::new(),
+            directories: Vec::new(),
             isr: Vec::new(),
             newcomers: Vec::new(),
             pending: None,
@@ -293,6 +301,7 @@ impl Leader {
             self.followers.entry(*id).or_default();
         }
         self.replicas = leadership.replicas;
+        self.directories = leadership.directories;
         self.isr = leadership.isr;
         self.newcomers = leadership.newcomers;
         self.pending = None;

@@ -7,12 +7,14 @@
 pub mod acl;
 mod api_error;
 pub mod batch;
+mod early_removal;
 mod error;
 mod ids;
 mod internal_topic;
 pub mod java_order;
 mod log_summary;
 mod numbers;
+pub mod own_tags;
 mod schema_demand;
 mod security;
 pub mod space;
@@ -22,6 +24,7 @@ mod topic;
 mod transaction_check;
 
 pub use api_error::ApiError;
+pub use early_removal::may_leave_isr_early;
 pub use error::ErrorCode;
 pub use ids::{ClusterId, DirectoryId, TopicId, Uuid};
 pub use internal_topic::InternalTopic;

@@ -1,25 +1,23 @@
 //! Takes a broker that hangs, or has lost its power or network, out of its partitions before its session expires.
 //!
 //! Brokers ping all controllers. A majority of the voters, and at least two, must have missed a broker's pings, so a
-//! controller that is itself slow or cut off removes nobody. Acting early must never cost a partition its service:
+//! controller that is itself slow or cut off removes nobody. The broker keeps its place, until its session expires:
 //!
-//! | without the silent brokers | the broker |
-//! |---|---|
-//! | each of its partitions keeps `min.insync.replicas` | is fenced |
-//! | some do not | keeps its place in those until its session expires, and leaves the ISRs of the others |
+//! - in each ISR in which too few replicas that are heard would stay ([`may_leave_isr_early`]);
+//! - as the leader of each topic that it has claimed (`replication::lease`): a successor may lack acknowledged records.
 //!
-//! It also keeps leading the topics that it has claimed (`replication::lease`): a successor may lack acknowledged records.
+//! It leaves the other ISRs. If it keeps none, it is fenced.
 
 use machine::EventContext;
 use metadata::{Image, Partition, Record};
-use model::{BrokerEpoch, NodeId, TopicId};
+use model::{BrokerEpoch, NodeId, TopicId, may_leave_isr_early};
 
-use super::{FORGIVEN_MS, Liveness, State};
+use super::State;
 use crate::draft::Draft;
 use crate::elections::after_broker_change;
 use crate::partition_change::BrokerChange;
 use crate::sessions::Elapsed;
-use crate::{Controller, Decision, Reply};
+use crate::{Controller, Decision, Reply, invariants};
 
 /// A broker whose pings the active controller misses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +30,12 @@ pub struct SilentBroker {
     pub silent_ms: i64,
     /// The topics whose records it acknowledges alone. The id zero stands for all topics.
     pub claims: Vec<TopicId>,
+}
+
+impl SilentBroker {
+    pub(crate) fn has_claimed(&self, topic: TopicId) -> bool {
+        self.claims.contains(&topic) || self.claims.contains(&TopicId::ZERO)
+    }
 }
 
 impl Controller {
@@ -54,16 +58,13 @@ impl Controller {
                 "most controllers have not heard from broker {} for {} ms; {outcome}",
                 report.broker, report.silent_ms
             ));
-            let Some(session) = self.sessions.get_mut(report.broker) else { continue };
-            let liveness = &mut session.liveness;
-            liveness.state = State::Silent { missed: silent.len() };
-            if liveness.returns > 0 && now - liveness.returned_at < FORGIVEN_MS {
-                let delay_ms = Liveness::delay_ms(liveness.returns + 1);
-                notices.push(format!(
-                    "broker {} keeps failing; its return will wait for up to {delay_ms} ms",
-                    report.broker
-                ));
+            if let Some(session) = self.sessions.get_mut(report.broker) {
+                session.liveness.state = State::Silent { missed: silent.len() };
             }
+        }
+        if cfg!(debug_assertions) && !notices.is_empty() {
+            let (after, _) = draft.next_step();
+            invariants::assert_early_removals(image, after, silent);
         }
         Decision::of(draft.into_records(), Reply::Healed(notices))
     }
@@ -96,12 +97,12 @@ impl Controller {
         let defaults = self.effective_config.election_defaults(image);
         let mut kept = 0;
         for topic in image.topics() {
-            let is_claimed = report.claims.contains(&topic.id) || report.claims.contains(&TopicId::ZERO);
+            let is_claimed = report.has_claimed(topic.id);
             let mut settings = None;
             for (index, partition) in topic.partitions.iter().filter(|(_, partition)| partition.isr.contains(&id)) {
                 let settings = *settings.get_or_insert_with(|| defaults.for_topic(image, topic));
                 let (min_isr, _) = settings;
-                if heard_in_sync(partition) < min_isr.max(1) || (is_claimed && partition.leader == id) {
+                if !may_leave_isr_early(heard_in_sync(partition), min_isr) || (is_claimed && partition.leader == id) {
                     kept += 1;
                     continue;
                 }

@@ -74,37 +74,29 @@ fn other_silent_brokers_do_not_count_towards_the_minimum_isr() {
     assert_eq!(leader_and_isr(&script, "t"), (2, vec![2, 3]), "once the other is back, it should count again");
 }
 
-/// Has broker 1 fenced for its silence. Returns after how many seconds of heartbeats it is unfenced.
-fn flap(script: &mut Script) -> usize {
-    be_silent(script, &[1], 1_250);
-    assert!(is_fenced(script, 1));
-    let mut seconds = 0;
-    send_heartbeat(script, 1);
-    while is_fenced(script, 1) {
-        pass_seconds(script, 1, &[1, 2, 3]);
-        seconds += 1;
-    }
-    seconds
-}
-
 #[test]
-fn a_broker_that_flaps_leaves_as_fast_and_returns_later_until_it_has_been_calm() {
-    let mut script = with_topic("");
-    assert_eq!([(); 7].map(|()| flap(&mut script)), [0, 5, 10, 20, 40, 60, 60]);
-    pass_seconds(&mut script, 600, &[1, 2, 3]);
-    assert_eq!(flap(&mut script), 0);
-}
-
-#[test]
-fn a_broker_that_flaps_returns_once_a_partition_needs_it() {
-    let mut script = with_topic("");
-    flap(&mut script);
+fn it_leaves_an_isr_only_if_two_replicas_stay_whatever_the_minimum() {
+    let mut script = cluster_with(3, "");
+    let topics = [("led", 1, &[1, 2][..]), ("followed", 2, &[2, 1]), ("three", 3, &[1, 2, 3])];
+    send(&mut script, "", create(topics.map(|(name, id, replicas)| assigned(name, id, &[(0, replicas)])).into()));
     be_silent(&mut script, &[1], 1_250);
-    pass_seconds(&mut script, 2, &[1, 2, 3]);
-    assert!(is_fenced(&script, 1));
-    send(&mut script, "", Event::FenceBroker(NodeId(3)));
-    pass_seconds(&mut script, 1, &[1, 2]);
     assert!(!is_fenced(&script, 1));
+    assert_eq!(leader_and_isr(&script, "led"), (1, vec![1, 2]));
+    assert_eq!(leader_and_isr(&script, "followed"), (2, vec![2, 1]));
+    assert_eq!(leader_and_isr(&script, "three"), (2, vec![2, 3]));
+    report(&mut script, &[3], 1_250);
+    assert_eq!(leader_and_isr(&script, "three"), (2, vec![2, 3]));
+}
+
+#[test]
+fn a_broker_that_flaps_returns_with_each_first_heartbeat() {
+    let mut script = with_topic("");
+    for _ in 0..4 {
+        be_silent(&mut script, &[1], 1_250);
+        assert!(is_fenced(&script, 1));
+        send_heartbeat(&mut script, 1);
+        assert!(!is_fenced(&script, 1));
+    }
 }
 
 #[test]

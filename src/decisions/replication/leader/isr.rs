@@ -43,6 +43,15 @@ pub enum IsrChangeResult {
     Failed(ErrorCode),
 }
 
+/// Why followers cannot fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Eviction {
+    /// One of them does not reach the leader. The fault may be the leader's.
+    BrokenLink,
+    /// The disk of each has stalled. The fault is theirs.
+    StalledDisk,
+}
+
 /// An ISR change in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PendingIsrChange {
@@ -119,13 +128,13 @@ impl Leader {
         Some(self.propose(isr, Some(follower), brokers))
     }
 
-    /// Proposes an ISR without the followers that have lagged for too long.
+    /// Proposes an ISR without the followers that have lagged for too long, or are in an offline directory.
     pub(super) fn shrink(&mut self, now: Timestamp, brokers: &impl BrokerView) -> Option<IsrChange> {
         if self.pending.is_some() {
             return None;
         }
         let stays = |id: &NodeId| {
-            let progress = self.followers.get(id);
+            let progress = self.followers.get(id).filter(|_| !self.is_offline(*id, brokers));
             *id == self.broker_id || progress.is_some_and(|it| it.is_caught_up(self.end, now, self.lag_max_ms))
         };
         let isr: Vec<NodeId> = self.isr.iter().copied().filter(stays).collect();
@@ -141,11 +150,15 @@ impl Leader {
         Some(self.propose(isr, None, brokers))
     }
 
-    /// Proposes an ISR without followers that are known to be unable to fetch, unless that would stop the high watermark.
-    /// Removing only some of them would gain nothing.
-    pub fn evict(&mut self, followers: &[NodeId], brokers: &impl BrokerView) -> LeaderEffects {
+    /// Proposes an ISR without followers that are known to be unable to fetch, if enough replicas stay. Removing only
+    /// some of them would gain nothing.
+    pub fn evict(&mut self, followers: &[NodeId], cause: Eviction, brokers: &impl BrokerView) -> LeaderEffects {
         let isr = Vec::from_iter(self.isr.iter().copied().filter(|id| !followers.contains(id)));
-        if self.pending.is_some() || isr.len() == self.isr.len() || isr.len() < self.effective_min_isr() {
+        let is_enough = match cause {
+            Eviction::BrokenLink => model::may_leave_isr_early(isr.len(), self.effective_min_isr()),
+            Eviction::StalledDisk => isr.len() >= self.effective_min_isr(),
+        };
+        if self.pending.is_some() || isr.len() == self.isr.len() || !is_enough {
             return LeaderEffects::default();
         }
         for (_, progress) in self.followers.iter_mut().filter(|(id, _)| followers.contains(id)) {
@@ -154,16 +167,22 @@ impl Leader {
         LeaderEffects { isr_change: Some(self.propose(isr, None, brokers)), ..LeaderEffects::default() }
     }
 
-    /// Returns true if a follower may join the ISR: it is not spared, its broker is active, and its last fetch carried
-    /// the registered broker epoch or -1 (KIP-903).
+    /// Returns true if a follower may join the ISR: it is not spared, its directory is online, its broker is active,
+    /// and its last fetch carried the registered broker epoch or -1 (KIP-903).
     pub(super) fn is_eligible(&self, id: NodeId, progress: &Progress, brokers: &impl BrokerView) -> bool {
-        if progress.is_spared {
+        if progress.is_spared || self.is_offline(id, brokers) {
             return false;
         }
         match (progress.broker_epoch(), brokers.active(id)) {
             (Some(seen), Some(registered)) => seen.0 == -1 || seen == registered,
             _ => false,
         }
+    }
+
+    /// Returns true if a replica is in an offline directory. It may have every record, but cannot append another.
+    fn is_offline(&self, id: NodeId, brokers: &impl BrokerView) -> bool {
+        let mut replicas = self.replicas.iter().zip(&self.directories);
+        replicas.any(|(replica, directory)| *replica == id && brokers.is_offline(id, *directory))
     }
 
     fn propose(&mut self, isr: Vec<NodeId>, added: Option<NodeId>, brokers: &impl BrokerView) -> IsrChange {

@@ -39,9 +39,37 @@ fn a_broker_that_is_cut_from_the_other_brokers_leaves_its_partitions() {
 
 #[test]
 fn a_follower_with_a_stalled_disk_leaves_the_isr() {
-    let lab = start("");
-    lab.freeze(&format!("{}/followed-0", lab.dir_of("followed", 0)), 60 * SECOND);
-    assert!(is_written_within(&lab, "followed", 8 * SECOND));
+    for (replicas, min_isr) in [(&[2, 1, 3][..], "2"), (&[2, 1], "1")] {
+        let lab = start("");
+        lab.create("t", 1, replicas, &[("min.insync.replicas", min_isr)]);
+        lab.freeze(&format!("{}/t-0", lab.dir_of("t", 0)), 60 * SECOND);
+        assert!(is_written_within(&lab, "t", 8 * SECOND), "{replicas:?}");
+    }
+}
+
+#[test]
+fn a_leader_that_loses_its_links_and_then_dies_leaves_a_successor() {
+    for replicas in [&[2, 1][..], &[2, 1, 3]] {
+        let lab = start("");
+        lab.create("t", 1, replicas, &[("min.insync.replicas", "1")]);
+        lab.write(2, "t", 0, 1);
+        lab.world.run_for(SECOND);
+        lab.cut(&[2], &[1, 3]);
+        // This record keeps the leader from handing over.
+        lab.write(2, "t", 0, 1);
+        assert!(!is_written_within(&lab, "t", 15 * SECOND), "{replicas:?}");
+        lab.node(2).kill();
+        lab.within(SECOND, "broker 1 leads", || lab.leader(1, "t") == Some(1));
+    }
+}
+
+#[test]
+fn a_follower_that_hangs_is_no_spare_copy() {
+    let lab = start("broker.session.timeout.ms=20000\nottla.broker.silence.timeout.ms=15000");
+    lab.cut(&[2], &[1]);
+    lab.node(3).pause();
+    assert!(!is_written_within(&lab, "followed", 10 * SECOND));
+    assert_eq!(lab.leader_and_isr(2, "followed"), (2, vec![1, 2, 3]));
 }
 
 #[test]

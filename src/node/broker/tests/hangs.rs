@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kafka_protocol::messages::{DescribeQuorumRequest, describe_quorum_request};
 
-use crate::lab::{Lab, SECOND};
+use crate::lab::{Lab, SECOND, batch, produce};
 
 const CONTROLLERS: [i32; 3] = [4, 5, 6];
 
@@ -76,6 +76,42 @@ fn a_partition_without_other_replicas_holds_up_no_other_and_keeps_its_leader() {
     lab.node(1).resume();
     assert_eq!(lab.write(1, "single", 0, -1).0, 0);
     lab.within(3 * SECOND, "broker 1 is in sync again", || lab.topic(2, "led").partitions[0].isr_nodes.len() == 3);
+}
+
+#[test]
+fn a_follower_that_pauses_still_succeeds_a_leader_that_dies_meanwhile() {
+    let lab = start(&CONTROLLERS);
+    lab.create("two", 1, &[2, 1], &[("min.insync.replicas", "1")]);
+    lab.node(1).pause();
+    let write = lab.send(2, 9, &produce("two", [0], -1, &batch(Default::default())));
+    lab.world.run_for(4 * SECOND);
+    assert!(write.lock().is_none(), "nothing should be acknowledged with one copy");
+    lab.node(2).kill();
+    lab.node(1).resume();
+    lab.within(SECOND, "broker 1 leads", || lab.leader(1, "two") == Some(1));
+}
+
+#[test]
+fn a_broker_that_flaps_costs_less_than_its_pauses_and_is_in_sync_between_them() {
+    let lab = start(&CONTROLLERS);
+    for _ in 0..5 {
+        lab.node(1).pause();
+        assert_writes_go_on(&lab, 2 * SECOND);
+        lab.world.run_for(SECOND);
+        lab.node(1).resume();
+        lab.within(3 * SECOND, "broker 1 is in sync again", || lab.leader_and_isr(2, "led") == (2, vec![1, 2, 3]));
+        lab.world.run_for(SECOND);
+    }
+}
+
+#[test]
+fn a_kill_costs_under_a_second_also_after_idle_connections_were_closed() {
+    let lab = Lab::with(&CONTROLLERS, "connections.max.idle.ms=3000");
+    lab.create("led", 1, &[1, 2, 3], &[]);
+    lab.create("followed", 1, &[2, 1, 3], &[]);
+    lab.world.run_for(20 * SECOND);
+    lab.node(1).kill();
+    assert_writes_go_on(&lab, SECOND);
 }
 
 #[test]

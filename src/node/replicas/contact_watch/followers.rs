@@ -2,13 +2,15 @@
 //! has stalled.
 //!
 //! Both sides must agree. The follower says so through the voters, which shows that it is alive, and this leader sees it
-//! make no progress. So neither a slow link nor a dead follower counts.
+//! make no progress. So neither a slow link nor a dead follower counts. A broken link does not tell which side is at
+//! fault, so whoever leaves an ISR for it must leave a spare copy there ([`may_leave_isr_early`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::NodeId;
+use model::{NodeId, may_leave_isr_early};
 use replication::follower::TopicIdPartition;
+use replication::leader::{Eviction, IsrChange};
 use wire::own_fields::Complaint;
 
 use super::Fetches;
@@ -42,17 +44,13 @@ impl LostFollowers {
             if followers.is_empty() || partition.standing() != Standing::Serving {
                 continue;
             }
-            let has_lost_all = followers.len() > 1 && followers.iter().all(|it| fetches.is_silent(it.id));
-            if has_lost_all && self.could_go_on_without(me, &followers) && partition.is_drained() {
+            let earlier = before.get(&partition.key()).map_or(&[][..], Vec::as_slice);
+            if self.should_hand_over(me, &partition, &followers, fetches) {
                 to_hand_over.push(partition.clone());
-            } else if !has_lost_all || followers.iter().all(|it| self.lasting(it.id).is_some()) {
-                let earlier = before.get(&partition.key()).map_or(&[][..], Vec::as_slice);
-                let stuck =
-                    followers.iter().filter(|it| it.is_behind && earlier.contains(it) && self.lasting(it.id).is_some());
-                if let Some(change) = partition.evict(&Vec::from_iter(stuck.map(|it| it.id))) {
-                    replicas.isr.add(&partition, change);
-                    evictions += 1;
-                }
+            } else if let Some(change) = self.evict(me, &partition, &followers, earlier, fetches) {
+                self.assert_eviction(&followers, &change);
+                replicas.isr.add(&partition, change);
+                evictions += 1;
             }
             self.before.insert(partition.key(), followers);
         }
@@ -83,13 +81,59 @@ impl LostFollowers {
 
     /// Returns true if all followers have lost the leader, and nothing else. A handover takes the leader out of the ISR,
     /// so handovers cannot go round even if the followers turn out to have lost each other too.
-    fn could_go_on_without(&self, leader: NodeId, followers: &[InSyncFollower]) -> bool {
-        followers.iter().all(|follower| {
+    fn should_hand_over(
+        &self,
+        me: NodeId,
+        partition: &Partition,
+        followers: &[InSyncFollower],
+        fetches: &Fetches,
+    ) -> bool {
+        for follower in followers {
             let Some(Complaint { lost_leaders, has_stalled_disk, .. }) = self.lasting(follower.id) else {
                 return false;
             };
+            let has_lost_me = lost_leaders.contains(&me) && fetches.is_silent(follower.id);
             let has_lost_another = followers.iter().any(|other| lost_leaders.contains(&other.id));
-            lost_leaders.contains(&leader) && !has_lost_another && !has_stalled_disk
-        })
+            if !has_lost_me || has_lost_another || *has_stalled_disk {
+                return false;
+            }
+        }
+        may_leave_isr_early(followers.len(), partition.min_insync_replicas()) && partition.is_drained()
+    }
+
+    /// Proposes an ISR without the followers that complain, hold the high watermark back, and are where they were `earlier`.
+    fn evict(
+        &self,
+        me: NodeId,
+        partition: &Partition,
+        followers: &[InSyncFollower],
+        earlier: &[InSyncFollower],
+        fetches: &Fetches,
+    ) -> Option<IsrChange> {
+        let mut stuck = Vec::new();
+        let mut cause = Eviction::StalledDisk;
+        for follower in followers {
+            match self.lasting(follower.id) {
+                Some(complaint) if follower.is_behind && earlier.contains(follower) => {
+                    if complaint.lost_leaders.contains(&me) {
+                        cause = Eviction::BrokenLink;
+                    }
+                    stuck.push(follower.id);
+                }
+                // It may be dead, and so is no spare copy. Writes would still wait for it.
+                _ if fetches.is_silent(follower.id) => return None,
+                _ => {}
+            }
+        }
+        partition.evict(&stuck, cause)
+    }
+
+    fn assert_eviction(&self, followers: &[InSyncFollower], change: &IsrChange) {
+        let stays = |follower: &InSyncFollower| change.isr.iter().any(|(id, _)| *id == follower.id);
+        let has_stalled = |follower: &InSyncFollower| self.lasting(follower.id).is_some_and(|it| it.has_stalled_disk);
+        debug_assert!(
+            followers.iter().any(stays) || followers.iter().all(has_stalled),
+            "only a stalled disk should take the last follower out of an ISR early: {followers:?}, {change:?}"
+        );
     }
 }

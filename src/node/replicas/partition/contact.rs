@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 
 use model::{NodeId, Offset};
-use replication::leader::IsrChange;
+use replication::leader::{Eviction, IsrChange};
 
 use super::{Partition, Role};
 
@@ -79,7 +79,7 @@ impl Partition {
     }
 
     /// See [`Leader::evict`](replication::leader::Leader::evict).
-    pub(crate) fn evict(&self, followers: &[NodeId]) -> Option<IsrChange> {
-        self.decide(|leader, _| Ok(leader.evict(followers, &*self.brokers)))?.ok()?
+    pub(crate) fn evict(&self, followers: &[NodeId], cause: Eviction) -> Option<IsrChange> {
+        self.decide(|leader, _| Ok(leader.evict(followers, cause, &*self.brokers)))?.ok()?
     }
 }
