@@ -171,8 +171,7 @@ impl Running {
                 // a working quorum.
                 let starting = async {
                     let server = ControllerService::serve(local_node.clone(), bound_controller.listen()?);
-                    let liveness_monitor =
-                        BrokerLivenessMonitor::start(quorum.clone(), cluster_id.clone(), config.node_id, &tasks);
+                    let liveness_monitor = BrokerLivenessMonitor::start(&local_node, quorum.clone(), &tasks);
                     let silence_monitor = SilenceMonitor::start(local_node.clone(), quorum.clone(), &tasks);
                     let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
                     let config_publisher = (!config.is_broker).then(|| {

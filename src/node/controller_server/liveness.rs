@@ -20,6 +20,9 @@ use model::{ClusterId, NodeId};
 use probes::Probes;
 use quorum::{Quorum, SubmitError};
 use tokio::sync::oneshot;
+use witness::Witness;
+
+use crate::ControllerNode;
 
 /// The client id of the probes.
 pub const LIVENESS_CLIENT_ID: &str = "controller-liveness-monitor";
@@ -34,10 +37,21 @@ pub struct BrokerLivenessMonitor {
 
 impl BrokerLivenessMonitor {
     /// Starts the tasks. They send ticks and report dead brokers only while this node is the active controller. A
-    /// broker that runs in this process (`node_id`) is not probed.
-    pub fn start(quorum: Arc<Quorum>, cluster: ClusterId, node_id: NodeId, tasks: &Essential) -> Self {
+    /// broker that runs in this process is not probed.
+    pub fn start(node: &ControllerNode, quorum: Arc<Quorum>, tasks: &Essential) -> Self {
+        Self::with_witness(quorum, node.cluster_id.clone(), node.id(), node.witness.clone(), tasks)
+    }
+
+    fn with_witness(
+        quorum: Arc<Quorum>,
+        cluster: ClusterId,
+        node_id: NodeId,
+        witness: Arc<Witness>,
+        tasks: &Essential,
+    ) -> Self {
         let (stop, stopped) = oneshot::channel();
-        let task = tasks.spawn("liveness of brokers", run(quorum, cluster, node_id, stopped));
+        let probes = Probes::new(quorum.clone(), cluster, node_id, witness);
+        let task = tasks.spawn("liveness of brokers", run(quorum, probes, stopped));
         Self { stop, task }
     }
 
@@ -52,8 +66,7 @@ impl BrokerLivenessMonitor {
 
 /// Runs the probes and sends the ticks. Standby controllers run probes too, because in combined mode a broker can die
 /// together with the active controller. The next active controller then already knows that the broker is dead.
-async fn run(quorum: Arc<Quorum>, cluster: ClusterId, node_id: NodeId, mut stopped: oneshot::Receiver<()>) {
-    let mut probes = Probes::new(quorum.clone(), cluster, node_id);
+async fn run(quorum: Arc<Quorum>, mut probes: Probes, mut stopped: oneshot::Receiver<()>) {
     tokio::select! {
         biased;
         _ = &mut stopped => {}

@@ -47,7 +47,7 @@ pub struct ControllerNode {
     pub(crate) addresses: Arc<Addresses>,
     pub(crate) cluster_id: ClusterId,
     observers: Mutex<Observers>,
-    pub(crate) witness: Witness,
+    pub(crate) witness: Arc<Witness>,
     admission: Admission,
     /// `None` if no authorizer is configured: every request is allowed.
     authorizer: Option<Arc<Authorizer>>,
@@ -83,7 +83,7 @@ impl ControllerNode {
             addresses,
             cluster_id,
             observers: Mutex::default(),
-            witness: Witness::default(),
+            witness: Arc::default(),
             admission: Admission::default(),
             own_session,
         })

@@ -2,7 +2,7 @@
 //! supports. Handlers never see the version itself. In the method docs, "(v3)" means API version 3 and later, unless
 //! stated otherwise.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use model::ErrorCode;
@@ -59,6 +59,11 @@ impl Context {
     /// Returns the session of the client, as it was when the request arrived.
     pub fn session(&self) -> &Session {
         &self.session
+    }
+
+    /// Returns a reference that dies when the connection has closed, or its client has authenticated again.
+    pub fn connection(&self) -> Weak<Session> {
+        Arc::downgrade(&self.session)
     }
 
     /// Returns the `client.id`; empty if there is none.

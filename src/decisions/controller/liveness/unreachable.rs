@@ -9,9 +9,10 @@
 //! - they arrive within two seconds of each other, with no heartbeat in between;
 //! - no recent refusal has proved wrong.
 //!
-//! The last condition prevents repeated leader changes when a proxy or a firewall, rather than the broker, closes and
-//! refuses connections. In that case the broker is fenced once, and its next heartbeat unfences it. Evidence against it
-//! is then ignored until no connection has been refused for ten minutes.
+//! A proxy or a firewall can close and refuse connections for a broker that runs. So no refusal is reported while the
+//! broker's pings arrive (`controller_server/liveness/probe.rs`). The last condition is for brokers that send none, and
+//! for firewalls that reset the pings too. Such a broker is fenced once, and its next heartbeat unfences it. Evidence
+//! against it is then ignored until no connection has been refused for ten minutes.
 //!
 //! A broker that restarts within milliseconds may be listening again before any connection is refused, if it is of a
 //! release that listens before it has registered, or behind a proxy. It does not respond ([`Evidence::NotServing`]).

@@ -14,6 +14,7 @@ use model::{ClusterId, LeaderEpoch};
 use quorum::{AppliedImage, Quorum, Status};
 
 use super::connection::{self, ConnectResult, ConnectionEnd};
+use super::witness::Witness;
 
 /// Delays before each reconnect, for a broker that keeps closing connections soon after accepting them.
 const CLOSED_MS: &[u64] = &[0, 20, 50, 100, 250, 500, 1_000];
@@ -62,7 +63,12 @@ impl RetryDelay {
 }
 
 /// Watches the broker until the task is aborted.
-pub async fn watch(quorum: Arc<Quorum>, cluster: ClusterId, broker: Arc<RegisterBrokerRecord>) {
+pub(super) async fn watch(
+    quorum: Arc<Quorum>,
+    cluster: ClusterId,
+    witness: Arc<Witness>,
+    broker: Arc<RegisterBrokerRecord>,
+) {
     let (mut status, mut images) = (quorum.watch_status(), quorum.watch());
     let is_fenced = |applied: &AppliedImage| applied.image.brokers.get(&broker.broker_id).is_none_or(|it| it.fenced);
     let report = async |evidence| {
@@ -140,6 +146,10 @@ pub async fn watch(quorum: Arc<Quorum>, cluster: ClusterId, broker: Arc<Register
                 } else {
                     other_backoff.next_delay(INCONCLUSIVE_MS)
                 }
+            }
+            // A proxy or a firewall refuses, and the broker runs. A kill closes the connection of its pings too.
+            ConnectResult::Refused if witness.hears(broker.broker_id, broker.broker_epoch) => {
+                other_backoff.next_delay(REFUSED_MS)
             }
             ConnectResult::Refused => {
                 // Report the closed connection again, then the refused one. The controller discards evidence when it

@@ -2,11 +2,14 @@
 
 pub(crate) mod kit;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use host::task::timeout;
 use metadata::records::BrokerEndpoint;
-use model::NodeId;
+use model::{NodeId, SecurityProtocol};
+use wire::Session;
+use wire::own_fields::Ping;
 
 use kit::{
     BROKER, Behavior, CONTROLLER, FakeBroker, LONG_SESSION_MS, TEST_TIMEOUT, TestController, active_index, end_point,
@@ -28,6 +31,28 @@ async fn a_broker_is_fenced_at_once_each_time_it_is_killed() {
         assert!(!controller.is_fenced(NodeId(3)));
         bystander.kill().await;
         assert!(controller.is_fenced_within(TEST_TIMEOUT, NodeId(3)).await);
+    }
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refusal_counts_only_once_the_pings_have_stopped_or_their_connection_has_closed() {
+    let controller = TestController::start(LONG_SESSION_MS).await;
+    for (broker, is_closed) in [(BROKER, true), (NodeId(3), false)] {
+        let mut proxy = FakeBroker::start(Behavior::Silent);
+        let broker_epoch = controller.join(broker, vec![proxy.end_point()]).await;
+        let pings = Arc::new(Session::new([127, 0, 0, 1].into(), "CONTROLLER".into(), SecurityProtocol::Plaintext));
+        let ping = Ping { broker_id: broker, broker_epoch, ..Default::default() };
+        controller.witness.on_ping(ping, Arc::downgrade(&pings));
+        proxy.until_seen(|observed| observed.bytes > 0).await;
+        proxy.kill().await;
+        assert!(!controller.is_fenced_within(Duration::from_millis(400), broker).await);
+        if is_closed {
+            drop(pings);
+        } else {
+            controller.witness.on_listened(500, 60_000, &|_| true);
+        }
+        assert!(controller.is_fenced_within(TEST_TIMEOUT, broker).await);
     }
     controller.stop().await;
 }

@@ -1,10 +1,12 @@
 //! What one controller has heard of the brokers' pings.
 
 use std::collections::BTreeMap;
+use std::sync::Weak;
 
-use model::NodeId;
+use model::{BrokerEpoch, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use wire::Session;
 use wire::own_fields::{Complaint, MissedPings, Ping};
 
 /// A silence is reported from this length on. It is above the interval of the pings, and below any timeout.
@@ -23,6 +25,8 @@ pub(crate) struct Witness {
 #[derive(Default)]
 struct Heard {
     ping: Ping,
+    /// The connection of the last ping.
+    connection: Weak<Session>,
     silent_ms: i64,
     /// True if this silence has begun while the controller was cut off. The broker may need seconds to connect again.
     is_excused: bool,
@@ -40,7 +44,7 @@ impl Heard {
 
 impl Witness {
     /// Returns the newest version of the broker's claims that this controller honours.
-    pub(crate) fn on_ping(&self, ping: Ping) -> i64 {
+    pub(crate) fn on_ping(&self, ping: Ping, connection: Weak<Session>) -> i64 {
         let mut brokers = self.brokers.lock();
         let heard = brokers.entry(ping.broker_id).or_default();
         if heard.ping.broker_epoch != ping.broker_epoch {
@@ -50,6 +54,7 @@ impl Witness {
         if ping.claims_version >= heard.ping.claims_version {
             heard.ping = ping;
         }
+        heard.connection = connection;
         heard.silent_ms = 0;
         heard.is_excused = false;
         if heard.reported_for_ms == 0 {
@@ -57,6 +62,13 @@ impl Witness {
         }
         self.pinged.notify_waiters();
         heard.honoured
+    }
+
+    /// Returns true if the pings of this incarnation go on, and their connection is open. Its process runs then.
+    pub(crate) fn hears(&self, broker: NodeId, epoch: BrokerEpoch) -> bool {
+        let brokers = self.brokers.lock();
+        let Some(heard) = brokers.get(&broker) else { return false };
+        heard.ping.broker_epoch == epoch && !heard.is_missed() && heard.connection.strong_count() > 0
     }
 
     /// Waits until there is a broker to listen for.
@@ -123,7 +135,7 @@ mod tests {
     use super::*;
 
     fn ping(witness: &Witness, broker: i32, claims_version: i64) -> i64 {
-        witness.on_ping(Ping { broker_id: NodeId(broker), claims_version, ..Default::default() })
+        witness.on_ping(Ping { broker_id: NodeId(broker), claims_version, ..Default::default() }, Weak::new())
     }
 
     fn listen(witness: &Witness, ms: i64, heard: &[i32]) {

@@ -20,6 +20,7 @@ use quorum::{
 use tokio::sync::watch;
 
 use super::super::BrokerLivenessMonitor;
+use super::super::witness::Witness;
 
 pub const CONTROLLER: NodeId = NodeId(1);
 pub const BROKER: NodeId = NodeId(2);
@@ -32,6 +33,7 @@ pub const LONG_SESSION_MS: u64 = 60_000;
 pub struct TestController {
     pub quorum: Arc<Quorum>,
     pub monitor: Option<BrokerLivenessMonitor>,
+    pub(super) witness: Arc<Witness>,
     _dir: tempfile::TempDir,
 }
 
@@ -77,9 +79,11 @@ impl TestController {
         let controller = move || Controller::new(settings.clone());
         let (quorum, _) = Quorum::start(config, None, controller, transport, |_| {}).await.unwrap();
         let quorum = Arc::new(quorum);
+        let witness = Arc::new(Witness::default());
+        let cluster = ClusterId(CLUSTER.into());
         let monitor =
-            Some(BrokerLivenessMonitor::start(quorum.clone(), ClusterId(CLUSTER.into()), id, &Essential::default()));
-        Self { quorum, monitor, _dir: dir }
+            BrokerLivenessMonitor::with_witness(quorum.clone(), cluster, id, witness.clone(), &Essential::default());
+        Self { quorum, monitor: Some(monitor), witness, _dir: dir }
     }
 
     /// Registers a broker with these endpoints, and unfences it.

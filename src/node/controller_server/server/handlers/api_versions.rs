@@ -21,7 +21,7 @@ impl Handle<ApiVersionsRequest> for ControllerNode {
         {
             // The sender reads nothing else.
             let mut response = ApiVersionsResponse::default();
-            own_fields::insert_tag(&mut response.unknown_tags, &self.pong(ping));
+            own_fields::insert_tag(&mut response.unknown_tags, &self.pong(context, ping));
             return response.into();
         }
         let applied = self.images.borrow().clone();
@@ -43,7 +43,7 @@ impl Handle<ApiVersionsRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    fn pong(&self, ping: Ping) -> Pong {
+    fn pong(&self, context: &Context, ping: Ping) -> Pong {
         let status = self.status.borrow().clone();
         let applied = self.images.borrow().clone();
         let mut pong = Pong {
@@ -56,7 +56,7 @@ impl ControllerNode {
         };
         match applied.image.brokers.get(&ping.broker_id) {
             Some(broker) if broker.broker_epoch == ping.broker_epoch && pong.silence_timeout_ms > 0 => {
-                let honoured = self.witness.on_ping(ping);
+                let honoured = self.witness.on_ping(ping, context.connection());
                 if !broker.fenced {
                     pong.claims_version = honoured;
                     pong.complaints = self.witness.complaints_for(broker.broker_id);
