@@ -54,6 +54,13 @@ pub const BUGS: &[Bug] = &[
         finder: Finder::Test { package: "broker", filter: "node_tests::markers" },
     },
     Bug {
+        name: "late-commit-is-fatal",
+        file: "src/decisions/transactions/end.rs",
+        sound: "Some(false) if is_repeated =>",
+        broken: "Some(false) if is_repeated && !PLANTED =>",
+        finder: Finder::Cluster("EndTxn returns INVALID_TXN_STATE"),
+    },
+    Bug {
         name: "deleted-before-copy-is-recorded",
         file: "src/node/replicas/remote/copy.rs",
         sound: "metrics.copy_bytes.add(segment.size);",
@@ -131,13 +138,13 @@ pub const BUGS: &[Bug] = &[
         file: "src/decisions/controller/liveness/silence.rs",
         sound: "(is_claimed && partition.leader == id)",
         broken: "(is_claimed && !PLANTED && partition.leader == id)",
-        finder: Finder::Cluster("acks=1 is lost"),
+        finder: Finder::Cluster("a task panics"),
     },
     Bug {
         name: "deposed-leader-acknowledges",
         file: "src/node/replicas/partition/standing.rs",
-        sound: "(is_handing_over && (!acks_all ||",
-        broken: "(is_handing_over && !PLANTED && (!acks_all ||",
+        sound: "if self.is_handing_over() && acks != Acks::All {",
+        broken: "if self.is_handing_over() && !PLANTED && acks != Acks::All {",
         finder: Finder::Cluster("acks=1 is lost without a crash"),
     },
     Bug {

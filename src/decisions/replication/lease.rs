@@ -90,8 +90,7 @@ impl Lease {
         if self.is_given_up {
             return NEVER;
         }
-        let controller = self.controller.and_then(|(_, id)| self.voters.get(&id));
-        self.end_for(version).min(controller.map_or(FOR_EVER, |voter| voter.granted_until))
+        self.end_of_lease(version)
     }
 
     /// Takes the active controller that a voter has named.
@@ -125,9 +124,9 @@ impl Lease {
         self.claims.get(&topic).is_some_and(|claim| self.end_for(claim.version) > NEVER)
     }
 
-    /// Returns true if most voters may have stopped hearing this broker.
+    /// Returns true if no topic has a lease: most voters, or the active controller, may have stopped hearing this broker.
     pub fn has_lapsed(&self, now: Timestamp) -> bool {
-        self.end_for(0) <= now
+        self.end_of_lease(0) <= now
     }
 
     /// Takes the answer to a ping that was sent at `sent_at`. `applied` is this broker's metadata offset.
@@ -137,12 +136,24 @@ impl Lease {
             Answer::NoWitness => *voter = Voter { granted_until: FOR_EVER, version: i64::MAX, awaited_offset: None },
             Answer::Fenced => *voter = Voter { granted_until: NEVER, version: 0, awaited_offset: None },
             Answer::Grant { timeout_ms, version, metadata_offset } => {
-                if voter.granted_until <= now && applied < *voter.awaited_offset.get_or_insert(metadata_offset) {
-                    return;
+                if voter.granted_until <= now {
+                    // This broker may have been deposed meanwhile: catch up with the metadata first.
+                    let awaited = *voter.awaited_offset.get_or_insert(metadata_offset);
+                    if applied < awaited {
+                        return;
+                    }
                 }
                 *voter =
                     Voter { granted_until: sent_at.plus_ms(timeout_ms - MARGIN_MS), version, awaited_offset: None };
             }
+        }
+    }
+
+    fn end_of_lease(&self, version: i64) -> Timestamp {
+        let end = self.end_for(version);
+        match self.controller.and_then(|(_, id)| self.voters.get(&id)) {
+            Some(controller) => end.min(controller.granted_until),
+            None => end,
         }
     }
 
@@ -200,6 +211,7 @@ mod tests {
         for (controller, epoch, end) in [(1, 5, 1_000), (2, 4, 1_000), (-1, 6, 1_000), (3, 6, 1_500)] {
             lease.on_controller(NodeId(controller), LeaderEpoch(epoch));
             assert_eq!(lease.claim(topic(1), Timestamp(0)), Timestamp(end));
+            assert!(!lease.has_lapsed(Timestamp(end - 1)) && lease.has_lapsed(Timestamp(end)));
         }
         lease.set_given_up(true);
         assert_eq!(lease.claim(topic(1), Timestamp(0)), NEVER);

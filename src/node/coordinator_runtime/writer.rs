@@ -7,7 +7,7 @@ use host::task::Turn;
 use machine::{Append, RejectedAppend};
 use model::batch::{Batch, BatchBuilder, BatchSettings, Compression};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionCheck};
-use replicas::{LeaderAppendError, Partition};
+use replicas::{Acks, LeaderAppendError, Partition};
 use replication::AppendOrigin;
 use replication::validate::{BatchInfo, Validated};
 use storage::log::{AppendError, StorageError};
@@ -165,7 +165,7 @@ fn write(
         origin: AppendOrigin::Coordinator,
         transaction,
     };
-    match partition.append(turn, &validated, Some(epoch), true, now) {
+    match partition.append(turn, &validated, Some(epoch), Acks::All, now) {
         Ok(written) => Ok(written.appended.last_offset.plus(1)),
         Err(LeaderAppendError::Rejected(error)) => Err(WriteError::Rejected(error)),
         Err(LeaderAppendError::Log(AppendError::Storage(StorageError::Closed))) => {

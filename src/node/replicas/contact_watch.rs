@@ -5,7 +5,8 @@
 //! |---|---|---|
 //! | answer | fetch | acknowledges acks=1 alone (`replication::lease`) |
 //! | do not | fetch | acknowledges once the ISR has the records |
-//! | do not | one in the ISR does not | is cut off, and sends its clients away (`cut_off.rs`) |
+//! | do not | one in the ISR does not | is cut off there: refuses what it cannot acknowledge (`cut_off.rs`) |
+//! | do not | none does | is alone: also sends its clients away |
 //! | answer | some have told the voters that they cannot fetch | evicts them, or hands over (`followers.rs`) |
 
 mod cut_off;
@@ -46,6 +47,10 @@ impl Fetches {
     fn is_silent(&self, follower: NodeId) -> bool {
         !self.0.contains_key(&follower)
     }
+
+    fn are_all_silent(&self) -> bool {
+        self.0.is_empty()
+    }
 }
 
 impl ContactWatch {
@@ -66,7 +71,7 @@ impl ContactWatch {
         let fetched = std::mem::take(&mut *contacts.fetched.lock());
         self.fetches.0.extend(fetched.into_iter().map(|follower| (follower, patience_ms)));
 
-        self.cut_off.check(replicas, &self.fetches);
+        self.cut_off.check(replicas, &self.fetches, patience_ms);
         self.slow.check(replicas, patience_ms);
         self.lost.check(replicas, &self.fetches)
     }

@@ -20,7 +20,7 @@ pub struct Contacts {
     pub(crate) complaints: Mutex<BTreeMap<NodeId, Complaint>>,
     /// What this broker complains of.
     pub(crate) own: Mutex<Complaint>,
-    pub(crate) is_cut_off: AtomicBool,
+    pub(crate) is_alone: AtomicBool,
 }
 
 impl Contacts {
@@ -43,8 +43,8 @@ impl Contacts {
         self.fetched.lock().insert(follower);
     }
 
-    /// Returns true if any partition [is cut off](crate::Partition::is_cut_off).
-    pub fn is_cut_off(&self) -> bool {
-        self.is_cut_off.load(Relaxed)
+    /// Returns true if any partition [is cut off](crate::Partition::is_cut_off), and no broker fetches from this one.
+    pub fn is_alone(&self) -> bool {
+        self.is_alone.load(Relaxed)
     }
 }

@@ -37,7 +37,7 @@ use crate::purgatory::{Alarms, DelayedFetches, Watchers};
 pub(crate) use contact::InSyncFollower;
 pub use following::{FetchedRecords, FollowerError};
 pub use future_replica::{FutureReplica, ReplaceLogError};
-pub use leading::{LeaderAppend, LeaderAppendError};
+pub use leading::{Acks, LeaderAppend, LeaderAppendError};
 pub use mirrored::Copied;
 use role_lock::RoleLock;
 pub use space::Membership;

@@ -129,3 +129,29 @@ fn a_leader_that_keeps_only_one_follower_is_cut_off_too() {
     lab.world.run_for(2 * SECOND);
     assert_eq!(count(&write_for(&lab, "one", 10 * SECOND), ErrorCode::NotLeaderOrFollower), 100);
 }
+
+#[test]
+fn a_leader_from_which_a_broker_fetches_refuses_at_once_and_closes_no_connection() {
+    let lab = start(&CONTROLLERS, "");
+    lab.create("healthy", 1, &[1, 2], &[]);
+    lab.cut(&[1, 2], &[3, 4, 5, 6]);
+    lab.world.run_for(4 * SECOND);
+    let since = lab.world.elapsed();
+    assert_eq!(lab.write(1, "one", 0, 1).0, ErrorCode::NotLeaderOrFollower.code());
+    assert_eq!(lab.write(1, "healthy", 0, 1), (0, 0));
+    assert!(lab.world.elapsed() - since < SECOND / 2);
+
+    let write = |topic, acks| encode_request(&produce(topic, [0], acks, &batch(Default::default())), 9, 1, "test");
+    let metadata = encode_request(&MetadataRequest::default(), 12, 1, "test").unwrap();
+    // A write with acks=0 has no response, so it goes out together with the next request.
+    let after_write_without_acks = [write("one", 0).unwrap(), metadata.clone()].concat().into();
+    let topic = FetchTopic::default().with_topic(topic_name("all")).with_partitions(vec![FetchPartition::default()]);
+    let fetch = FetchRequest::default().with_topics(vec![topic]).with_min_bytes(1).with_max_wait_ms(1_100);
+    let mut frames = vec![write("one", 1).unwrap(), metadata, after_write_without_acks];
+    frames.extend(vec![encode_request(&fetch, 12, 1, "test").unwrap(); 5]);
+    let segment = format!("{}/one-0/{:020}.log", lab.dir_of("one", 0), 0);
+    let size = || lab.node(1).inspect(|| host::fs::read(&segment)).unwrap().len();
+    let before = size();
+    assert_eq!(lab.answers_until_closed(1, frames), 8);
+    assert!(size() > before, "the record with acks=0 should be stored");
+}

@@ -1,6 +1,8 @@
 //! Finds the partitions whose leader has lost both the voters and an in-sync follower, which may have succeeded it.
 //!
-//! The last survivor of a cluster looks the same from inside, so reads go on.
+//! Such a partition can acknowledge nothing. A producer has one connection for all partitions, with responses in order,
+//! so a write that waits there holds up the others. The last survivor of a cluster looks the same from inside, so reads
+//! go on.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -13,36 +15,45 @@ const LAPSE_MS: i64 = 1_500;
 #[derive(Default)]
 pub(super) struct CutOff {
     lapsed_ms: i64,
+    /// For how long the lease has lapsed while some broker fetches.
+    fetched_ms: i64,
+    has_partitions: bool,
 }
 
 impl CutOff {
-    pub(super) fn check(&mut self, replicas: &ReplicaManager, fetches: &Fetches) {
+    /// A follower is silent when it has not fetched for `patience_ms`.
+    pub(super) fn check(&mut self, replicas: &ReplicaManager, fetches: &Fetches, patience_ms: i64) {
         let contacts = replicas.contacts();
         let has_lapsed = contacts.lease.lock().has_lapsed(host::clock::uptime());
         self.lapsed_ms = if has_lapsed { self.lapsed_ms + CHECK_MS } else { 0 };
-        if self.lapsed_ms < LAPSE_MS && !contacts.is_cut_off() {
+        self.fetched_ms = if has_lapsed && !fetches.are_all_silent() { self.fetched_ms + CHECK_MS } else { 0 };
+        if self.lapsed_ms < LAPSE_MS && !self.has_partitions {
             return;
         }
+        // After a cut from all brokers, their last fetches still count for up to `patience_ms`.
+        let serves_others = self.fetched_ms > patience_ms;
         let session_ms = i64::from(replicas.metadata.config().kraft.broker_session_timeout_ms);
         let mut count = 0;
         for partition in replicas.partitions.all() {
             let followers = partition.in_sync_followers();
             let misses_follower = followers.iter().any(|follower| fetches.is_silent(follower.id));
-            // Such a partition gets no other leader within the session, so its clients have nowhere to go.
-            let is_kept =
-                followers.len() < partition.min_insync_replicas() || contacts.lease.lock().keeps(partition.topic_id);
-            let limit_ms = if is_kept { session_ms.max(LAPSE_MS) } else { LAPSE_MS };
+            // Such a partition gets no other leader within the session, so its writes wait, unless they hold up others.
+            let is_kept = !model::may_leave_isr_early(followers.len(), partition.min_insync_replicas())
+                || contacts.lease.lock().keeps(partition.topic_id);
+            let limit_ms = if is_kept && !serves_others { session_ms.max(LAPSE_MS) } else { LAPSE_MS };
             let is_cut_off = misses_follower && self.lapsed_ms >= limit_ms;
             partition.set_cut_off(is_cut_off);
             count += usize::from(is_cut_off);
         }
-        match (contacts.is_cut_off.swap(count > 0, Relaxed), count) {
+        contacts.is_alone.store(count > 0 && fetches.are_all_silent(), Relaxed);
+        match (self.has_partitions, count) {
             (false, 1..) => tracing::warn!(
                 partitions = count,
-                "this broker hears neither the controllers nor an in-sync follower; it refuses writes"
+                "this broker hears neither the controllers nor an in-sync follower; it refuses writes there"
             ),
             (true, 0) => tracing::info!("this broker is no longer cut off"),
             _ => {}
         }
+        self.has_partitions = count > 0;
     }
 }

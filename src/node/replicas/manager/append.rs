@@ -10,14 +10,14 @@ use storage::space::Writer;
 
 use super::ReplicaManager;
 use super::validation::Validation;
-use crate::partition::{LeaderAppend, LeaderAppendError, Partition};
+use crate::partition::{Acks, LeaderAppend, LeaderAppendError, Partition};
 use crate::room::DiskFull;
 
 /// What an append takes from its request.
 #[derive(Clone, Copy, Debug)]
 pub struct AppendParams {
-    /// True if the ISR must have at least `min.insync.replicas` members.
-    pub acks_all: bool,
+    /// What the producer waits for.
+    pub acks: Acks,
     /// The check for transactional records.
     pub transaction: TransactionCheck,
 }
@@ -85,7 +85,7 @@ impl ReplicaManager {
         if partition.writers() == Writers::Clients {
             self.partitions.room.admit(partition, Writer::Client).map_err(refuse)?;
         }
-        partition.append(turn, &validated, None, params.acks_all, now).map_err(|error| match error {
+        partition.append(turn, &validated, None, params.acks, now).map_err(|error| match error {
             LeaderAppendError::Rejected(error @ ErrorCode::NotEnoughReplicas) => {
                 ProduceError { log_start_offset, ..error.into() }
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::{ErrorCode, Offset};
 use tokio::sync::Notify;
 
-use crate::partition::{LeaderAppend, Partition};
+use crate::partition::{Acks, LeaderAppend, Partition};
 
 /// How often an append with acks=1 looks whether the lease is back. Only a commit wakes it.
 const LEASE_CHECK: Duration = Duration::from_millis(20);
@@ -20,7 +20,7 @@ pub struct DelayedProduce<P> {
     partition: Arc<Partition>,
     end_offset: Offset,
     leader_term: u64,
-    acks_all: bool,
+    acks: Acks,
     needs_sync: bool,
 }
 
@@ -28,8 +28,8 @@ impl<P> DelayedProduce<P> {
     /// Tracks an append that the leader has written to `partition`, but has not acknowledged yet.
     pub fn new(at: P, partition: Arc<Partition>, append: &LeaderAppend) -> Self {
         let end_offset = append.appended.last_offset.plus(1);
-        let LeaderAppend { leader_term, acks_all, needs_sync, .. } = *append;
-        Self { at, partition, end_offset, leader_term, acks_all, needs_sync }
+        let LeaderAppend { leader_term, acks, needs_sync, .. } = *append;
+        Self { at, partition, end_offset, leader_term, acks, needs_sync }
     }
 
     /// Returns `None` while the append waits.
@@ -40,10 +40,10 @@ impl<P> DelayedProduce<P> {
             }
             self.needs_sync = false;
         }
-        if self.acks_all {
+        if self.acks == Acks::All {
             self.partition.acknowledged(self.end_offset, self.leader_term)
         } else {
-            self.partition.acknowledged_alone(self.end_offset, self.leader_term)
+            self.partition.acknowledged_alone(self.end_offset, self.leader_term, self.acks)
         }
     }
 }
@@ -77,7 +77,7 @@ pub async fn wait_for_isr<P>(
         }
         if delayed.iter().any(|delayed| delayed.needs_sync) {
             watcher.notified().await;
-        } else if delayed.iter().any(|delayed| !delayed.acks_all) {
+        } else if delayed.iter().any(|delayed| delayed.acks != Acks::All) {
             let _ = host::task::timeout(LEASE_CHECK, watcher.notified()).await;
             let now = host::clock::monotonic();
             in_time = now < *deadline.get_or_insert_with(|| now.plus(timeout.max(MIN_LEASE_WAIT)));

@@ -15,11 +15,11 @@ use super::fetch::{FetchParams, FetchPartition, FetchResult, Found, PartitionRea
 use super::offsets::Requester;
 use crate::read::{Batches, ReadFailure, Records};
 use crate::tests::{LEADER_EPOCH, TestBroker};
-use crate::{FetchIsolation, LeaderAppend, Partition};
+use crate::{Acks, FetchIsolation, LeaderAppend, Partition};
 
 const CONSUMER: Reader = Reader::Consumer { from_followers: false };
 const FOLLOWER: Reader = Reader::Follower(NodeId(2), BrokerEpoch(12));
-const ACKS_ALL: AppendParams = AppendParams { acks_all: true, transaction: TransactionCheck::Ongoing };
+const ACKS_ALL: AppendParams = AppendParams { acks: Acks::All, transaction: TransactionCheck::Ongoing };
 const LONG: Duration = Duration::from_secs(600);
 
 fn batch(records: usize) -> Bytes {
@@ -199,7 +199,7 @@ async fn the_directory_of_a_new_replica_is_reported_once() {
 }
 
 #[test]
-fn a_follower_that_ends_in_a_gap_between_epochs_is_told_to_truncate() {
+fn a_follower_that_ends_in_a_gap_between_epochs_is_told_so_with_the_next_records() {
     let broker = TestBroker::new();
     let partition = broker.create("compacted", &[1, 2], &[1]);
     broker.produce(&partition, 2);
@@ -208,17 +208,14 @@ fn a_follower_that_ends_in_a_gap_between_epochs_is_told_to_truncate() {
     later[..8].copy_from_slice(&7_i64.to_be_bytes());
     later[12..16].copy_from_slice(&(LEADER_EPOCH + 1).to_be_bytes());
     partition.log().append_as_follower(&later, LeaderEpoch(LEADER_EPOCH + 1), host::clock::now()).unwrap();
-    let divergence = |offset, reader| {
+    let is_told = |offset, reader| {
         let mut requested = at(&partition, offset);
         requested[0].last_fetched_epoch = LEADER_EPOCH;
-        match only(broker.replicas.read_now(&requested, &params(reader))).unwrap() {
-            Found::CompactedTail(epoch, end) => Some((epoch.0, end.0)),
-            Found::Diverging(..) => panic!("the leader epochs agree"),
-            _ => None,
-        }
+        let read = broker.replicas.read_now(&requested, &params(reader)).partitions.remove(0).unwrap();
+        assert!(!matches!(read.found, Found::Diverging(..)), "a follower on Kafka would truncate");
+        read.is_tail_compacted
     };
-    assert_eq!(divergence(5, FOLLOWER), Some((LEADER_EPOCH, 2)));
-    assert_eq!([divergence(2, FOLLOWER), divergence(5, CONSUMER)], [None; 2]);
+    assert_eq!([is_told(5, FOLLOWER), is_told(2, FOLLOWER), is_told(5, CONSUMER)], [true, false, false]);
 }
 
 #[test]

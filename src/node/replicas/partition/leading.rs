@@ -17,14 +17,25 @@ use super::{Partition, Role};
 /// How often a request that waits for a stalled disk checks whether the leadership has moved.
 const LEADERSHIP_CHECK: Duration = Duration::from_millis(100);
 
+/// What a writer waits for: a producer's `acks`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Acks {
+    /// Nothing: it gets no response.
+    None,
+    /// The leader's log.
+    Leader,
+    /// The ISR, which must have at least `min.insync.replicas` members.
+    All,
+}
+
 /// The result of an append by the leader.
 pub struct LeaderAppend {
     /// The offsets that the log assigned.
     pub appended: LogAppendInfo,
     /// The outcome, or `None` while the records wait for their sync, for the followers or for the lease.
     pub acknowledged: Option<Result<(), ErrorCode>>,
-    /// True if the append waits for the ISR.
-    pub acks_all: bool,
+    /// What the append waits for.
+    pub acks: Acks,
     /// True if `flush.messages` demands a sync first.
     pub needs_sync: bool,
     /// The leader term of the append, for [`Partition::acknowledged`].
@@ -49,7 +60,7 @@ impl Partition {
         let writes = self.log().disk().writes.clone();
         Box::pin(async {
             let mut turn = std::pin::pin!(writes.take());
-            while self.is_leader() && !self.refuses_writes(true) {
+            while self.is_leader() && !self.refuses_all_writes() {
                 if let Ok(turn) = host::task::timeout(LEADERSHIP_CHECK, &mut turn).await {
                     return Some(turn);
                 }
@@ -64,8 +75,7 @@ impl Partition {
         self.log.load().disk().writes.try_take()
     }
 
-    /// As the leader, appends records from a client or a coordinator (`Partition.appendRecordsToLeader`). With
-    /// `acks_all`, the ISR must have at least `min.insync.replicas` members (`NotEnoughReplicasException`).
+    /// As the leader, appends records from a client or a coordinator (`Partition.appendRecordsToLeader`).
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER if this broker is not the leader, or if a given `epoch` is not the current leader epoch;
@@ -75,7 +85,7 @@ impl Partition {
         _turn: &Turn,
         validated: &Validated,
         epoch: Option<LeaderEpoch>,
-        acks_all: bool,
+        acks: Acks,
         now: Timestamp,
     ) -> Result<LeaderAppend, LeaderAppendError> {
         let role = self.role.hold();
@@ -83,7 +93,7 @@ impl Partition {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         };
         let current = self.leader_epoch();
-        if self.refuses_writes(acks_all) || epoch.is_some_and(|epoch| epoch != current) {
+        if self.refuses_writes(acks) || epoch.is_some_and(|epoch| epoch != current) {
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         }
         match self.writers() {
@@ -91,7 +101,7 @@ impl Partition {
             Writers::Mirror => return Err(LeaderAppendError::Rejected(ErrorCode::PolicyViolation)),
             Writers::EndingMirror => return Err(LeaderAppendError::Rejected(ErrorCode::NotEnoughReplicas)),
         }
-        if acks_all {
+        if acks == Acks::All {
             leader.lock().check_min_isr().map_err(LeaderAppendError::Rejected)?;
         }
         if !self.has_room_for(Writer::Coordinator) {
@@ -120,11 +130,11 @@ impl Partition {
             // The write has outlasted the leadership, and may be truncated.
             return Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         }
-        if !acks_all && !needs_sync {
-            acknowledged = self.acknowledge_early(leader, acknowledged_early, end);
+        if acks != Acks::All && !needs_sync {
+            acknowledged = self.acknowledge_early(leader, acknowledged_early, end, acks);
             acknowledged.transpose().map_err(LeaderAppendError::Rejected)?;
         }
-        Ok(LeaderAppend { appended, acknowledged, acks_all, needs_sync, leader_term: *leader_term })
+        Ok(LeaderAppend { appended, acknowledged, acks, needs_sync, leader_term: *leader_term })
     }
 
     /// Acknowledges the records below `end` before they are committed, unless a successor might lack them.
@@ -133,6 +143,7 @@ impl Partition {
         leader: &Mutex<Leader>,
         acknowledged_early: &AtomicI64,
         end: Offset,
+        acks: Acks,
     ) -> Option<Result<(), ErrorCode>> {
         let (has_followers, is_replicated) = {
             let leader = leader.lock();
@@ -140,14 +151,16 @@ impl Partition {
         };
         // The topic is claimed even if the ISR has the records: a follower may join it with only the committed ones.
         let is_safe = !has_followers || self.has_lease() || is_replicated;
-        if is_safe {
+        // With acks=0 there is no response to hold back.
+        let is_done = is_safe || acks == Acks::None;
+        if is_done {
             // Either a handover sees this offset, or the check below sees the handover.
             acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
         }
-        if self.refuses_writes(false) {
+        if self.refuses_writes(acks) {
             return Some(Err(ErrorCode::NotLeaderOrFollower));
         }
-        if !is_safe {
+        if !is_done {
             return None;
         }
         self.note_acknowledged_alone(end);
@@ -165,12 +178,17 @@ impl Partition {
         }
     }
 
-    /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync, or `None` while this
-    /// broker has no lease and a follower lacks the records.
-    pub(crate) fn acknowledged_alone(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
+    /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync, or `None` while one with
+    /// acks=1 has no lease and a follower lacks its records.
+    pub(crate) fn acknowledged_alone(
+        &self,
+        end_offset: Offset,
+        leader_term: u64,
+        acks: Acks,
+    ) -> Option<Result<(), ErrorCode>> {
         match &*self.role.read() {
             Role::Leader { leader, leader_term: current, acknowledged_early } if *current == leader_term => {
-                self.acknowledge_early(leader, acknowledged_early, end_offset)
+                self.acknowledge_early(leader, acknowledged_early, end_offset, acks)
             }
             _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
         }

@@ -9,7 +9,7 @@ use replication::producers::end_of_mirror;
 use replication::validate::Writers;
 use storage::log::{AppendError, Beginning, Log, LogAppendInfo};
 
-use super::{LeaderAppend, LeaderAppendError, Partition, Role};
+use super::{Acks, LeaderAppend, LeaderAppendError, Partition, Role};
 
 /// What the source has sent for one partition.
 pub struct Copied<'a> {
@@ -130,7 +130,8 @@ impl Partition {
         let stale = Err(LeaderAppendError::Rejected(ErrorCode::NotLeaderOrFollower));
         let (_fetching, role) = (self.fetching.lock(), self.role.hold());
         let (Role::Leader { leader, leader_term, .. }, log) = (&*role, self.log()) else { return stale };
-        if (self.leader_epoch(), self.writers(), log.end_offset()) != (epoch, writers, end) || self.refuses_writes(true)
+        if (self.leader_epoch(), self.writers(), log.end_offset()) != (epoch, writers, end)
+            || self.refuses_writes(Acks::All)
         {
             return stale;
         }
@@ -147,7 +148,7 @@ impl Partition {
         self.apply_effects(&log, &effects);
         self.wake_followers();
         self.log_dir_move.wake();
-        Ok(LeaderAppend { appended, acknowledged, acks_all: true, needs_sync: false, leader_term: *leader_term })
+        Ok(LeaderAppend { appended, acknowledged, acks: Acks::All, needs_sync: false, leader_term: *leader_term })
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::sync::atomic::Ordering::SeqCst;
 
-use super::{Partition, Role};
+use super::{Acks, Partition, Role};
 
 /// The stage of a handover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,10 +47,27 @@ impl Partition {
         is_serving && !self.log.load().disk().is_stalled() && !self.waits_for_room()
     }
 
-    /// Returns true if the leader takes no write, although `role` does not say so. A successor would lack one that is
-    /// acknowledged before it is replicated. One with acks=all is safe, but would get stuck in the disk.
-    pub(super) fn refuses_writes(&self, acks_all: bool) -> bool {
-        let is_handing_over = matches!(self.standing(), Standing::Draining | Standing::Leaving);
-        self.is_suspended() || self.is_cut_off() || (is_handing_over && (!acks_all || self.log.load().disk().is_slow()))
+    /// Returns true if the leader takes no such write, although `role` does not say so.
+    pub(super) fn refuses_writes(&self, acks: Acks) -> bool {
+        // A successor would lack a record that is acknowledged before it is replicated.
+        if self.is_handing_over() && acks != Acks::All {
+            return true;
+        }
+        // Refusing acks=0 closes the connection, which drops the records for other partitions too.
+        if self.is_cut_off() && acks != Acks::None {
+            return true;
+        }
+        self.refuses_all_writes()
+    }
+
+    /// Returns true if the leader takes no write, whatever its `acks`.
+    pub(super) fn refuses_all_writes(&self) -> bool {
+        let would_get_stuck = self.is_handing_over() && self.log.load().disk().is_slow();
+        let sends_clients_away = self.is_cut_off() && self.brokers.contacts.is_alone();
+        self.is_suspended() || would_get_stuck || sends_clients_away
+    }
+
+    fn is_handing_over(&self) -> bool {
+        matches!(self.standing(), Standing::Draining | Standing::Leaving)
     }
 }

@@ -31,6 +31,7 @@ fn leadership(partition_epoch: i32, replicas: &[i32]) -> PartitionLeadership {
         replicas,
         isr: vec![NodeId(1)],
         newcomers: Vec::new(),
+        directories: Vec::new(),
     }
 }
 
@@ -87,7 +88,7 @@ impl Case {
 
     fn append(&self) -> LeaderAppend {
         self.partition
-            .append(&self.partition.try_write_turn().unwrap(), &record(), None, true, Timestamp(1))
+            .append(&self.partition.try_write_turn().unwrap(), &record(), None, Acks::All, Timestamp(1))
             .ok()
             .unwrap()
     }
@@ -302,7 +303,7 @@ fn a_copy_keeps_its_epochs_through_an_election_and_its_end_frees_the_producer_id
             .is_ok()
     };
     let own = validate(&batch_of_producer(false), &Rules::default(), now).unwrap();
-    let produce = || partition.append(&partition.try_write_turn().unwrap(), &own, None, true, now).ok();
+    let produce = || partition.append(&partition.try_write_turn().unwrap(), &own, None, Acks::All, now).ok();
 
     allow(Writers::Mirror);
     assert!(copy(EPOCH, 50) && produce().is_none());

@@ -23,7 +23,7 @@ use model::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use replicas::append::{AppendParams, ProduceError};
 use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
 use replicas::validation::Validation;
-use replicas::{LeaderAppend, Partition};
+use replicas::{Acks, LeaderAppend, Partition};
 use requests::Authorization;
 use requests::FileSlice;
 use requests::refusals::{self, Refusal};
@@ -107,7 +107,7 @@ impl Handle<ProduceRequest> for Node {
                         in_sequence(context, key, range, || {
                             topic_id?;
                             let transaction = verified.take(at)?;
-                            self.append(context, prepared?, AppendParams { acks_all: acks == -1, transaction })
+                            self.append(context, prepared?, AppendParams { acks: acks_of(acks), transaction })
                         })
                     }
                 };
@@ -153,6 +153,14 @@ impl Handle<ProduceRequest> for Node {
             wait_for_isr(delayed, timeout, set_error).await;
             node.answer_producer(&context, acks, responses)
         }))
+    }
+}
+
+fn acks_of(acks: i16) -> Acks {
+    match acks {
+        0 => Acks::None,
+        1 => Acks::Leader,
+        _ => Acks::All,
     }
 }
 

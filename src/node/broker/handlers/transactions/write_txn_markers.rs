@@ -14,7 +14,7 @@ use model::acl::AclOperation;
 use model::batch::{Batch, BatchError, EndTransactionMarker};
 use model::{ErrorCode, PartitionIndex, ProducerIdAndEpoch, Timestamp, TransactionCheck};
 use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
-use replicas::{LeaderAppendError, Partition};
+use replicas::{Acks, LeaderAppendError, Partition};
 use replication::AppendOrigin;
 use replication::validate::{BatchInfo, Validated};
 use requests::FileSlice;
@@ -127,7 +127,7 @@ impl Node {
             return if is_sure { ErrorCode::None } else { ErrorCode::NotLeaderOrFollower };
         }
         let Some(turn) = partition.write_turn().await else { return ErrorCode::NotLeaderOrFollower };
-        match partition.append(&turn, batch, None, true, now) {
+        match partition.append(&turn, batch, None, Acks::All, now) {
             Ok(append) => match append.acknowledged {
                 Some(outcome) => outcome.err().unwrap_or(ErrorCode::None),
                 None => {
