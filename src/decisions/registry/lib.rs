@@ -11,6 +11,7 @@ mod content;
 mod deletes;
 mod error;
 mod index;
+mod loss;
 mod matching;
 mod memory;
 mod parsing;
@@ -37,7 +38,7 @@ pub use record::Record;
 pub use request::{Decision, Request};
 pub use state::State;
 pub use subject::Subject;
-pub use validation::Claim;
+pub use validation::SchemaTag;
 
 type Object = serde_json::Map<String, serde_json::Value>;
 type Result<T, E = Error> = std::result::Result<T, E>;

@@ -19,7 +19,7 @@ enum SchemaId {
 
 /// The schema that a key or a value says it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Claim {
+pub struct SchemaTag {
     part: Part,
     strategy: SubjectStrategy,
     id: Option<SchemaId>,
@@ -35,16 +35,16 @@ impl SchemaId {
     }
 }
 
-impl Claim {
+impl SchemaTag {
     /// Returns what must be checked of a record. A null needs no schema. As in deserializers, a header comes first.
     pub fn all_of(record: &Record<'_>, demand: SchemaDemand) -> impl Iterator<Item = Self> + use<> {
-        let claim = |part, strategy: Option<SubjectStrategy>, bytes: Option<&[u8]>, header: &[u8]| {
+        let tag = |part, strategy: Option<SubjectStrategy>, bytes: Option<&[u8]>, header: &[u8]| {
             let (strategy, bytes) = (strategy?, bytes?);
             let in_header = record.headers.iter().filter(|it| it.key == header).last().and_then(|it| it.value);
             Some(Self { part, strategy, id: SchemaId::read(in_header.unwrap_or(bytes)) })
         };
-        let key = claim(Part::Key, demand.key, record.key, b"__key_schema_id");
-        key.into_iter().chain(claim(Part::Value, demand.value, record.value, b"__value_schema_id"))
+        let key = tag(Part::Key, demand.key, record.key, b"__key_schema_id");
+        key.into_iter().chain(tag(Part::Value, demand.value, record.value, b"__value_schema_id"))
     }
 
     /// Returns false if no state can admit it.
@@ -52,7 +52,7 @@ impl Claim {
         self.id.is_some()
     }
 
-    /// Says why the claim is refused.
+    /// Says why the tag is refused.
     pub fn refusal(self, topic: &str) -> String {
         let part = self.part_name();
         let id = match self.id {
@@ -77,19 +77,19 @@ impl Claim {
 }
 
 impl State {
-    /// Returns true if a version that is not deleted bears out the claim, in any context. May parse its schema.
-    pub fn admits(&self, topic: &str, claim: Claim) -> bool {
-        let mut versions = match claim.id {
+    /// Returns true if a version that is not deleted bears out the tag, in any context. May parse its schema.
+    pub fn admits(&self, topic: &str, tag: SchemaTag) -> bool {
+        let mut versions = match tag.id {
             Some(SchemaId::Number(id)) => Vec::from_iter(self.with_id_anywhere(id)),
             Some(SchemaId::Guid(guid)) => Vec::from_iter(self.with_guid(guid)),
             None => return false,
         };
         versions.retain(|version| !version.is_deleted);
-        let prefix = match claim.strategy {
+        let prefix = match tag.strategy {
             SubjectStrategy::Record => String::new(),
             SubjectStrategy::TopicRecord => format!("{topic}-"),
             SubjectStrategy::Topic => {
-                let name = format!("{topic}-{}", claim.part_name());
+                let name = format!("{topic}-{}", tag.part_name());
                 let is_meant =
                     |it: &Subject| [Subject::new(&name), it.sibling(&name)].map(|own| self.unaliased(own)).contains(it);
                 return versions.iter().any(|version| is_meant(&version.subject));

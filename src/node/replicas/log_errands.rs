@@ -47,7 +47,7 @@ struct Busy {
 }
 
 /// Counts an errand for its partitions, until it is dropped.
-struct Claim {
+struct BusyGuard {
     busy: Arc<Mutex<BTreeMap<TopicPartition, Busy>>>,
     partitions: Vec<TopicPartition>,
 }
@@ -168,15 +168,15 @@ impl LogErrands {
             busy.entry(partition.clone()).or_insert_with(|| Busy { queue: queue.clone(), errands: 0 }).errands += 1;
         }
         drop(busy);
-        let claim = Claim { busy: self.busy.clone(), partitions };
+        let guard = BusyGuard { busy: self.busy.clone(), partitions };
         queue.errands.add(move || {
             errand();
-            drop(claim);
+            drop(guard);
         });
     }
 }
 
-impl Drop for Claim {
+impl Drop for BusyGuard {
     fn drop(&mut self) {
         let mut busy = self.busy.lock();
         for partition in &self.partitions {

@@ -6,7 +6,7 @@ use model::{SchemaDemand, Timestamp};
 use serde_json::{Value, json};
 
 use super::Registry;
-use crate::{Claim, Guid};
+use crate::{Guid, SchemaTag};
 
 fn admits(registry: &Registry, strategy: SubjectStrategy, value: Option<&[u8]>, header: Option<&[u8]>) -> bool {
     let mut builder = BatchBuilder::new(BatchSettings::default());
@@ -14,7 +14,8 @@ fn admits(registry: &Registry, strategy: SubjectStrategy, value: Option<&[u8]>, 
     let bytes = builder.build().unwrap();
     let payload = payload(&Batch::first(&bytes).unwrap(), 1 << 20).unwrap();
     let record = payload.records().next().unwrap().unwrap();
-    Claim::all_of(&record, SchemaDemand { key: None, value: Some(strategy) }).all(|it| registry.state.admits("t", it))
+    SchemaTag::all_of(&record, SchemaDemand { key: None, value: Some(strategy) })
+        .all(|it| registry.state.admits("t", it))
 }
 
 fn admitted_ids(registry: &Registry, strategy: SubjectStrategy) -> Vec<u8> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use host::sync::Mutex;
 use model::batch::{Batch, BatchError, payload};
 use model::{ErrorCode, TopicId};
-use registry::Claim;
+use registry::SchemaTag;
 use replicas::Partition;
 use replicas::append::ProduceError;
 use replication::validate::{Rules, ValidationError};
@@ -18,42 +18,42 @@ use super::{STALE_AFTER, SchemaRegistry};
 
 const MAX_ADMITTED: usize = 100_000;
 /// The number of different ids that a batch may have.
-const MAX_CLAIMS: usize = 10_000;
+const MAX_TAGS: usize = 10_000;
 /// The number of records that a refusal names.
 const MAX_NAMED: usize = 1_000;
 
-/// The claims that one view bears out.
+/// The schema tags that one view bears out.
 #[derive(Default)]
 pub struct Admitted {
-    known: Mutex<(View, BTreeSet<(TopicId, Claim)>)>,
+    known: Mutex<(View, BTreeSet<(TopicId, SchemaTag)>)>,
     /// A check may parse a schema, so only one runs at a time.
     checking: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Admitted {
-    /// Removes the claims that `view` bears out.
-    async fn sift(&self, view: View, partition: &Partition, claims: &mut BTreeSet<Claim>) -> Result<(), Failure> {
+    /// Removes the tags that `view` bears out.
+    async fn sift(&self, view: View, partition: &Partition, tags: &mut BTreeSet<SchemaTag>) -> Result<(), Failure> {
         if let (known, admitted) = &*self.known.lock()
             && known.is_same(&view)
         {
-            claims.retain(|claim| !admitted.contains(&(partition.topic_id, *claim)));
+            tags.retain(|tag| !admitted.contains(&(partition.topic_id, *tag)));
         }
-        if !claims.iter().any(|claim| claim.has_id()) {
+        if !tags.iter().any(|tag| tag.has_id()) {
             return Ok(());
         }
-        let (state, topic, open) = (view.state.clone(), partition.id.topic.clone(), claims.clone());
+        let (state, topic, open) = (view.state.clone(), partition.id.topic.clone(), tags.clone());
         let turn = self.checking.clone().lock_owned().await;
         let sifted = host::task::blocking(move || {
             let _turn = turn;
-            open.into_iter().partition(|claim| state.admits(&topic, *claim))
+            open.into_iter().partition(|tag| state.admits(&topic, *tag))
         });
         let (good, bad): (BTreeSet<_>, _) = sifted.await.map_err(Failure::unavailable)?;
-        *claims = bad;
+        *tags = bad;
         let mut kept = self.known.lock();
         if !kept.0.is_same(&view) || kept.1.len() > MAX_ADMITTED {
             *kept = (view, BTreeSet::new());
         }
-        kept.1.extend(good.into_iter().map(|claim| (partition.topic_id, claim)));
+        kept.1.extend(good.into_iter().map(|tag| (partition.topic_id, tag)));
         Ok(())
     }
 }
@@ -67,16 +67,16 @@ fn undecided(cause: &str) -> ProduceError {
     refusal(ErrorCode::NotEnoughReplicas, format!("the topic demands a schema, which cannot be checked: {cause}"))
 }
 
-/// Visits the claims of the first batch, each with the index of its record. The append refuses a second batch.
-fn visit_claims(
+/// Visits the tags of the first batch, each with the index of its record. The append refuses a second batch.
+fn visit_tags(
     records: &[u8],
     rules: &Rules,
-    mut visit: impl FnMut(i32, Claim) -> ControlFlow<()>,
+    mut visit: impl FnMut(i32, SchemaTag) -> ControlFlow<()>,
 ) -> Result<(), BatchError> {
     let batch = Batch::first(records)?;
     batch.check_crc()?;
     for (index, record) in (0..).zip(payload(&batch, rules.max_decompressed_bytes)?.records()) {
-        if Claim::all_of(&record?, rules.schemas).try_for_each(|claim| visit(index, claim)).is_break() {
+        if SchemaTag::all_of(&record?, rules.schemas).try_for_each(|tag| visit(index, tag)).is_break() {
             break;
         }
     }
@@ -94,7 +94,7 @@ pub async fn check_schemas(
     records: &[u8],
 ) -> Result<(), ProduceError> {
     let registry = registry.ok_or_else(|| undecided(&format!("its leader has no {}", config::REGISTRY_LISTENER)))?;
-    let (rules, mut claims) = (partition.rules.load_full(), BTreeSet::new());
+    let (rules, mut tags) = (partition.rules.load_full(), BTreeSet::new());
     if records.len() > rules.max_message_bytes {
         return Err(ErrorCode::MessageTooLarge.into());
     }
@@ -102,21 +102,21 @@ pub async fn check_schemas(
         let message = error.to_string();
         refusal(ValidationError::from(error).code, message)
     };
-    visit_claims(records, &rules, |_, claim| {
-        claims.insert(claim);
-        go_on_if(claims.len() <= MAX_CLAIMS)
+    visit_tags(records, &rules, |_, tag| {
+        tags.insert(tag);
+        go_on_if(tags.len() <= MAX_TAGS)
     })
     .map_err(unreadable)?;
-    if claims.len() > MAX_CLAIMS {
-        return Err(refusal(ErrorCode::InvalidRecord, format!("a batch may have {MAX_CLAIMS} different schema ids")));
+    if tags.len() > MAX_TAGS {
+        return Err(refusal(ErrorCode::InvalidRecord, format!("a batch may have {MAX_TAGS} different schema ids")));
     }
-    let sifted = host::task::timeout(STALE_AFTER, registry.sift(partition, &mut claims)).await;
+    let sifted = host::task::timeout(STALE_AFTER, registry.sift(partition, &mut tags)).await;
     sifted.map_err(|_| undecided("the registry does not answer"))?.map_err(|failure| undecided(&failure.message()))?;
-    let Some(first) = claims.first() else { return Ok(()) };
+    let Some(first) = tags.first() else { return Ok(()) };
     let mut error = refusal(ErrorCode::InvalidRecord, first.refusal(&partition.id.topic));
-    visit_claims(records, &rules, |index, claim| {
-        if claims.contains(&claim) && error.records.last().is_none_or(|(last, _)| *last != index) {
-            error.records.push((index, Some(claim.refusal(&partition.id.topic))));
+    visit_tags(records, &rules, |index, tag| {
+        if tags.contains(&tag) && error.records.last().is_none_or(|(last, _)| *last != index) {
+            error.records.push((index, Some(tag.refusal(&partition.id.topic))));
         }
         go_on_if(error.records.len() < MAX_NAMED)
     })
@@ -126,17 +126,17 @@ pub async fn check_schemas(
 }
 
 impl SchemaRegistry {
-    /// Leaves the claims that are false. Asks the leader before it says so of an id.
-    async fn sift(&self, partition: &Partition, claims: &mut BTreeSet<Claim>) -> Result<(), Failure> {
-        let is_open = |claims: &BTreeSet<Claim>| claims.iter().any(|claim| claim.has_id());
+    /// Leaves the tags that name no schema of the topic. Asks the leader before it says so of an id.
+    async fn sift(&self, partition: &Partition, tags: &mut BTreeSet<SchemaTag>) -> Result<(), Failure> {
+        let is_open = |tags: &BTreeSet<SchemaTag>| tags.iter().any(|tag| tag.has_id());
         if let Some(view) = self.copy.loaded().filter(|view| !view.is_outdated()) {
-            self.admitted.sift(view, partition, claims).await?;
+            self.admitted.sift(view, partition, tags).await?;
         }
-        if is_open(claims) {
-            self.admitted.sift(self.copy.current().await?, partition, claims).await?;
+        if is_open(tags) {
+            self.admitted.sift(self.copy.current().await?, partition, tags).await?;
         }
-        if is_open(claims) {
-            self.admitted.sift(self.copy.confirmed().await?, partition, claims).await?;
+        if is_open(tags) {
+            self.admitted.sift(self.copy.confirmed().await?, partition, tags).await?;
         }
         Ok(())
     }

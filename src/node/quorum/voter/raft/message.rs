@@ -8,7 +8,7 @@ use model::{ClusterId, DirectoryId, NodeId, Uuid};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 
 use super::history::{Account, Verdict};
-use super::split::Claim;
+use super::split::Legitimacy;
 use super::{Introduction, Types, Vote};
 use crate::files::codec::{Malformed, Reader, Writer};
 use crate::files::control::{Endpoint, Voter};
@@ -141,8 +141,8 @@ pub(crate) enum Message {
     IntroduceResponse(Introduction),
     /// Asks a controller whose log diverges about its cluster; see [`super::split`]. An earlier release closes the
     /// connection, which nothing else uses.
-    Claim,
-    ClaimResponse(Claim),
+    Legitimacy,
+    LegitimacyResponse(Legitimacy),
 }
 
 impl Message {
@@ -226,8 +226,8 @@ impl Message {
             Self::CompareResponse(_) => 15,
             Self::Introduce(_) => 16,
             Self::IntroduceResponse(_) => 17,
-            Self::Claim => 18,
-            Self::ClaimResponse(_) => 19,
+            Self::Legitimacy => 18,
+            Self::LegitimacyResponse(_) => 19,
         }
     }
 
@@ -296,8 +296,8 @@ impl Message {
                 out.u64(*received);
             }
             Self::EndQuorumEpoch { term } => out.u64(*term),
-            Self::EndQuorumEpochResponse | Self::DivergingLog | Self::Claim => {}
-            Self::ClaimResponse(Claim { has_leader, knows_other, since }) => {
+            Self::EndQuorumEpochResponse | Self::DivergingLog | Self::Legitimacy => {}
+            Self::LegitimacyResponse(Legitimacy { has_leader, knows_other, since }) => {
                 out.bytes(&[(*has_leader).into(), (*knows_other).into()]);
                 out.i64(since.0);
             }
@@ -379,8 +379,8 @@ impl Message {
             }),
             16 => Self::Introduce(decode_introduction(from)?),
             17 => Self::IntroduceResponse(decode_introduction(from)?),
-            18 => Self::Claim,
-            19 => Self::ClaimResponse(Claim {
+            18 => Self::Legitimacy,
+            19 => Self::LegitimacyResponse(Legitimacy {
                 has_leader: boolean(from)?,
                 knows_other: boolean(from)?,
                 since: model::Timestamp(from.i64()?),

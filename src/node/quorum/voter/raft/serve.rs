@@ -92,7 +92,9 @@ impl Server {
         }
         let response = match message {
             Message::Compare(account) => self.probes.on_compare(from, &account).await?,
-            Message::Claim => Message::ClaimResponse(split::claim(&self.peers, &self.probes.history, from.id).await?),
+            Message::Legitimacy => {
+                Message::LegitimacyResponse(split::legitimacy(&self.peers, &self.probes.history, from.id).await?)
+            }
             Message::PreVote { last, .. } => Message::PreVoteResponse {
                 granted: self.may_be_voter(from, last) && self.election_timer.grant_pre_vote(&self.raft, from, last),
             },

@@ -2,7 +2,7 @@
 //!
 //! An only voter asks the other configured controllers before it writes its first record. They may be down then, so each
 //! leader of a dynamic quorum keeps comparing logs with the controllers that do not follow it. Both sides report a
-//! split. A node only ever stops itself, and only if all signs say that it is the stray: see [`Claim::yields_to`].
+//! split. A node only ever stops itself, and only if all signs say that it is the stray: see [`Legitimacy::yields_to`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -29,7 +29,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// What speaks for a controller's cluster, against that of another controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Claim {
+pub(crate) struct Legitimacy {
     pub(crate) has_leader: bool,
     /// True if the other's node id is that of a voter, or of a registered controller or broker.
     pub(crate) knows_other: bool,
@@ -37,7 +37,7 @@ pub(crate) struct Claim {
     pub(crate) since: Timestamp,
 }
 
-impl Claim {
+impl Legitimacy {
     /// Returns true if this node was a member of the other cluster, which works, and has since founded one that has never
     /// heard of the other node. A wrong clock alone proves nothing, nor does a restored disk or an abandoned node.
     fn yields_to(self, theirs: Self) -> bool {
@@ -45,14 +45,14 @@ impl Claim {
     }
 }
 
-/// Returns this controller's claim against the node `other`.
-pub(super) async fn claim(peers: &Peers, history: &History, other: NodeId) -> Result<Claim, MessageError> {
+/// Returns this controller's legitimacy against the node `other`.
+pub(super) async fn legitimacy(peers: &Peers, history: &History, other: NodeId) -> Result<Legitimacy, MessageError> {
     let (since, voters) = (history.oldest_timestamp().await?, peers.roster.voters());
     let leads = serve::is_leader(&history.raft) && peers.majority_within(host::clock::monotonic(), peers.majority_ms());
     let follows = peers.leader().is_some_and(|leader| leader.id != other);
     let image = history.state_machine.lock().image().clone();
     let is_registered = image.controllers.contains_key(&other) || image.brokers.contains_key(&other);
-    Ok(Claim { has_leader: leads || follows, knows_other: is_registered || voters.ids().contains(&other), since })
+    Ok(Legitimacy { has_leader: leads || follows, knows_other: is_registered || voters.ids().contains(&other), since })
 }
 
 /// Fails if an earlier run has found that the metadata log in `dir` is that of a stray.
@@ -166,10 +166,10 @@ async fn must_yield(peers: &Peers, history: &History, route: &dyn Transport, oth
     if !is_whole || !peers.roster.is_only_voter() {
         return false;
     }
-    let Some((_, Message::ClaimResponse(theirs))) = ask(peers, route, other, Message::Claim).await else {
+    let Some((_, Message::LegitimacyResponse(theirs))) = ask(peers, route, other, Message::Legitimacy).await else {
         return false;
     };
-    claim(peers, history, other).await.is_ok_and(|own| own.yields_to(theirs))
+    legitimacy(peers, history, other).await.is_ok_and(|own| own.yields_to(theirs))
 }
 
 /// Records that this node is a stray, and returns the reason for its stop.

@@ -104,8 +104,10 @@ fn complete_messages_are_decoded_but_truncated_ones_are_rejected() {
     let introduction = |leader| Introduction { voter: voter.clone(), is_dynamic: true, auto_join: false, leader };
     let introductions =
         [Message::Introduce(introduction(None)), Message::IntroduceResponse(introduction(Some(("b".into(), 9093))))];
-    let claim = Claim { has_leader: true, knows_other: false, since: model::Timestamp(5) };
-    for message in all().into_iter().chain(introductions).chain([Message::Claim, Message::ClaimResponse(claim)]) {
+    let legitimacy = Legitimacy { has_leader: true, knows_other: false, since: model::Timestamp(5) };
+    for message in
+        all().into_iter().chain(introductions).chain([Message::Legitimacy, Message::LegitimacyResponse(legitimacy)])
+    {
         let bytes = message.encode(&envelope());
         let (decoded_envelope, decoded) = Message::decode(&bytes).unwrap();
         assert_eq!((decoded_envelope, format!("{decoded:?}")), (envelope(), format!("{message:?}")));
