@@ -88,6 +88,8 @@ enum Kind {
     LateRequests,
     /// A cut between the node and another one.
     CutLink,
+    /// A cut between the node and some others, and at the end a crash, as after a slow disk.
+    CutThenCrash(Crash),
     /// A cut of what the node sends to some others.
     CutOutgoing,
     CutIncoming,
@@ -207,6 +209,7 @@ fn draw_kinds(dice: &mut Dice, shape: &Shape) -> Vec<Kind> {
     let crash = if shape.crashes == Crashes::KillsOnly { Crash::Kill } else { Crash::PowerOff };
     let mut crashes = vec![K::Stop, K::Crash(Crash::Kill), K::Crash(crash), K::FailingDisk];
     crashes.extend([K::CrashAtWrite(crash), K::SlowDiskThenCrash(crash), K::SlowDiskThenCrash(Crash::Kill)]);
+    crashes.extend([K::CutThenCrash(crash); 2]);
     if shape.crashes == Crashes::OneAtATime {
         crashes.push(K::Wipe);
         crashes.extend((shape.log_dirs.len() > 1).then_some(K::WipeSecondDisk));
@@ -264,6 +267,8 @@ fn draw_storm(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
                 }
                 (victim, lasts_ms + dice.within(5_000..=12_000))
             }
+            // Long enough for the followers to complain.
+            K::CutThenCrash(_) => (victim, lasts_ms + 5_000),
             K::SlowDisk | K::FrozenDisk | K::FullDisk | K::FullDisks if dice.one_in(2) => {
                 (victim, lasts_ms + dice.within(5_000..=20_000))
             }
@@ -366,6 +371,14 @@ impl Fault {
                 return None;
             }
             Kind::CutLink => return cut(&[(&one, &some[..1]), (&some[..1], &one)]),
+            Kind::CutThenCrash(crash) => {
+                let heal = cut(&[(&one, &some), (&some, &one)])?;
+                return Some(Box::new(move |cluster| {
+                    cluster.journal.count(Rare::CrashAfterCut);
+                    crash_in_second_stage(cluster, id, crash, &mut dice);
+                    heal(cluster);
+                }));
+            }
             Kind::CutOutgoing => return cut(&[(&one, &some)]),
             Kind::CutIncoming => return cut(&[(&some, &one)]),
             Kind::CutClients if dice.one_in(2) => return cut(&[(&one, &clients)]),
@@ -408,7 +421,7 @@ impl Fault {
                 machine.set_disk_faults(slow_disk(&mut dice, dir, self.victim, sound));
                 let speed_up = speed_up_disk(id)?;
                 return Some(Box::new(move |cluster| {
-                    crash_after_slow_disk(cluster, id, crash, &mut dice);
+                    crash_in_second_stage(cluster, id, crash, &mut dice);
                     speed_up(cluster);
                 }));
             }
@@ -471,7 +484,7 @@ fn black_out_and_wipe(cluster: &mut Cluster, id: i32, crash: Crash, longest_ms: 
     cluster.node(id).wipe();
 }
 
-fn crash_after_slow_disk(cluster: &mut Cluster, id: i32, crash: Crash, dice: &mut Dice) {
+fn crash_in_second_stage(cluster: &mut Cluster, id: i32, crash: Crash, dice: &mut Dice) {
     if cluster.shape.crashes != Crashes::OneAtATime && dice.one_in(2) {
         cluster.journal.tell("fault", format_args!("{crash:?} on all nodes"));
         black_out(cluster, crash, 3_000, dice);

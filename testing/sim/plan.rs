@@ -177,7 +177,6 @@ impl Shape {
         let mut settings = vec![
             ("broker.session.timeout.ms", session_ms),
             ("broker.heartbeat.interval.ms", session_ms / 4),
-            ("replica.lag.time.max.ms", lag_ms),
             ("replica.fetch.max.bytes", dice.pick(&[200, 1 << 20])),
             ("replica.socket.timeout.ms", dice.pick(&socket_timeouts_ms)),
             ("replica.high.watermark.checkpoint.interval.ms", dice.pick(&[1_000, 5_000])),
@@ -189,6 +188,10 @@ impl Shape {
             ("leader.imbalance.check.interval.seconds", dice.pick(&[5, 300])),
         ];
         settings.push(("ottla.log.write.back.bytes", dice.pick(&[512, 4_096])));
+        // Spelling out the default would turn off the detection of broken links.
+        if lag_ms < 30_000 {
+            settings.push(("replica.lag.time.max.ms", lag_ms));
+        }
         // The shortest session stands for an operator who has set only that.
         if session_ms > 2_000 {
             settings.push(("ottla.broker.silence.timeout.ms", 1_250));

@@ -48,6 +48,11 @@ events! {
     ProducersRestored "the producer state is restored after a repair", logged "restored the producer state";
     LastGoodAddress "a node uses the last good address of a name", logged "DNS is slow or fails";
     Unreached "a restarted broker cannot be reached", logged "cannot reach a restarted broker";
+    RemovedEarly "a silent broker leaves ISRs before its session ends", logged "most controllers have not heard";
+    Evicted "a follower that cannot fetch leaves an ISR early", logged "followers cannot reach this leader";
+    LeftToFollowers "a leader that no follower reaches hands over", logged "no follower can reach this broker";
+    CutOff "a leader without a lease refuses writes", logged "this broker hears neither the controllers";
+    CrashAfterCut "a node loses links, and then crashes";
     TwoLeaders "a deposed leader still leads";
     TornSegment "recovery cuts off a torn batch", logged "truncating invalid bytes";
     LostSegmentEnd "recovery finds a hole before a segment", logged "the previous segment has lost its last records";
@@ -81,7 +86,7 @@ events! {
     RetryOfCommitted "a producer retries a batch that is committed";
     RetryOfPipeline "a producer retries several batches at once";
     MarkerAfterMove "a marker comes from a coordinator that has moved";
-    MarkerInFlight "a leader is fenced with a marker in flight", logged "a broker was fenced with transaction markers";
+    MarkerInFlight "a leader is replaced with a marker in flight", logged "a leader was replaced with transaction";
     MarkerUnanswered "a request with markers fails", logged "transaction markers could not be sent";
     LateRequestCounts "a late request or marker breaks a transaction of version 1";
     StableBeforeMarker "a last stable offset passes a marker that is loaded, and not replicated";
