@@ -7,7 +7,7 @@ mod fetch;
 
 use std::sync::Arc;
 
-use model::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Timestamp, TopicId, TopicName};
+use model::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Timestamp, TopicId, TopicName, own_tags};
 
 use crate::records::{OffsetCommitKey, OffsetCommitValue};
 use crate::{GroupId, Map};
@@ -15,7 +15,7 @@ pub(crate) use commit::CommitValidator;
 pub(crate) use expire::{delete_orphaned_offsets, delete_topic_offsets};
 
 /// The tag of an empty field in the record of an offset that a mirror has copied. Apache Kafka ignores it.
-const COPY_TAG: u32 = 0x4fc0;
+const COPY_TAG: u32 = own_tags::MIRROR.cast_unsigned();
 
 /// A committed offset (`OffsetAndMetadata`).
 #[derive(Clone, Debug, PartialEq)]
@@ -78,7 +78,7 @@ impl Offsets {
     }
 
     /// Returns true if an open transaction contains any offset of the group.
-    fn has_open(&self, group: &str) -> bool {
+    pub(crate) fn has_open(&self, group: &str) -> bool {
         self.open_transactions.contains_key(group)
     }
 

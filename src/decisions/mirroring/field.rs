@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use model::{ApiError, ErrorCode};
+use model::{ApiError, ErrorCode, own_tags};
 use serde::{Deserialize, Serialize};
 use sorting::Collect as _;
 
 use crate::{Answer, Change, Changed, Order};
 
 /// The tag. An empty field in a broker's registration says that it runs mirrors.
-pub const TAG: i32 = 0x4fc0;
+pub const TAG: i32 = own_tags::MIRROR;
 
 /// The tagged fields of a request or a response.
 pub type Fields = BTreeMap<i32, Bytes>;

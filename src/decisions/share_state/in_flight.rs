@@ -1,6 +1,7 @@
 //! The records that a share group has in flight on a leader, as an Ottla-specific tagged field of DescribeCluster.
 //! Kafka's protocol cannot report them: only leaders know the locks.
 
+use model::own_tags;
 use sorting::Order as _;
 use wire::own_fields::OwnField;
 
@@ -46,7 +47,7 @@ wire::schema! {
 }
 
 impl OwnField for InFlightQuery {
-    const TAG: i32 = 0x4f90;
+    const TAG: i32 = own_tags::IN_FLIGHT;
 }
 
 impl OwnField for InFlightReport {

@@ -1,7 +1,7 @@
 //! Records of `__remote_log_metadata` and their encoding (`RemoteLogMetadataSerde`). They have no keys.
 
 use bytes::{Buf, Bytes, BytesMut};
-use model::{LeaderEpoch, NodeId, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition};
+use model::{LeaderEpoch, NodeId, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition, own_tags};
 use sorting::{Collect as _, Order as _};
 use wire::schema::{DecodeError, EncodeError, Message, read_varint, write_varint};
 
@@ -20,7 +20,7 @@ const UPDATE: u32 = <RemoteLogSegmentMetadataUpdateRecord as Message>::LAYOUT.ke
 /// Kafka defines a record for the deletion of a partition, but never writes it. See [`crate::StoreClaim`].
 pub(crate) const PARTITION_DELETE: u32 = 2;
 /// The tag of [`SegmentMetadata::later_epoch`]. Kafka's own tags count up from 0, and it ignores others.
-const LATER_EPOCH_TAG: u32 = 0x4f79;
+const LATER_EPOCH_TAG: u32 = own_tags::LATER_EPOCH.cast_unsigned();
 
 /// A change of a remote segment.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ mod troubles;
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use model::Timestamp;
+use model::{Timestamp, own_tags};
 use sorting::Collect as _;
 
 pub use self::clients::*;
@@ -32,7 +32,7 @@ pub type TaggedFields = BTreeMap<i32, Bytes>;
 
 /// A message that is sent as a tagged field.
 pub trait OwnField: Message {
-    /// The tag. Must be large, to avoid a collision with Kafka's own tags, which count up from 0.
+    /// The tag, from the table in [`own_tags`].
     const TAG: i32;
 }
 
@@ -118,19 +118,19 @@ impl GroupEvent {
 }
 
 impl OwnField for ConfirmedQuorum {
-    const TAG: i32 = 0x4fd0;
+    const TAG: i32 = own_tags::CONFIRMED_QUORUM;
 }
 
 impl OwnField for GroupHistory {
-    const TAG: i32 = 0x4f75;
+    const TAG: i32 = own_tags::GROUP_HISTORY;
 }
 
 impl OwnField for TopicProducers {
-    const TAG: i32 = 0x4f76;
+    const TAG: i32 = own_tags::TOPIC_PRODUCERS;
 }
 
 impl OwnField for RemoteLog {
-    const TAG: i32 = 0x4f78;
+    const TAG: i32 = own_tags::REMOTE_LOG;
 }
 
 /// Returns the tagged fields that a client sends to ask for `T`.
@@ -179,6 +179,35 @@ pub fn get_tag<T: OwnField>(tags: &Tags) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::guard::{Field, Kind};
+    use crate::{control_shapes, request_shapes, response_shapes, tool_response_shapes};
+
+    /// Returns the highest tag in a layout of Kafka's, at any depth.
+    fn highest_tag(fields: &[Field]) -> u32 {
+        let mut highest = 0;
+        for field in fields {
+            let nested = match field.kind {
+                Kind::Group(nested) | Kind::Nullable(nested) | Kind::ArrayOf(&Kind::Group(nested)) => nested,
+                _ => &[],
+            };
+            highest = highest.max(field.tag.unwrap_or(0)).max(highest_tag(nested));
+        }
+        highest
+    }
+
+    #[test]
+    fn no_tag_collides_with_another_or_with_those_of_kafka() {
+        let shapes = [request_shapes::ALL, response_shapes::ALL, tool_response_shapes::ALL, control_shapes::ALL];
+        let of_kafka = shapes.concat().iter().map(|(_, shape)| highest_tag(shape.fields)).max().unwrap();
+        assert!(of_kafka > 0, "Kafka's tags should be found");
+        // This leaves room for Kafka's later releases, and for its records, whose tags also count up from 0.
+        let reserved = 0..=of_kafka + 10_000;
+        let mut names = BTreeMap::new();
+        for (name, tag) in own_tags::ALL {
+            assert!(!reserved.contains(&u32::try_from(*tag).unwrap()), "{name} is too close to Kafka's tags");
+            assert_eq!(names.insert(tag, name), None, "{name} has the tag of another field");
+        }
+    }
 
     #[test]
     fn a_field_round_trips_and_a_malformed_one_is_ignored() {

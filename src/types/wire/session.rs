@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::DefaultPrincipalData;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use model::{ErrorCode, KafkaPrincipal, SecurityProtocol, UserGroups, cut};
+use model::{ErrorCode, KafkaPrincipal, SecurityProtocol, UserGroups, cut, own_tags};
 use sorting::Collect as _;
 
 use crate::own_fields::{self, OwnField};
@@ -124,7 +124,7 @@ crate::schema! {
 }
 
 impl OwnField for PrincipalGroups {
-    const TAG: i32 = 0x4fb1;
+    const TAG: i32 = own_tags::PRINCIPAL_GROUPS;
 }
 
 /// Encodes the principal of a session for an Envelope, as `DefaultKafkaPrincipalBuilder` does: two bytes of version,

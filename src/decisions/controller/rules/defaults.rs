@@ -9,12 +9,13 @@ use std::sync::Arc;
 use config::{ConfigError, NodeConfig, Settings, preset};
 use metadata::records::{BrokerFeature, RegisterBrokerRecord};
 use metadata::{ConfigResource, Image, ResourceType};
+use model::own_tags;
 use sorting::Collect as _;
 
 use crate::effective_config::to_settings;
 
 /// The tag of the field in a BrokerRegistration request that has the text of [`file_defaults`].
-pub const FILE_DEFAULTS_TAG: i32 = 0x4fb8;
+pub const FILE_DEFAULTS_TAG: i32 = own_tags::FILE_DEFAULTS;
 /// That text follows this one in the name of a feature, which Apache Kafka ignores.
 const FEATURE_PREFIX: &str = "ottla.topic.defaults:";
 const MAX_TEXT_BYTES: usize = 8 << 10;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use client::{Address, Pool};
 use host::task::{JoinSet, Worker};
 use kafka_protocol::messages::DescribeClusterRequest;
-use model::{PartitionIndex, TopicName};
+use model::{PartitionIndex, TopicName, own_tags};
 use parking_lot::Mutex;
 use replicas::{MetadataCache, ReplicaManager};
 use sorting::Collect as _;
@@ -79,7 +79,7 @@ wire::schema! {
 }
 
 impl OwnField for BrokerReport {
-    const TAG: i32 = 0x4f80;
+    const TAG: i32 = own_tags::BROKER_REPORT;
 }
 
 impl BrokerReport {

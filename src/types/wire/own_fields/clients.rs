@@ -1,6 +1,6 @@
 //! What brokers notice about their clients. All of these are fields of DescribeCluster.
 
-use model::{Offset, PartitionIndex, Uuid};
+use model::{Offset, PartitionIndex, Uuid, own_tags};
 
 use super::OwnField;
 use crate::schema;
@@ -102,17 +102,17 @@ schema! {
 }
 
 impl OwnField for UnreadQuery {
-    const TAG: i32 = 0x4f40;
+    const TAG: i32 = own_tags::UNREAD_QUERY;
 }
 
 impl OwnField for UnreadReport {
-    const TAG: i32 = 0x4f41;
+    const TAG: i32 = own_tags::UNREAD_REPORT;
 }
 
 impl OwnField for GroupWarnings {
-    const TAG: i32 = 0x4f42;
+    const TAG: i32 = own_tags::GROUP_WARNINGS;
 }
 
 impl OwnField for BusiestClients {
-    const TAG: i32 = 0x4f43;
+    const TAG: i32 = own_tags::BUSIEST_CLIENTS;
 }

@@ -1,7 +1,7 @@
 //! The fields with which replicas are checked, repaired, compared and elected.
 
 use bytes::Bytes;
-use model::{LeaderEpoch, Offset, Origin, PartitionIndex, Timestamp, TopicId};
+use model::{LeaderEpoch, Offset, Origin, PartitionIndex, Timestamp, TopicId, own_tags};
 
 use super::OwnField;
 use crate::schema;
@@ -273,37 +273,37 @@ impl ReplicaOrder {
 }
 
 impl OwnField for CompactedTail {
-    const TAG: i32 = 0x4fd8;
+    const TAG: i32 = own_tags::COMPACTED_TAIL;
 }
 
 impl OwnField for RepairFetch {
-    const TAG: i32 = 0x4f81;
+    const TAG: i32 = own_tags::REPAIR_FETCH;
 }
 
 impl OwnField for ReplicaQuery {
-    const TAG: i32 = 0x4f82;
+    const TAG: i32 = own_tags::REPLICA_QUERY;
 }
 
 impl OwnField for ReplicaReports {
-    const TAG: i32 = 0x4f83;
+    const TAG: i32 = own_tags::REPLICA_REPORTS;
 }
 
 impl OwnField for DroppedRecords {
-    const TAG: i32 = 0x4f8d;
+    const TAG: i32 = own_tags::DROPPED_RECORDS;
 }
 
 impl OwnField for ReplicaOrders {
-    const TAG: i32 = 0x4f84;
+    const TAG: i32 = own_tags::REPLICA_ORDERS;
 }
 
 impl OwnField for BrokerState {
-    const TAG: i32 = 0x4f85;
+    const TAG: i32 = own_tags::BROKER_STATE;
 }
 
 impl OwnField for Doubts {
-    const TAG: i32 = 0x4f88;
+    const TAG: i32 = own_tags::DOUBTS;
 }
 
 impl OwnField for Rulings {
-    const TAG: i32 = 0x4f89;
+    const TAG: i32 = own_tags::RULINGS;
 }

@@ -1,6 +1,6 @@
 //! Whether nodes reach each other at their addresses.
 
-use model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicId};
+use model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicId, own_tags};
 
 use super::OwnField;
 use crate::schema;
@@ -9,6 +9,9 @@ schema! {
     /// Asks, in an ApiVersions request, that a controller compare the cluster and node ids with its own, as a broker does
     /// (KIP-1242). The response has it if the controller has done so.
     message IdentityCheck versions 0-0, flexible 0+ {}
+
+    /// Part of the Fetch requests of a follower whose broker is shutting down.
+    message StoppingFollower versions 0-0, flexible 0+ {}
 
     /// Part of each BrokerHeartbeat request.
     message UnreachedBrokers versions 0-0, flexible 0+ {
@@ -78,21 +81,25 @@ schema! {
 }
 
 impl OwnField for IdentityCheck {
-    const TAG: i32 = 0x4fe8;
+    const TAG: i32 = own_tags::IDENTITY_CHECK;
 }
 
 impl OwnField for UnreachedBrokers {
-    const TAG: i32 = 0x4fe9;
+    const TAG: i32 = own_tags::UNREACHED_BROKERS;
+}
+
+impl OwnField for StoppingFollower {
+    const TAG: i32 = own_tags::STOPPING_FOLLOWER;
 }
 
 impl OwnField for AwaitsPeers {
-    const TAG: i32 = 0x4fea;
+    const TAG: i32 = own_tags::AWAITS_PEERS;
 }
 
 impl OwnField for Ping {
-    const TAG: i32 = 0x4feb;
+    const TAG: i32 = own_tags::PING;
 }
 
 impl OwnField for Pong {
-    const TAG: i32 = 0x4fec;
+    const TAG: i32 = own_tags::PONG;
 }

@@ -1,6 +1,6 @@
 //! What a node keeps in memory of its recent log lines, in DescribeCluster responses.
 
-use model::{NodeId, Timestamp};
+use model::{NodeId, Timestamp, own_tags};
 
 use super::OwnField;
 use crate::schema;
@@ -70,13 +70,13 @@ schema! {
 }
 
 impl OwnField for RecentRefusals {
-    const TAG: i32 = 0x4ff4;
+    const TAG: i32 = own_tags::RECENT_REFUSALS;
 }
 
 impl OwnField for RecentAudit {
-    const TAG: i32 = 0x4ff5;
+    const TAG: i32 = own_tags::RECENT_AUDIT;
 }
 
 impl OwnField for ControllersAudit {
-    const TAG: i32 = 0x4ff6;
+    const TAG: i32 = own_tags::CONTROLLERS_AUDIT;
 }

@@ -1,6 +1,7 @@
 //! Requests to the schema registry over Kafka's protocol: those of the tools, and writes on their way to the leader.
 
 use bytes::Bytes;
+use model::own_tags;
 
 use super::OwnField;
 use crate::schema;
@@ -32,11 +33,13 @@ schema! {
         body: Bytes, 0+;
         /// True if the request has failed for now, and may be sent again.
         is_retriable: bool, 0+;
+        /// True if the broker has schemas in memory. It is set in answers to other brokers.
+        has_schemas: bool, 0+, tag 0;
     }
 }
 
 impl OwnField for RegistryCall {
-    const TAG: i32 = 0x4fb0;
+    const TAG: i32 = own_tags::REGISTRY;
 }
 
 impl OwnField for RegistryAnswer {

@@ -1,7 +1,7 @@
 //! The field with which a broker tells that it is short of disk space.
 
 use model::space::{Level, Shortage, Shortages};
-use model::{DirectoryId, TopicName};
+use model::{DirectoryId, TopicName, own_tags};
 use sorting::Collect as _;
 
 use super::OwnField;
@@ -27,7 +27,7 @@ schema! {
 }
 
 impl OwnField for DirectoryShortages {
-    const TAG: i32 = 0x4f8a;
+    const TAG: i32 = own_tags::DIRECTORY_SHORTAGES;
 }
 
 impl DirectoryShortages {

@@ -1,5 +1,7 @@
 //! The lasting failures of a node.
 
+use model::own_tags;
+
 use super::OwnField;
 use crate::schema;
 
@@ -28,5 +30,5 @@ schema! {
 }
 
 impl OwnField for NodeTroubles {
-    const TAG: i32 = 0x4fa0;
+    const TAG: i32 = own_tags::NODE_TROUBLES;
 }

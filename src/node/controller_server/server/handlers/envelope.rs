@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use host::task::BoxFuture;
 use kafka_protocol::messages::{EnvelopeRequest, EnvelopeResponse};
-use model::ErrorCode;
 use model::acl::AclOperation;
+use model::{ErrorCode, own_tags};
 use requests::FileSlice;
 use wire::{Chunk, Context, EncodedResponse, Handle, HandlerResponse, Header, HeaderError, ServeResult, Session};
 
@@ -20,7 +20,7 @@ use crate::server::apis::{APIS, dispatch, is_forwardable};
 ///
 /// The forwarding broker waits until its own metadata includes that record before it responds, so the client's next
 /// read from that broker sees the change. Only Ottla's controllers send the field, and only Ottla's brokers read it.
-pub const APPLIED: i32 = 0x4f74;
+pub const APPLIED: i32 = own_tags::APPLIED_OFFSET;
 
 impl Handle<EnvelopeRequest> for ControllerNode {
     async fn handle(

@@ -1,0 +1,57 @@
+//! The tags of all fields that Ottla adds to Kafka's messages and records (KIP-482). Apache Kafka ignores them.
+//!
+//! Other releases read these numbers, also from disk, so never change or reuse one. Each is far above Kafka's own tags,
+//! which count up from 0, and has one meaning in all messages; a test in `wire::own_fields` checks both. A request asks
+//! for a field of its response with the same tag, unless the table has a tag for each.
+
+macro_rules! own_tags {
+    ($($name:ident = $tag:literal, $about:literal;)*) => {
+        $(#[doc = $about] pub const $name: i32 = $tag;)*
+
+        /// All tags, with their names.
+        pub const ALL: &[(&str, i32)] = &[$((stringify!($name), $name)),*];
+    };
+}
+
+own_tags! {
+    UNREAD_QUERY = 0x4f40, "DescribeCluster request: what lies ahead of committed offsets.";
+    UNREAD_REPORT = 0x4f41, "DescribeCluster response: the answer to that.";
+    GROUP_WARNINGS = 0x4f42, "DescribeCluster: the groups that need attention.";
+    BUSIEST_CLIENTS = 0x4f43, "DescribeCluster: the clients that create the most.";
+    APPLIED_OFFSET = 0x4f74, "Envelope response: the last metadata offset that the controller has applied.";
+    GROUP_HISTORY = 0x4f75, "The APIs that describe groups: why a group has rebalanced.";
+    TOPIC_PRODUCERS = 0x4f76, "DescribeProducers: the clients that write to a topic.";
+    REMOTE_LOG = 0x4f78, "DescribeLogDirs: the part of a partition that is in remote storage.";
+    LATER_EPOCH = 0x4f79, "A segment's record in `__remote_log_metadata`: a leader epoch after the segment.";
+    BROKER_REPORT = 0x4f80, "DescribeCluster: a broker's activity, for the console's charts.";
+    REPAIR_FETCH = 0x4f81, "Fetch request: the sender repairs its replica.";
+    REPLICA_QUERY = 0x4f82, "DescribeLogDirs request: the replicas to report on.";
+    REPLICA_REPORTS = 0x4f83, "DescribeLogDirs response: the state of those replicas.";
+    REPLICA_ORDERS = 0x4f84, "AlterReplicaLogDirs: replicas to verify, and offsets to skip.";
+    BROKER_STATE = 0x4f85,
+        "BrokerHeartbeat and BrokerRegistration requests: what the controller needs to heal the cluster.";
+    DOUBTS = 0x4f88, "BrokerHeartbeat request: replicas that lack committed records.";
+    RULINGS = 0x4f89, "BrokerHeartbeat response: the answer to those doubts.";
+    DIRECTORY_SHORTAGES = 0x4f8a,
+        "Fetch and BrokerHeartbeat requests, and DescribeLogDirs: the log directories that are low on space.";
+    DROPPED_RECORDS = 0x4f8d, "DescribeLogDirs response: the committed records that were dropped.";
+    IN_FLIGHT = 0x4f90, "DescribeCluster: the records that the members of a share group hold.";
+    NODE_TROUBLES = 0x4fa0, "DescribeLogDirs and DescribeQuorum: a node's lasting failures and warnings.";
+    REGISTRY = 0x4fb0,
+        "DescribeCluster: a call to the schema registry, and its answer. BrokerRegistration: the broker has one.";
+    PRINCIPAL_GROUPS = 0x4fb1, "The principal in an Envelope request: its groups.";
+    FILE_DEFAULTS = 0x4fb8, "BrokerRegistration request: the defaults for topics in the broker's file.";
+    MIRROR = 0x4fc0,
+        "The messages of mirrors, and the mark on their requests and on their records in `__consumer_offsets`.";
+    CONFIRMED_QUORUM = 0x4fd0, "DescribeQuorum request: a majority must confirm the high watermark.";
+    COMPACTED_TAIL = 0x4fd8, "A partition in a Fetch response: compaction has removed the end of the diverging epoch.";
+    STOPPING_FOLLOWER = 0x4fe4, "Fetch request: the follower's broker is shutting down.";
+    IDENTITY_CHECK = 0x4fe8, "ApiVersions: a controller compares the cluster and node ids with its own.";
+    UNREACHED_BROKERS = 0x4fe9, "BrokerHeartbeat request: the brokers that the sender has yet to reach.";
+    AWAITS_PEERS = 0x4fea, "BrokerHeartbeat response: another broker has yet to reach this one.";
+    PING = 0x4feb, "ApiVersions request: a broker tells a controller that it runs.";
+    PONG = 0x4fec, "ApiVersions response: the answer to a ping.";
+    RECENT_REFUSALS = 0x4ff4, "DescribeCluster: the clients that a broker has refused last.";
+    RECENT_AUDIT = 0x4ff5, "DescribeCluster and DescribeQuorum: the latest lines of a node's audit log.";
+    CONTROLLERS_AUDIT = 0x4ff6, "DescribeCluster: the same for the controllers that are no brokers.";
+}
