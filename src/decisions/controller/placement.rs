@@ -32,18 +32,18 @@ impl Random {
 
 /// Places `partitions` partitions with `replicas` replicas each. The first replica of each is its preferred leader.
 ///
-/// The brokers that are `short` of disk space get none, unless that would cost a running replica or a rack.
+/// The brokers that are `low_on_space` get none, unless that would cost a running replica or a rack.
 pub(crate) fn place(
     image: &Image,
-    short: &BTreeSet<NodeId>,
+    low_on_space: &BTreeSet<NodeId>,
     partitions: usize,
     replicas: i16,
     random: &mut Random,
 ) -> Result<Vec<Vec<NodeId>>, ApiError> {
     let mut racks = RackList::new(image, &BTreeSet::new(), random);
     racks.check(replicas)?;
-    if !short.is_empty() {
-        let roomy = RackList::new(image, short, random);
+    if !low_on_space.is_empty() {
+        let roomy = RackList::new(image, low_on_space, random);
         let wanted = replicas as usize;
         if roomy.unfenced >= wanted && roomy.racks.len() >= wanted.min(racks.racks.len()) {
             racks = roomy;

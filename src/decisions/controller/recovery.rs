@@ -77,10 +77,10 @@ impl Reports {
         self.by_broker.get(&broker).filter(|report| check_epoch(image, broker, report.epoch).is_ok())
     }
 
-    /// Returns the brokers whose disks are all short of space.
+    /// Returns the brokers whose disks are all low on space.
     pub(crate) fn low_on_space(&self, image: &Image) -> BTreeSet<NodeId> {
-        let is_short = |id: &NodeId| self.of(image, *id).is_some_and(|report| report.usable_bytes == Some(0));
-        self.by_broker.keys().copied().filter(is_short).collect_set()
+        let is_low = |id: &NodeId| self.of(image, *id).is_some_and(|report| report.usable_bytes == Some(0));
+        self.by_broker.keys().copied().filter(is_low).collect_set()
     }
 
     /// Returns `None` until all replicas that run have reported.

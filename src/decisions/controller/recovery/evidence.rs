@@ -193,8 +193,8 @@ impl<'a> Evidence<'a> {
         // A log that was removed before its first checkpoint is blank too. So a second blank log must confirm that
         // the partition has had no records, and no other may speak against that.
         let blank = self.logs.iter().filter(|(_, other)| other.is_blank()).count();
-        let is_any_low_on_space = self.logs.iter().any(|(_, other)| other.is_short());
-        if blank < 2 || is_any_low_on_space || self.lacks_known_commit(log) {
+        let any_has_lost_records = self.logs.iter().any(|(_, other)| other.is_short());
+        if blank < 2 || any_has_lost_records || self.lacks_known_commit(log) {
             return false;
         }
         self.has_heard_all() || self.are_all_blank()

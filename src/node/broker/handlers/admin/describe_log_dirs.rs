@@ -109,5 +109,5 @@ fn shortage_in(replicas: &ReplicaManager, path: &std::path::Path) -> TaggedField
     let id = replicas.logs.dirs().find(|dir| dir.path() == path).map(|dir| dir.id());
     let mut shortages = replicas.logs.shortages();
     shortages.0.retain(|other, _| Some(*other) == id);
-    DirectoryShortages::of(shortages).map(|short| own_fields::with(&short)).unwrap_or_default()
+    DirectoryShortages::of(shortages).map(|low_on_space| own_fields::with(&low_on_space)).unwrap_or_default()
 }
