@@ -1,6 +1,7 @@
 //! `ottla cluster health` names each bad state, and the remedy that it prints ends the state and loses no record.
 
 mod certificates;
+mod schemas;
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::FindCoordinatorRequest;
@@ -28,6 +29,7 @@ pub fn entries() -> Vec<Entry> {
         Entry::isolated("health with transactions", with_transactions).tier(Tier::Ci),
         Entry::isolated("health of a certificate that expires", certificates::expiry).tier(Tier::Ci),
         Entry::isolated("health and failover after a bad renewal", certificates::bad_renewal).tier(Tier::All),
+        Entry::isolated("health with lost schemas", schemas::lost).tier(Tier::All),
         Entry::isolated("health of a cluster", of_cluster).tier(Tier::All),
     ];
     entries.map(|entry| entry.needs(&[]).in_phase(Phase::Waiting)).into()

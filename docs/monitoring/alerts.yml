@@ -91,8 +91,8 @@ groups:
           runbook: docs/monitoring/runbooks.md#internaltopiclacksreplicas
           summary: "{{ $labels.topic }} lacks {{ $value }} replicas"
           description: >
-            The failure of a broker can stop consumer groups or transactions. `ottla cluster health` prints the command
-            that adds the replicas.
+            The failure of a broker can stop consumer groups or transactions, or lose all schemas. `ottla cluster health`
+            prints the command that adds the replicas.
       - alert: DamagedReplica
         expr: ottla_damaged_replicas > 0
         for: 10m

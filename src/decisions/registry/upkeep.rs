@@ -53,6 +53,10 @@ impl Upkeep {
         Some(())
     }
 
+    pub(crate) fn has_stored_ids(&self) -> bool {
+        !self.stored_ids.is_empty()
+    }
+
     pub(crate) fn forget_stored_ids(&mut self) {
         self.stored_ids = Map::default();
     }
@@ -95,9 +99,14 @@ impl State {
         let is_kept =
             |(context, id)| stored_ids.get(context) == Some(id) || self.with_id(context, *id).next().is_some();
         if !highest_ids.iter().all(is_kept) {
-            let ids: Value = highest_ids.iter().map(|(context, id)| (context.context_name(), *id)).collect();
-            records.push(Key::HighestIds.with(json!({"highestIds": ids})));
+            records.push(self.highest_ids());
         }
         records
+    }
+
+    /// Returns the record that keeps all ids of this state taken.
+    pub fn highest_ids(&self) -> Record {
+        let ids: Value = self.upkeep.highest_ids.iter().map(|(context, id)| (context.context_name(), *id)).collect();
+        Key::HighestIds.with(json!({"highestIds": ids}))
     }
 }

@@ -155,9 +155,11 @@ impl Register {
         for (kind, entries) in &self.by_kind {
             for ((subject, _), entry) in entries {
                 let known_until = if entry.expires.is_some() { entry.last } else { now };
-                // A wrong setting does not pass by itself, and must stop a rolling restart at the first node.
-                let is_immediate = matches!(kind, Trouble::Config | Trouble::CertificateExpired | Trouble::DiskFull)
-                    || kind.is_warning();
+                // These do not pass by themselves, and must stop a rolling restart at the first node.
+                let is_immediate = matches!(
+                    kind,
+                    Trouble::Config | Trouble::CertificateExpired | Trouble::DiskFull | Trouble::SchemasLost
+                ) || kind.is_warning();
                 let needed_ms = if is_immediate { 0 } else { LASTING_MS };
                 let has_lasted = entry.is_current(now) && known_until >= entry.first.plus_ms(needed_ms);
                 // The log repeats what other kinds say better.

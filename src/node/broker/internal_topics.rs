@@ -10,8 +10,10 @@ use requests::text::text;
 pub use warnings::{Replicas, Warnings};
 use wire::own_fields::WantedReplicas;
 
-/// Returns the number of partitions, the replication factor and the topic configuration.
-fn definition(config: &NodeConfig, topic: InternalTopic) -> (i32, i16, Vec<(&'static str, String)>) {
+/// The number of partitions, the replication factor and the topic configuration.
+type Definition = (i32, i16, Vec<(&'static str, String)>);
+
+fn definition(config: &NodeConfig, topic: InternalTopic) -> Definition {
     match topic {
         InternalTopic::Offsets => (
             config.groups.offsets_topic_num_partitions,
@@ -58,19 +60,22 @@ fn definition(config: &NodeConfig, topic: InternalTopic) -> (i32, i16, Vec<(&'st
             ];
             (config.num_partitions, config.replication_factor, configs)
         }
-        InternalTopic::Schemas => {
-            let factor = config.groups.offsets_topic_replication_factor;
-            let mut configs = vec![
-                ("cleanup.policy", "compact".to_owned()),
-                // A lost record would free its id for another schema.
-                ("flush.messages", "1".to_owned()),
-                ("unclean.leader.election.enable", "false".to_owned()),
-                ("max.message.bytes", (8 << 20).to_string()),
-            ];
-            configs.extend((factor > 2).then(|| ("min.insync.replicas", "2".to_owned())));
-            (1, factor, configs)
-        }
+        InternalTopic::Schemas => schemas_definition(config.groups.offsets_topic_replication_factor),
     }
+}
+
+fn schemas_definition(replication_factor: i16) -> Definition {
+    let mut configs = vec![
+        ("cleanup.policy", "compact".to_owned()),
+        // A lost record would free its id for another schema.
+        ("flush.messages", "1".to_owned()),
+        ("unclean.leader.election.enable", "false".to_owned()),
+        ("max.message.bytes", (8 << 20).to_string()),
+    ];
+    if replication_factor > 2 {
+        configs.push(("min.insync.replicas", "2".to_owned()));
+    }
+    (1, replication_factor, configs)
 }
 
 /// Returns the replication factor and `min.insync.replicas` of `__share_group_state`. Unless its replication factor is
@@ -89,7 +94,10 @@ fn share_state_replication(config: &NodeConfig) -> (i16, i16) {
 
 /// Returns the topic's entry for CreateTopics.
 pub fn creatable(config: &NodeConfig, topic: InternalTopic) -> CreatableTopic {
-    let (partitions, replication_factor, configs) = definition(config, topic);
+    entry(topic, definition(config, topic))
+}
+
+fn entry(topic: InternalTopic, (partitions, replication_factor, configs): Definition) -> CreatableTopic {
     let configs = configs
         .into_iter()
         .map(|(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value))));

@@ -5,6 +5,7 @@ mod audit;
 mod copy;
 mod http;
 mod job;
+mod keeper;
 mod lane;
 mod memory;
 mod metrics;
@@ -19,7 +20,7 @@ use config::RegistryConfig;
 use host::task::BoxFuture;
 use host::troubles::Trouble;
 use kafka_protocol::messages::DescribeClusterRequest;
-use model::InternalTopic;
+use model::{InternalTopic, NodeId};
 use registry::{Code, Error};
 use replicas::ReplicaManager;
 use replicas::remote::Source;
@@ -66,7 +67,7 @@ pub struct SchemaRegistry {
     security: Arc<Security>,
     copy: SchemasCopy,
     writer: Writer,
-    leaders: Pool,
+    brokers: Pool,
     deciding: Arc<Semaphore>,
     trying: Semaphore,
     memory: Budgets,
@@ -88,7 +89,7 @@ impl SchemaRegistry {
             security: security.clone(),
             copy: SchemasCopy::new(connector, replicas.partitions.clone()),
             writer: Writer::new(replicas.partitions.clone()),
-            leaders: connector.pool("schema-registry"),
+            brokers: connector.pool("schema-registry"),
             deciding: Arc::new(Semaphore::new(MAX_DECIDING)),
             trying: Semaphore::new(MAX_TRYING),
             memory: Budgets::new(),
@@ -158,9 +159,12 @@ impl SchemaRegistry {
         })
     }
 
-    /// Answers another broker, which takes this one for the leader.
+    /// Answers another broker, which takes this one for the leader, or has found the topic empty.
     pub fn answer_forwarded(&self, call: RegistryCall) -> BoxFuture<'_, RegistryAnswer> {
         Box::pin(async move {
+            if call.target == keeper::TARGET {
+                return self.tell_highest_ids();
+            }
             let answered = async { self.attempt(&Job::new(call, self)?, true).await };
             answered.await.unwrap_or_else(|failure| failure.0)
         })
@@ -168,21 +172,29 @@ impl SchemaRegistry {
 
     async fn attempt(&self, job: &Arc<Job>, is_forwarded: bool) -> Result<RegistryAnswer, Failure> {
         let mut view = self.copy.current().await?;
-        let mut decided = job.decide(view.state.clone()).await;
+        if view.is_blank()
+            && !is_forwarded
+            && !job.sets_registry_mode()
+            && let Some(source) = view.source
+            && let Some(keeper) = self.find_keeper(job).await
+        {
+            return self.forward(job, keeper.node, source).await;
+        }
+        let mut decided = job.decide(job.state_in(&view)).await;
         let is_missing = matches!(decided, Err(Error { code: Code::NoSubject | Code::NoVersion | Code::NoSchema, .. }));
         if is_missing || view.source.is_none() {
             view = self.copy.confirmed().await?;
-            decided = job.decide(view.state.clone()).await;
+            decided = job.decide(job.state_in(&view)).await;
         }
         let decision = decided?;
         if decision.records.is_empty() {
             return Ok(success(decision.answer));
         }
+        job.check_not_lost(&view)?;
         let Connector { metadata, controllers, .. } = &self.connector;
         let Some(source) = view.source else {
-            controller::create(controllers, &metadata.config(), InternalTopic::Schemas)
-                .await
-                .map_err(Failure::unavailable)?;
+            let brokers = metadata.with_image(|image| image.brokers.size());
+            controller::create_schemas(controllers, &metadata.config(), brokers).await.map_err(Failure::unavailable)?;
             return Err(Failure::unavailable("it is being created"));
         };
         if self.is_mirrored() {
@@ -191,8 +203,16 @@ impl SchemaRegistry {
         self.copy.check_policy()?;
         let answer = if source.leader == metadata.id() {
             let end = self.writer.at_end(&self.copy).await?;
-            let decision =
-                if end.view.is_same(&view) { decision } else { job.decide_at_once(end.view.state.clone()).await? };
+            job.check_not_lost(&end.view)?;
+            let mut decision =
+                if end.view.is_same(&view) { decision } else { job.decide_at_once(job.state_in(&end.view)).await? };
+            // Even if the operator gives the lost schemas up, old records must not be read with new ones.
+            if end.view.is_blank()
+                && job.sets_registry_mode()
+                && let Some(keeper) = self.find_keeper(job).await
+            {
+                decision.records.push(keeper.highest_ids);
+            }
             let changes = audit::PendingChanges::new(&job.caller, &end.view.state, &decision.records);
             end.append(&decision.records, job.is_repeatable()).await?;
             changes.commit();
@@ -200,7 +220,7 @@ impl SchemaRegistry {
         } else if is_forwarded {
             return Err(Failure::unavailable("its leader has changed"));
         } else {
-            self.forward(job, source).await?
+            self.forward(job, source.leader, source).await?
         };
         // Settled answers come from the copy as it is, and a client should see its own delete.
         if !job.is_repeatable() {
@@ -215,17 +235,21 @@ impl SchemaRegistry {
             .with_image(|image| mirroring::Tag::of(image, TOPIC).is_some_and(|it| !it.state.has_ended()))
     }
 
-    async fn forward(&self, job: &Job, source: Source) -> Result<RegistryAnswer, Failure> {
-        let (metadata, node) = (&self.connector.metadata, source.leader);
-        let address = metadata.address_of(node, &metadata.config().listeners.inter_broker);
-        let (host, port) = address.ok_or_else(|| Failure::unavailable("it has no leader"))?;
+    fn address_of(&self, node: NodeId) -> Option<Address> {
+        let metadata = &self.connector.metadata;
+        let (host, port) = metadata.address_of(node, &metadata.config().listeners.inter_broker)?;
+        Some(Address { node, host, port })
+    }
+
+    /// Has another broker answer. Gives up when the topic's leader changes.
+    async fn forward(&self, job: &Job, node: NodeId, source: Source) -> Result<RegistryAnswer, Failure> {
+        let address = self.address_of(node).ok_or_else(|| Failure::unavailable("it has no leader"))?;
         let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&job.call));
-        let (address, failed) = (Address { node, host, port }, |cause: &str| -> Error {
-            Code::Forwarding.with(format!("broker {node}, which leads {TOPIC}, {cause}"))
-        });
+        let role = if node == source.leader { "leads" } else { "has the schemas of" };
+        let failed = |cause: &str| Code::Forwarding.with(format!("broker {node}, which {role} {TOPIC}, {cause}"));
         let response = tokio::select! {
             biased;
-            response = self.leaders.call(&address, &request, TIMEOUT) => response.map_err(|error| format!("cannot be reached: {error}")),
+            response = self.brokers.call(&address, &request, TIMEOUT) => response.map_err(|error| format!("cannot be reached: {error}")),
             () = self.copy.until_replaced(source) => Err("was replaced".to_owned()),
         };
         let response = response.map_err(|cause| Failure::undecided(failed(&cause), job.is_repeatable()))?;
@@ -238,7 +262,7 @@ impl SchemaRegistry {
 
     /// Keeps the copy up to date, so that it can answer while the topic has no leader. Never returns.
     async fn follow(&self) {
-        let mut healthy_at = host::clock::monotonic();
+        let (mut healthy_at, mut loss) = (host::clock::monotonic(), None);
         loop {
             match self.follow_once().await {
                 Ok(()) => healthy_at = host::clock::monotonic(),
@@ -247,17 +271,28 @@ impl SchemaRegistry {
                 }
                 Err(_) => {}
             }
+            if self.copy.loaded().is_some_and(|view| view.is_kept) {
+                Trouble::SchemasLost.keep(
+                    &mut loss,
+                    TOPIC,
+                    "the topic was emptied or deleted, so the registry only reads",
+                );
+            } else {
+                loss = None;
+            }
             host::task::sleep(FOLLOW_INTERVAL).await;
         }
     }
 
     async fn follow_once(&self) -> Result<(), Failure> {
         let view = self.copy.current().await?;
-        let Some(source) = view.source.filter(|_| !self.is_mirrored()) else { return Ok(()) };
+        let Some(source) = view.source.filter(|_| !view.is_kept && !self.is_mirrored()) else { return Ok(()) };
         self.copy.check_policy()?;
         if source.leader == self.connector.metadata.id() && !view.state.upkeep().is_empty() {
             let end = self.writer.at_end(&self.copy).await?;
-            end.append(&end.view.state.upkeep(), true).await?;
+            if !end.view.is_kept {
+                end.append(&end.view.state.upkeep(), true).await?;
+            }
         }
         Ok(())
     }

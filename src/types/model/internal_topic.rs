@@ -19,6 +19,16 @@ impl InternalTopic {
     /// Those of Apache Kafka.
     pub const ALL: [Self; 4] = [Self::Offsets, Self::Transactions, Self::ShareState, Self::RemoteLogMetadata];
 
+    /// The replication factor that internal topics should have, given enough brokers. It is Kafka's default for them.
+    pub const REPLICAS: usize = 3;
+
+    /// The settings of a broker that give a new internal topic its replication factor.
+    pub const REPLICATION_FACTOR_KEYS: [&str; 3] = [
+        "offsets.topic.replication.factor",
+        "transaction.state.log.replication.factor",
+        "share.coordinator.state.topic.replication.factor",
+    ];
+
     /// Returns [`Self::ALL`] and [`Self::Schemas`].
     pub fn with_schemas() -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().chain([Self::Schemas])
@@ -43,6 +53,11 @@ impl InternalTopic {
     /// Returns the one of [`Self::ALL`] with this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|topic| topic.name() == name)
+    }
+
+    /// Returns the number of replicas that it should have in a cluster with this many registered brokers.
+    pub fn expected_replicas(self, brokers: usize) -> usize {
+        if self == Self::Schemas && brokers < Self::REPLICAS { 1 } else { Self::REPLICAS.min(brokers) }
     }
 
     /// Returns true if only coordinators write to it. Kafka's protocol calls only those topics internal.

@@ -23,6 +23,34 @@ fn an_id_is_not_given_again_after_its_records_are_gone() {
 }
 
 #[test]
+fn an_emptied_topic_is_told_from_one_whose_schemas_were_deleted() {
+    let mut registry = Registry::default();
+    assert!(!registry.state.has_lost(&registry.state));
+    registry.register("a", "A");
+    registry.register(":.east:b", "B");
+    let former = registry.state.clone();
+    registry.purge("a");
+    registry.compact_and_restart();
+    assert!(!registry.state.has_lost(&former));
+    registry.purge(":.east:b");
+    registry.compact_and_restart();
+    assert!(!registry.state.has_lost(&former));
+
+    let mut emptied = Registry::default();
+    assert!(emptied.state.has_lost(&former));
+    emptied.register("a", "Other");
+    assert!(emptied.state.has_lost(&former) && !emptied.state.supersedes(&former));
+    assert!(former.supersedes(&former));
+    for (target, ends_it) in [("/mode/a", false), ("/contexts/east/mode", false), ("/mode/:.:", true), ("/mode", true)]
+    {
+        let mut emptied = Registry::default();
+        assert_eq!(emptied.call("PUT", target, &json!({"mode": "READWRITE"})).0, 200);
+        assert_eq!(emptied.state.supersedes(&former), ends_it, "{target}");
+        assert_eq!(Request::parse("PUT", target, b"").unwrap().sets_registry_mode(), ends_it, "{target}");
+    }
+}
+
+#[test]
 fn a_deleted_key_in_an_older_spelling_does_not_come_back() {
     for is_deleted_here in [true, false] {
         let mut registry = Registry::default();

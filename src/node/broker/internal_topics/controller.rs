@@ -2,6 +2,7 @@
 
 use config::NodeConfig;
 use controller_server::Controllers;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{CreateTopicsRequest, DescribeQuorumRequest};
 use model::{ApiError, CLUSTER_METADATA, ErrorCode, InternalTopic};
@@ -11,7 +12,25 @@ use wire::own_fields::{self, ConfirmedQuorum};
 
 /// Creates a topic, unless it exists.
 pub async fn create(controllers: &Controllers, node: &NodeConfig, topic: InternalTopic) -> Result<(), LinkError> {
-    let topic = super::creatable(node, topic);
+    send_creation(controllers, node, super::creatable(node, topic)).await
+}
+
+/// Creates `_schemas`, unless it exists. Among three or more `brokers` it gets at least three replicas, whatever the
+/// offsets topic gets: a lost schema makes records unreadable for good.
+pub async fn create_schemas(controllers: &Controllers, node: &NodeConfig, brokers: usize) -> Result<(), LinkError> {
+    let expected = InternalTopic::Schemas.expected_replicas(brokers) as i16;
+    if expected > node.groups.offsets_topic_replication_factor {
+        let raised = super::entry(InternalTopic::Schemas, super::schemas_definition(expected));
+        match send_creation(controllers, node, raised).await {
+            // A broker is cordoned or shuts down. The registry works all the same, and health asks for the replicas.
+            Err(LinkError::Refused(error)) if error.code == ErrorCode::InvalidReplicationFactor => {}
+            result => return result,
+        }
+    }
+    create(controllers, node, InternalTopic::Schemas).await
+}
+
+async fn send_creation(controllers: &Controllers, node: &NodeConfig, topic: CreatableTopic) -> Result<(), LinkError> {
     let request = CreateTopicsRequest::default().with_timeout_ms(node.server.request_timeout_ms);
     let response = controllers.call(request.with_topics(vec![topic])).await;
     let response = response.map_err(no_controller)?;

@@ -3,13 +3,13 @@
 //! These topics are created once, on first use. A cluster that still has the settings of one broker keeps
 //! a single replica of them however it grows, and nothing shows it until that broker fails and its groups stand still.
 
+use std::collections::BTreeMap;
+
 use host::clock::{Instant, monotonic};
 use metadata::Image;
 use model::InternalTopic;
 use tracing::{info, warn};
 
-/// The replication factor that internal topics should have, given enough brokers. It is Kafka's default for them.
-const REPLICAS: usize = 3;
 /// The time after which a warning is repeated.
 const REPEAT_MS: u64 = 3_600_000;
 
@@ -24,10 +24,10 @@ pub struct Replicas {
 
 impl Replicas {
     /// Returns the replicas of each internal topic. One that does not exist lacks none.
-    pub fn of_all(image: &Image) -> [Self; InternalTopic::ALL.len()] {
-        // Fenced brokers count, so that the failure of a broker does not end the warning.
-        let expected = REPLICAS.min(image.brokers.size());
-        InternalTopic::ALL.map(InternalTopic::name).map(|topic| {
+    pub fn of_all(image: &Image) -> impl Iterator<Item = Self> {
+        InternalTopic::with_schemas().map(|internal| {
+            // Fenced brokers count, so that the failure of a broker does not end the warning.
+            let (topic, expected) = (internal.name(), internal.expected_replicas(image.brokers.size()));
             let partitions = image.topic(topic).into_iter().flat_map(|it| it.partitions.values());
             let present = partitions.map(|it| it.replicas.len().saturating_sub(it.adding_replicas.len())).min();
             Self { topic, present: present.unwrap_or(expected), expected }
@@ -41,23 +41,23 @@ impl Replicas {
 
 /// Logs a lack of replicas when it begins or changes, every hour while it lasts, and when it ends.
 #[derive(Debug, Default)]
-pub struct Warnings([Option<(Replicas, Instant)>; InternalTopic::ALL.len()]);
+pub struct Warnings(BTreeMap<&'static str, (Replicas, Instant)>);
 
 impl Warnings {
     pub fn update(&mut self, image: &Image) {
-        for (now, last) in Replicas::of_all(image).into_iter().zip(&mut self.0) {
+        for now in Replicas::of_all(image) {
             let Replicas { topic, present, expected } = now;
             if now.missing() == 0 {
-                if last.take().is_some() {
+                if self.0.remove(topic).is_some() {
                     info!("the internal topic {topic} has enough replicas");
                 }
-            } else if last.is_none_or(|(warned, time)| warned != now || time.elapsed_ms() >= REPEAT_MS) {
+            } else if self.0.get(topic).is_none_or(|(warned, time)| *warned != now || time.elapsed_ms() >= REPEAT_MS) {
                 warn!(
                     "the internal topic {topic} has {present} of the {expected} replicas that this cluster should keep, \
-                     so the failure of a broker can stop consumer groups, transactions or tiers: run `ottla partition move \
-                     --topic {topic} --replication-factor {expected}`"
+                     so the failure of a broker can stop consumer groups, transactions or tiers, or lose schemas: run \
+                     `ottla partition move --topic {topic} --replication-factor {expected}`"
                 );
-                *last = Some((now, monotonic()));
+                self.0.insert(topic, (now, monotonic()));
             }
         }
     }

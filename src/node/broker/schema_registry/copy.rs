@@ -1,4 +1,5 @@
-//! The committed records of `_schemas`, as far as this broker has read them.
+//! The committed records of `_schemas`, as far as this broker has read them. If the topic is emptied, the copy keeps what
+//! it had (`registry/loss.rs`).
 
 use std::sync::Arc;
 
@@ -31,6 +32,10 @@ pub struct View {
     pub source: Option<Source>,
     /// The time at which the position was last known to be the end.
     current_at: Option<Instant>,
+    /// True from a new start at the beginning of the log until its end is reached.
+    is_read_anew: bool,
+    /// True if the topic was emptied or deleted, and `state` is what it had before.
+    pub is_kept: bool,
 }
 
 impl View {
@@ -39,7 +44,13 @@ impl View {
     }
 
     fn emptied(&self, offset: Offset) -> Self {
-        Self { state: self.state.emptied(), position: Position { offset, last_epoch: None }, ..Self::default() }
+        let position = Position { offset, last_epoch: None };
+        Self { state: self.state.emptied(), position, is_read_anew: true, ..Self::default() }
+    }
+
+    /// Returns true if the topic exists without any record, and this broker knows of none that it had.
+    pub fn is_blank(&self) -> bool {
+        self.source.is_some() && self.position.offset == Offset(0) && !self.is_kept
     }
 
     pub fn is_outdated(&self) -> bool {
@@ -94,7 +105,7 @@ impl SchemasCopy {
 
     /// Returns a view with all that the leader had acknowledged before the call.
     pub async fn current(&self) -> Result<View, Failure> {
-        let Some(source) = self.connector.metadata.with_image(source)? else { return Ok(View::default()) };
+        let Some(source) = self.connector.metadata.with_image(source)? else { return self.without_topic().await };
         tokio::select! {
             biased;
             view = self.read_to_end(source) => view,
@@ -129,9 +140,43 @@ impl SchemasCopy {
             }
             *view = next;
         }
-        view.current_at = Some(monotonic());
+        Ok(self.publish(&mut view))
+    }
+
+    /// Returns the view of a topic that does not exist. Apache Kafka's controllers let it be deleted under a registry.
+    async fn without_topic(&self) -> Result<View, Failure> {
+        if self.loaded.lock().is_none() {
+            return Ok(View::default());
+        }
+        let mut view = self.reading.lock().await;
+        if self.connector.metadata.with_image(source)?.is_some() {
+            return Err(Failure::unavailable("it is being created"));
+        }
+        *view = view.emptied(Offset(0));
+        Ok(self.publish(&mut view))
+    }
+
+    /// Takes a view that has reached the end of the log, and returns the one to answer from.
+    fn publish(&self, read: &mut View) -> View {
+        let was_read_anew = std::mem::take(&mut read.is_read_anew);
+        read.current_at = Some(monotonic());
+        let former = self.loaded().unwrap_or_default();
+        let is_kept = if former.is_kept {
+            !read.state.supersedes(&former.state)
+        } else {
+            was_read_anew && read.state.has_lost(&former.state)
+        };
+        if is_kept && !former.is_kept {
+            tracing::warn!(
+                "{TOPIC} has lost all schemas; serving them from memory, and refusing changes: see `ottla cluster health`"
+            );
+        } else if former.is_kept && !is_kept {
+            tracing::info!("following {TOPIC} again, and taking changes");
+        }
+        let state = if is_kept { former.state } else { read.state.clone() };
+        let view = View { state, is_kept, ..read.clone() };
         *self.loaded.lock() = Some(view.clone());
-        Ok(view.clone())
+        view
     }
 
     async fn read_on(&self, view: View, source: Source) -> Result<View, Failure> {

@@ -106,6 +106,26 @@ impl Job {
         self.call.method != "DELETE"
     }
 
+    /// Returns true if this is the operator's word that the registry shall go on with an emptied topic.
+    pub fn sets_registry_mode(&self) -> bool {
+        self.request.sets_registry_mode()
+    }
+
+    /// Returns the state to decide on. The mode IMPORT is refused where there are schemas, and kept ones do not count.
+    pub fn state_in(&self, view: &View) -> State {
+        if view.is_kept && self.sets_registry_mode() { view.state.emptied() } else { view.state.clone() }
+    }
+
+    /// Refuses to write to a topic that has lost its schemas.
+    pub fn check_not_lost(&self, view: &View) -> Result<(), Error> {
+        if view.is_kept && !self.sets_registry_mode() {
+            let message =
+                format!("{TOPIC} has lost its schemas, so the registry only reads: see `ottla cluster health`");
+            return Err(Code::NotPermitted.with(message));
+        }
+        Ok(())
+    }
+
     /// Returns true if a success from a copy that may be behind is better than none.
     pub fn may_be_stale(&self, view: &View, is_leaderless: bool) -> bool {
         // A producer must not be given ids for ever that may have been deleted since.

@@ -9,7 +9,7 @@ use model::batch::{BatchBuilder, BatchSettings};
 use model::{ErrorCode, LeaderEpoch};
 use registry::{Code, Record};
 use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
-use replicas::{LeaderAppendError, Partition, Partitions};
+use replicas::{Acks, LeaderAppendError, Partition, Partitions};
 use replication::validate::validate;
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -71,12 +71,14 @@ impl LogEnd<'_> {
         };
         let turn = self.partition.write_turn().await.ok_or_else(|| Failure::unavailable("its leader has changed"))?;
         let append =
-            self.partition.append(&turn, &validated, Some(self.epoch), true, now).map_err(|error| match error {
-                LeaderAppendError::Rejected(code @ ErrorCode::NotEnoughReplicas) => Failure::unavailable(code),
-                // A leadership can also end during the write.
-                LeaderAppendError::Rejected(code) => undecided(code),
-                LeaderAppendError::Log(error) => undecided(error.code()),
-            })?;
+            self.partition.append(&turn, &validated, Some(self.epoch), Acks::All, now).map_err(
+                |error| match error {
+                    LeaderAppendError::Rejected(code @ ErrorCode::NotEnoughReplicas) => Failure::unavailable(code),
+                    // A leadership can also end during the write.
+                    LeaderAppendError::Rejected(code) => undecided(code),
+                    LeaderAppendError::Log(error) => undecided(error.code()),
+                },
+            )?;
         drop(turn);
         let mut outcome = append.acknowledged.unwrap_or(Ok(()));
         if append.acknowledged.is_none() {

@@ -1,0 +1,73 @@
+//! The schema registry and the loss of a broker's disks.
+
+use host::troubles::Trouble;
+use kafka_protocol::messages::DescribeClusterRequest;
+use wire::own_fields::{self, RegistryAnswer, RegistryCall};
+
+use crate::lab::{Lab, SECOND};
+
+const SETTINGS: &str = "ottla.schema.registry.listener=:8081\noffsets.topic.replication.factor=1";
+
+/// Returns the body of the answer.
+fn call(lab: &Lab, broker: i32, method: &str, target: &str, body: &str) -> String {
+    let (method, target, body) = (method.to_owned(), target.to_owned(), body.to_owned().into());
+    let call = RegistryCall { method, target, body, ..RegistryCall::default() };
+    let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&call));
+    let pending = lab.send(broker, 1, &request);
+    lab.within(25 * SECOND, "the registry answers", || pending.lock().is_some());
+    let answer: RegistryAnswer = own_fields::get(&pending.lock().take().unwrap().unknown_tagged_fields).unwrap();
+    String::from_utf8_lossy(&answer.body).into_owned()
+}
+
+/// Registers a primitive type under its own name.
+fn register(lab: &Lab, broker: i32, kind: &str) -> String {
+    call(lab, broker, "POST", &format!("/subjects/{kind}/versions"), &format!(r#"{{"schema":"\"{kind}\""}}"#))
+}
+
+#[track_caller]
+fn assert_has(answer: &str, part: &str) {
+    assert!(answer.contains(part), "expected {part} in {answer}");
+}
+
+/// Gives a broker new disks after it has been down for this many seconds.
+fn replace_disks(lab: &Lab, broker: i32, seconds: u32) {
+    lab.wipe(broker);
+    lab.world.run_for(seconds * SECOND);
+    lab.restart(broker);
+    lab.world.run_for(30 * SECOND);
+}
+
+#[test]
+fn among_three_brokers_the_schemas_outlive_a_lost_disk_whatever_the_offsets_topic_gets() {
+    let lab = Lab::with(&[4], SETTINGS);
+    assert_has(&register(&lab, 1, "int"), r#""id":1"#);
+    let (leader, isr) = lab.leader_and_isr(1, "_schemas");
+    assert_eq!(isr, [1, 2, 3]);
+    replace_disks(&lab, leader, 1);
+    assert_has(&register(&lab, leader, "long"), r#""id":2"#);
+}
+
+#[test]
+fn an_emptied_topic_leaves_the_registry_reading_until_its_mode_is_set() {
+    // After ten minutes without a leader, a broker reads the topic anew in any case.
+    for (seconds, mode) in [(1, "IMPORT"), (660, "READWRITE")] {
+        let lab = Lab::with(&[4], SETTINGS);
+        lab.create("_schemas", 1, &[1], &[("cleanup.policy", "compact")]);
+        assert_has(&register(&lab, 2, "int"), r#""id":1"#);
+        assert_has(&call(&lab, 3, "GET", "/subjects", ""), "int");
+        replace_disks(&lab, 1, seconds);
+        for broker in [1, 2, 3] {
+            assert_has(&register(&lab, broker, "long"), "_schemas has lost its schemas");
+            assert_has(&register(&lab, broker, "int"), r#""id":1"#);
+            assert_has(&call(&lab, broker, "GET", "/schemas/ids/1", ""), "int");
+        }
+        assert_eq!(lab.troubles(2, Trouble::SchemasLost), ["_schemas"]);
+
+        assert_has(&call(&lab, 2, "PUT", "/mode", &format!(r#"{{"mode":"{mode}"}}"#)), mode);
+        for broker in [1, 2, 3] {
+            assert_eq!(call(&lab, broker, "GET", "/subjects", ""), "[]");
+            lab.within(5 * SECOND, "the trouble ends", || lab.troubles(broker, Trouble::SchemasLost).is_empty());
+        }
+        assert_has(&register(&lab, 3, "long"), if mode == "IMPORT" { "needs an id" } else { r#""id":2"# });
+    }
+}
