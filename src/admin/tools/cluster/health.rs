@@ -7,6 +7,7 @@ mod damage;
 mod dropped;
 mod probes;
 mod problem;
+mod redundancy;
 mod remote_storage;
 mod topics;
 mod transactions;
@@ -123,10 +124,9 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     let registered = registered(cluster, &partitions).await?;
     let down: Vec<i32> = registered.iter().filter(|it| it.is_fenced).map(|it| it.broker_id.0).collect();
     let running: Vec<i32> = registered.iter().filter(|it| !it.is_fenced).map(|it| it.broker_id.0).collect();
-    let topic_problems = topic_problems(cluster, &partitions, &running, &down).await?;
+    let (topic_problems, mut warnings) = examine_topics(cluster, &partitions, &running, &down).await?;
 
     let (mut listed_brokers, mut reachable, mut repairs) = (Vec::new(), Vec::new(), Vec::new());
-    let mut warnings = Vec::new();
     let mut dropped = Vec::new();
     for broker in &registered {
         let id = broker.broker_id.0;
@@ -134,7 +134,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
         match dirs {
             None if broker.is_fenced => {
                 let command = |arguments: &str| command_line(cluster, arguments);
-                problems.push(brokers::down(id, &partitions, &topic_problems, &command));
+                problems.push(brokers::down(id, &running, &partitions, &topic_problems, &command));
             }
             None => {}
             Some(Ok(dirs)) => {
@@ -188,17 +188,24 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     })
 }
 
-async fn topic_problems(
+/// Returns the problems of the topics, and their warnings.
+async fn examine_topics(
     cluster: &mut Cluster,
     partitions: &[PartitionState],
     running: &[i32],
     down: &[i32],
-) -> Result<Vec<Problem>, ToolError> {
+) -> Result<(Vec<Problem>, Vec<Problem>), ToolError> {
     let topics: Vec<&[PartitionState]> = partitions.chunk_by(|a, b| a.topic == b.topic).collect();
     let resources: Vec<Resource> =
         topics.iter().flat_map(|it| it.first()).map(|it| Resource::topic(&it.topic)).collect();
     let described = configs::describe_visible(cluster, &resources, Some(&topics::CONFIGS)).await?;
+    let topics = Vec::from_iter(topics.into_iter().zip(described.into_iter().map(configs::values)));
+    let redundancy = redundancy::check(cluster, &topics, running.len() + down.len()).await;
     let context = topics::Context { running, down, command: &|arguments| command_line(cluster, arguments) };
-    let problems = |(topic, entries)| topics::problems(topic, &configs::values(entries), &context);
-    Ok(topics.into_iter().zip(described).flat_map(problems).collect())
+    let mut problems = Vec::new();
+    for (partitions, configs) in &topics {
+        problems.extend(topics::problems(partitions, configs, &context));
+    }
+    problems.extend(redundancy.problems);
+    Ok((problems, redundancy.warnings))
 }

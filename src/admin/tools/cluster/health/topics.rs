@@ -11,9 +11,6 @@ use crate::partition::state::PartitionState;
 /// The topic configuration keys that the checks need.
 pub const CONFIGS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
 
-/// The replication factor that internal topics should have, given enough brokers.
-const INTERNAL_REPLICAS: usize = 3;
-
 /// The words that tell the two problems of lagging replicas apart.
 pub const BELOW_MIN_ISR: &str = "below min.insync.replicas";
 pub const UNDER_REPLICATED: &str = "under-replicated";
@@ -41,15 +38,20 @@ impl Context<'_> {
             steps.extend(first.leader.is_none().then(|| IF_DISK_IS_LOST.to_owned()));
         }
         for id in absent.iter().filter(|id| !self.down.contains(id) && !self.running.contains(id)) {
-            let drain = first.leader.map(|_| format!(", or run `{}`", (self.command)(&format!("broker drain {id}"))));
+            let can_drain = first.leader.is_some() && first.has_spare_broker(self.running);
+            let drain = can_drain.then(|| format!(", or run `{}`", (self.command)(&format!("broker drain {id}"))));
             steps.push(format!("broker {id} is not registered: start it{}", drain.unwrap_or_default()));
         }
         if !running.is_empty() && first.leader.is_some() {
             steps.push(format!("brokers {running} run, but lag: if this lasts, see their problems and logs"));
         } else if !running.is_empty() {
-            let preview = (self.command)(&format!("partition elect --unclean --dry-run --topic {}", first.topic));
-            steps
-                .push(format!("brokers {running} run, but have no replica that is known to be whole: see `{preview}`"));
+            let elect = format!("partition elect --unclean --topic {}", first.topic);
+            let preview = format!("partition elect --unclean --dry-run --topic {}", first.topic);
+            let (elect, preview) = ((self.command)(&elect), (self.command)(&preview));
+            steps.push(format!(
+                "brokers {running} run, but have no replica that is known to be whole: see `{preview}`; if you cannot \
+                 wait, `{elect}` elects the most complete one, and loses the acknowledged records that it lacks"
+            ));
         }
         steps.join("; ")
     }
@@ -58,7 +60,7 @@ impl Context<'_> {
 /// Returns the problems of a topic.
 pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Context<'_>) -> Vec<Problem> {
     let Some(first) = partitions.first() else { return Vec::new() };
-    let (topic, brokers) = (first.topic.as_str(), context.running.len() + context.down.len());
+    let topic = first.topic.as_str();
     let subject = format!("topic {topic}");
     let mut problems = Vec::new();
     let mut add = |severity, affected: &[&PartitionState], message: &str, absent: Vec<i32>| {
@@ -100,13 +102,6 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
         let command = (context.command)(&format!("config set --topic {topic} unclean.leader.election.enable=false"));
         let advice = format!("run `{command}`, unless availability matters more");
         problems.push(problem(Risk, &subject, "an unclean leader election may lose records", advice));
-    }
-    let expected = INTERNAL_REPLICAS.min(brokers);
-    // Kafka does not flag the metadata of remote segments as internal, but no tiered topic can do without it.
-    if crate::topic::is_internal(topic) && first.target().len() < expected {
-        let message = format!("only {} replicas, although there are {brokers} brokers", first.target().len());
-        let command = (context.command)(&format!("partition move --topic {topic} --replication-factor {expected}"));
-        problems.push(problem(Risk, &subject, message, format!("run `{command}`")));
     }
     problems
 }
@@ -154,10 +149,21 @@ topic orders: partition 1: under-replicated; start brokers 3
     #[test]
     fn only_brokers_that_do_not_run_are_to_be_started() {
         let lagging = text(&[partition(0, Some(1), &[1, 3, 4, 5], &[1])], "1");
-        let steps = "start brokers 3; broker 5 is not registered: start it, or run `broker drain 5`; brokers 4 run,";
+        let steps = "start brokers 3; broker 5 is not registered: start it; brokers 4 run,";
         assert!(lagging.contains(steps), "{lagging}");
+        let movable = text(&[partition(0, Some(1), &[1, 5], &[1])], "1");
+        assert!(movable.contains("broker 5 is not registered: start it, or run `broker drain 5`"), "{movable}");
         let offline = text(&[partition(0, None, &[1, 4], &[1])], "1");
         assert!(offline.contains("no leader; brokers 1,4 run,") && !offline.contains("start"), "{offline}");
+    }
+
+    #[test]
+    fn a_partition_that_waits_for_a_replica_comes_with_the_election_and_its_risk() {
+        let waiting = text(&[partition(0, None, &[1, 3, 4], &[])], "2");
+        assert!(waiting.contains("no leader; start brokers 3;"), "{waiting}");
+        let election =
+            "`partition elect --unclean --topic orders` elects the most complete one, and loses the acknowledged";
+        assert!(waiting.contains(election), "{waiting}");
     }
 
     #[test]
