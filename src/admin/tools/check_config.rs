@@ -1,8 +1,10 @@
 //! `ottla check-config`.
 
+pub(crate) mod notes;
+
 use std::path::{Path, PathBuf};
 
-use config::{Finding, FindingKind, Settings};
+use config::{Finding, FindingKind, NodeConfig, Settings};
 use host::environment::ProcessEnvironment;
 use serde::Serialize;
 use sorting::Collect as _;
@@ -30,7 +32,7 @@ pub struct ConfigCheck {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct FindingReport {
-    /// `invalid`, `warning`, `unknown`, `deprecated` or `no effect`.
+    /// `invalid`, `warning`, `unknown`, `deprecated`, `no effect` or `note`.
     kind: &'static str,
     /// The configuration key; null if the finding concerns several keys.
     key: Option<String>,
@@ -45,15 +47,16 @@ impl CheckConfigArgs {
     pub fn run(self, startup_check: StartupCheck) -> Result<Report, ToolError> {
         let findings = findings(&self.file, startup_check)?;
         let is_valid = is_valid(&findings);
+        let has_problems = findings.iter().any(|finding| finding.kind != FindingKind::Note);
         let findings: Vec<FindingReport> = findings.into_iter().map(report).collect();
         let line = |finding: &FindingReport| match &finding.key {
             Some(key) => format!("{}: {key}: {}", finding.kind, finding.message),
             None => format!("{}: {}", finding.kind, finding.message),
         };
-        let text = match findings.as_slice() {
-            [] => "no problems\n".to_owned(),
-            findings => lines(findings.iter().map(line)),
-        };
+        let mut text = lines(findings.iter().map(line));
+        if !has_problems {
+            text += "no problems\n";
+        }
         Ok(Report::new(text, &ConfigCheck { is_valid, findings }).failed_if(!is_valid))
     }
 }
@@ -68,12 +71,23 @@ pub fn findings(file: &Path, startup_check: StartupCheck) -> Result<Vec<Finding>
     if !is_valid(&findings) {
         return Ok(findings);
     }
-    let (kind, messages) = match startup_check(pairs.collect_map()) {
+    let settings: Settings = pairs.collect_map();
+    let (kind, messages) = match startup_check(settings.clone()) {
         Ok(warnings) => (FindingKind::Warning, warnings),
         Err(reason) => (FindingKind::Invalid, vec![reason]),
     };
     findings.extend(messages.into_iter().map(|message| Finding { kind, key: None, message }));
+    for (key, message) in notes_on(settings).unwrap_or_default() {
+        findings.push(Finding { kind: FindingKind::Note, key: Some(key.to_owned()), message });
+    }
     Ok(findings)
+}
+
+/// Returns `None` if the settings are invalid.
+fn notes_on(mut settings: Settings) -> Option<Vec<notes::Note>> {
+    config::resolve_providers(&mut settings, &ProcessEnvironment).ok()?;
+    let node = NodeConfig::from_settings(settings).ok()?;
+    Some([notes::of_replication_factors(&node), notes::of_timeouts(node.settings())].concat())
 }
 
 fn is_valid(findings: &[Finding]) -> bool {
@@ -87,6 +101,7 @@ fn report(finding: Finding) -> FindingReport {
         FindingKind::Unknown => "unknown",
         FindingKind::Deprecated => "deprecated",
         FindingKind::NoEffect => "no effect",
+        FindingKind::Note => "note",
     };
     FindingReport { kind, key: finding.key, message: finding.message }
 }

@@ -23,6 +23,8 @@ pub enum FindingKind {
     Deprecated,
     /// The setting is accepted but ignored.
     NoEffect,
+    /// The setting works, and has a consequence that is easy to miss.
+    Note,
 }
 
 /// A problem found in a configuration file.

@@ -9,7 +9,7 @@ use sorting::Collect as _;
 
 use super::changes;
 use super::finding::{Finding, Severity};
-use crate::check_config::StartupCheck;
+use crate::check_config::{StartupCheck, notes};
 use crate::cluster::features::level_name;
 
 /// The package of the only callback handlers that a node stands in for.
@@ -49,6 +49,9 @@ pub fn of_broker(settings: &Settings, startup_check: StartupCheck) -> Vec<(Sever
         } else {
             found.extend(changes::of_value(name, value));
         }
+    }
+    for (key, message) in notes::of_timeouts(settings) {
+        found.push((Severity::Note, format!("{key}: {message}")));
     }
     found.extend(changes::of_reporters(settings));
     found.extend(of_tiered_storage(settings, startup_check));

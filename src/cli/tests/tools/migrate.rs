@@ -30,6 +30,22 @@ async fn only_obstacles_fail_the_check() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn timeouts_that_are_spelled_out_are_notes() {
+    let timeouts = [("broker.session.timeout.ms", "9000"), ("replica.lag.time.max.ms", "30000")];
+    let shell = Shell::start(&timeouts).await;
+    let mut settings = config::preset::single_node();
+    settings.extend(timeouts.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    let lines: Vec<String> = settings.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
+    shell.write("server.properties", &lines.concat());
+    let (of_cluster, of_file) = (shell.ok("ottla migrate check"), shell.ok("ottla check-config server.properties"));
+    for (key, _) in timeouts {
+        assert!(of_cluster.contains(&format!("note: broker 1: {key}: setting it")), "{of_cluster}");
+        assert!(of_file.contains(&format!("note: {key}: setting it")), "{of_file}");
+    }
+    assert!(of_file.ends_with("\nno problems\n"), "{of_file}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_segment_of_an_old_format_is_an_obstacle() {
     let shell = Shell::start(&[]).await;
     shell.ok("ottla topic create orders --partitions 3");
