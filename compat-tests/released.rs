@@ -28,6 +28,7 @@ pub const RELEASES: &[Release] = &[
     Release { format: 3, commit: "0c15748f1aa944065e569389e1185132aeeaff90" },
     Release { format: 4, commit: "d947ef7d7c4be434ecee95d531fc891f5623da84" },
     Release { format: 5, commit: "c856eed75fdba279a75314d9a08c8ad8e1d48be3" },
+    Release { format: 6, commit: "3bebff5decfcf68fb137759eb25bcd3d581073d9" },
 ];
 
 /// The number of nodes of a stored cluster.
@@ -62,6 +63,11 @@ impl Release {
 
     pub fn has_topic_rules(&self) -> bool {
         self.format >= 5
+    }
+
+    /// Returns true if the release's brokers have leases, and its controllers grant them.
+    pub fn has_leases(&self) -> bool {
+        self.format >= 6
     }
 
     /// Returns the release's `ottla`, which is built from the git history on first use.

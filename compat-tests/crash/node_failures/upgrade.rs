@@ -73,6 +73,9 @@ fn upgrade(cluster: &mut UnderLoad<'_>, release: &Release, source: Option<&Broke
             cluster.kill_node(last, Act::Term).with_context(|| format!("while the old node {last} restarts"))?;
         }
         let when = || format!("after the upgrade of node {id}");
+        if release.has_leases() && !old.is_empty() {
+            cluster.pause_round().with_context(when)?;
+        }
         make_large_change(cluster, id).with_context(when)?;
         if release.has_dynamic_quorum() {
             remove_and_add_voter(cluster, id).with_context(when)?;
