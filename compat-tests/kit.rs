@@ -18,6 +18,7 @@ pub mod port;
 pub mod process;
 pub mod programs;
 pub mod properties;
+pub mod proxy;
 pub mod remote_store;
 pub mod scratch;
 pub mod secure;

@@ -9,6 +9,7 @@ mod cleanup;
 mod consumer;
 mod counts;
 mod full_disks;
+mod lost_quorum;
 mod producer;
 mod real_clients;
 mod recording;
@@ -91,7 +92,8 @@ fn run(harness: &Harness, name: &str, row: &Row, kind: Kind) -> Result<Counts> {
         Load::Compaction { keys, rounds } => cleanup::compaction(stage, keys, rounds),
         Load::Retention { kib } => cleanup::retention(stage, kib),
         Load::Stream(accident, _) => accidents::during_writes(stage, accident),
-        Load::NearlyFull { free_mib, rounds, .. } => full_disks::write_and_read(stage, free_mib, rounds),
+        Load::LostQuorum => lost_quorum::beside_a_degraded_partition(stage),
+        Load::NearlyFull { rounds, .. } => full_disks::write_and_read(stage, rounds),
         Load::SlowUploads => uploads::beside_a_producer(stage),
         Load::Java { kib } => real_clients::java(stage, &harness.tools, kib),
         Load::Librdkafka { kib } => real_clients::librdkafka(stage, kib),

@@ -1,4 +1,4 @@
-//! A load of single records, during which the leader is paused or cut off, or all nodes are killed.
+//! A load of single records, during which the leader is paused, cut off or killed, or all nodes are killed.
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
@@ -10,12 +10,15 @@ use super::producer::{acks, error_of, record};
 use super::row::Accident;
 use super::stage::{LEADER, Stage, TOPIC};
 use crate::kit::Stopwatch;
+use crate::kit::proxy::Proxy;
 use crate::pause;
 use crate::raw::leader::{Leader, produce};
 use crate::raw::record::{BatchOptions, Codec, encode_batch};
 use crate::raw::{frames, reader};
 
 const BLIP: Duration = Duration::from_secs(3);
+/// Longer than it takes to notice a broken link, and shorter than `replica.lag.time.max.ms`.
+const FIRST_STAGE: Duration = Duration::from_secs(8);
 /// The writes go on for this long before and after it.
 const CALM: Duration = Duration::from_secs(2);
 /// Several times a session and `ottla.leader.recovery.wait.ms`.
@@ -36,17 +39,25 @@ pub fn during_writes(stage: &mut Stage<'_>, accident: Accident) -> Result<Counts
         writer.join().map_err(|_| anyhow!("the producer panicked"))?
     })?;
     ensure!(!written.is_empty(), "nothing was written");
-    let is_served = accident != Accident::Outage || is_served_without_last_follower(stage, leader)?;
-
+    let is_served = match accident {
+        Accident::Outage => is_served_without(stage, leader, stage.row.replicas)?,
+        Accident::CutThenKill => is_served_without(stage, leader, LEADER)?,
+        Accident::Pause | Accident::Cut | Accident::ProxyRestart => true,
+    };
     leader.wait_for_isr(&replicas)?;
+    let lost = count_lost(leader, &written)?;
+    Ok(Counts::default().with(Count::Lost, lost).with(Count::ExpiredWaits, u64::from(!is_served)))
+}
+
+/// Returns how many of the records with these numbers cannot be read.
+pub fn count_lost(leader: &mut Leader, written: &[usize]) -> Result<u64> {
     let batches = leader.call("the records are read", |connection, topic| {
         // All before this one are committed then.
         produce(connection, topic, &batch_of(PROBE)?)?;
         reader::fetch_all(connection, topic, 0, 0, 1 << 20)
     })?;
     let keys = Vec::from_iter(batches.into_iter().flat_map(|batch| batch.records).filter_map(|record| record.key));
-    let lost = written.iter().filter(|number| !keys.contains(&number.to_string().into_bytes())).count();
-    Ok(Counts::default().with(Count::Lost, lost as u64).with(Count::ExpiredWaits, u64::from(!is_served)))
+    Ok(written.iter().filter(|number| !keys.contains(&number.to_string().into_bytes())).count() as u64)
 }
 
 fn strike(stage: &mut Stage<'_>, accident: Accident) -> Result<()> {
@@ -65,15 +76,34 @@ fn strike(stage: &mut Stage<'_>, accident: Accident) -> Result<()> {
             network.heal();
         }
         Accident::Outage => stage.nodes.kill_all(),
+        Accident::CutThenKill => {
+            let network = stage.nodes.network().context("the nodes have no network to cut")?;
+            network.cut(LEADER, LEADER + 1);
+            pause::until(since, FIRST_STAGE);
+            stage.nodes.kill(LEADER)?;
+            network.heal();
+        }
+        Accident::ProxyRestart => {
+            let ports = Vec::from_iter(stage.proxies.iter().map(|proxy| (proxy.port, proxy.target)));
+            // The followers' proxy goes first, so that they lack the last records.
+            stage.proxies.remove(0);
+            pause::until(since, Duration::from_millis(200));
+            stage.proxies.clear();
+            pause::until(since, Duration::from_millis(1_200));
+            for (port, target) in ports {
+                stage.proxies.push(Proxy::start(port, target)?);
+            }
+        }
     }
     pause::until(Stopwatch::start(), CALM);
     Ok(())
 }
 
-/// Starts all nodes. That follower comes last: when the partition has taken a write, or has had its time.
-fn is_served_without_last_follower(stage: &mut Stage<'_>, leader: &mut Leader) -> Result<bool> {
-    let last = stage.row.replicas;
-    stage.nodes.start_nodes(&Vec::from_iter(stage.nodes.ids().into_iter().filter(|id| *id != last)))?;
+/// Starts the stopped nodes. The node `last` comes when the partition has taken a write, or has had its time.
+fn is_served_without(stage: &mut Stage<'_>, leader: &mut Leader, last: i32) -> Result<bool> {
+    let mut stopped = stage.nodes.ids();
+    stopped.retain(|id| *id != last && stage.nodes.broker(*id).is_err());
+    stage.nodes.start_nodes(&stopped)?;
     let since = Stopwatch::start();
     let mut is_served = false;
     while !is_served && since.left_of(ELECTION_WAIT).is_some() {
@@ -106,6 +136,6 @@ fn write(leader: &mut Leader, acks: i16, batch: &[u8]) -> bool {
     written.is_ok()
 }
 
-fn batch_of(number: usize) -> Result<Vec<u8>> {
+pub fn batch_of(number: usize) -> Result<Vec<u8>> {
     encode_batch(&[record(number, 100)], BatchOptions { codec: Codec::None, producer: None, is_transactional: false })
 }

@@ -28,7 +28,7 @@ pub enum Load {
     /// After so much is written, `retention.bytes` is set to half of it.
     Retention { kib: usize },
     /// Other files leave a tenth of the disk. Then 8 MiB of keys are written again in each round.
-    NearlyFull { disk: FileSystem, free_mib: u64, rounds: usize },
+    NearlyFull { disk: FileSystem, rounds: usize },
     /// Twelve producers upload a record slowly, while another one writes small batches.
     SlowUploads,
     /// Kafka's `ProducerPerformance` writes so much, and its `ConsumerPerformance` reads the first half.
@@ -37,6 +37,9 @@ pub enum Load {
     Librdkafka { kib: usize },
     /// A producer writes one record after the other, while the cluster has an accident.
     Stream(Accident, Controllers),
+    /// The controllers and one follower are lost. Producers with acks=0 and acks=1 go on writing to a partition that has
+    /// lost that follower, and to one that has not.
+    LostQuorum,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +50,10 @@ pub enum Accident {
     Cut,
     /// All nodes are killed at once, and all but the last follower start again.
     Outage,
+    /// The leader loses its link to the first follower, and dies eight seconds later.
+    CutThenKill,
+    /// The proxies in front of the leader's listeners are away for a second.
+    ProxyRestart,
 }
 
 /// Where the three controllers run.

@@ -12,10 +12,11 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest};
 use seed::Dice;
 
-use super::row::{Controllers, Load, Row, Settings};
+use super::row::{Accident, Controllers, Load, Row, Settings};
 use crate::crash::node_failures::state;
 use crate::crash::power::disk::Disk;
-use crate::kit::{Cluster, Kind, Layout, paths, segments, topology};
+use crate::kit::proxy::Proxy;
+use crate::kit::{Cluster, Kind, Layout, paths, port, segments, topology};
 use crate::raw::{Connection, admin};
 use crate::wait::eventually;
 
@@ -34,13 +35,16 @@ const PATIENT: (&str, &str) = ("broker.session.timeout.ms", "60000");
 pub struct Stage<'a> {
     pub row: &'a Row,
     pub nodes: Cluster,
+    /// Those in front of the leader: for the other brokers, and for clients.
+    pub proxies: Vec<Proxy>,
     dir: PathBuf,
     disk: Option<Disk>,
 }
 
 impl<'a> Stage<'a> {
     pub fn start(row: &'a Row, kind: Kind, dir: &Path) -> Result<Self> {
-        let mut stage = Self { row, nodes: nodes_of(row, kind, dir)?, dir: dir.to_owned(), disk: None };
+        let mut stage =
+            Self { row, nodes: nodes_of(row, kind, dir)?, proxies: Vec::new(), dir: dir.to_owned(), disk: None };
         if let Load::NearlyFull { disk, .. } = row.load {
             let disk =
                 Disk::sized(disk, &stage.nodes.log_dir(LEADER)?, super::full_disks::DISK_BYTES, &mut Dice::new(0));
@@ -48,6 +52,9 @@ impl<'a> Stage<'a> {
         }
         if matches!(row.load, Load::Producers | Load::Commits | Load::TransactionalIds) {
             stage.slow_down_syncs()?;
+        }
+        if matches!(row.load, Load::Stream(Accident::ProxyRestart, _)) {
+            stage.put_leader_behind_proxies()?;
         }
         stage.nodes.set_variable("_JAVA_OPTIONS", Path::new(JAVA_OPTIONS));
         stage.nodes.start_nodes(&stage.nodes.ids())?;
@@ -104,6 +111,17 @@ impl<'a> Stage<'a> {
             ensure!(partitions.values().all(|it| it.in_sync.len() == it.replicas.len()), "{partitions:?}");
             Ok(())
         })
+    }
+
+    /// The controllers must be separate.
+    fn put_leader_behind_proxies(&mut self) -> Result<()> {
+        let brokers = Proxy::start(port::free()?, port::free()?)?;
+        let clients = Proxy::start(self.nodes.server(LEADER)?.node.port(), port::free()?)?;
+        let list = |clients: u16, brokers: u16| format!("PLAINTEXT://127.0.0.1:{clients},BROKER://127.0.0.1:{brokers}");
+        let listeners = ("listeners", list(clients.target, brokers.target));
+        self.nodes.configure(&[LEADER], &[listeners, ("advertised.listeners", list(clients.port, brokers.port))])?;
+        self.proxies = vec![brokers, clients];
+        Ok(())
     }
 
     fn slow_down_syncs(&mut self) -> Result<()> {
@@ -165,7 +183,7 @@ impl<'a> Stage<'a> {
 fn nodes_of(row: &Row, kind: Kind, dir: &Path) -> Result<Cluster> {
     match row.load {
         Load::Stream(_, Controllers::Combined) => return topology::in_network(kind, dir, row.broker.all()),
-        Load::Stream(_, Controllers::Separate) => {
+        Load::Stream(_, Controllers::Separate) | Load::LostQuorum => {
             return topology::with_separate_controllers(kind, dir, row.broker.all());
         }
         _ => {}

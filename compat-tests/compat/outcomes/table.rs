@@ -2,7 +2,7 @@
 //! others are the ends of a setting's range.
 
 use super::counts::Count;
-use super::row::Accident::{Cut, Outage, Pause};
+use super::row::Accident::{Cut, CutThenKill, Outage, Pause, ProxyRestart};
 use super::row::Controllers::{Combined, Separate};
 use super::row::Load::{
     Aborts, Backlog, CatchUp, Commits, Compaction, Java, Librdkafka, Producers, Retention, SlowUploads,
@@ -194,20 +194,28 @@ fn accidents() -> Vec<Row> {
             .topic(min_isr)
             .slow()
     });
-    rows.into()
+    let mut rows = Vec::from(rows);
+    rows.extend([
+        row("a broken link, and then the leader's death", Load::Stream(CutThenKill, Separate))
+            .replicas(2)
+            .topic("min.insync.replicas=1 unclean.leader.election.enable=true")
+            .slow(),
+        row("a proxy's restart", Load::Stream(ProxyRestart, Separate)).producer("acks=1").replicas(3).slow(),
+        row("a healthy partition without a quorum", Load::LostQuorum).replicas(2).slow(),
+    ]);
+    rows
 }
 
 fn full_disks() -> Vec<Row> {
     let mut rows = Vec::new();
     for disk in [FileSystem::Ext4, FileSystem::Xfs] {
-        let on_disk = |topic: &str, free_mib, rounds| {
+        let on_disk = |topic: &str, rounds| {
             let name = format!("a {topic} topic on a nearly full {} disk", disk.text());
-            row(&name, Load::NearlyFull { disk, free_mib, rounds }).record_bytes(128 << 10).slow()
+            row(&name, Load::NearlyFull { disk, rounds }).record_bytes(128 << 10).slow()
         };
-        rows.push(on_disk("plain", 160, 12).partitions(32));
-        // The topic grows by up to 117 MiB, the cleaner copies a segment of 16, and producers are refused below 34.
+        rows.push(on_disk("plain", 12).partitions(32));
         rows.push(
-            on_disk("compacted", 172, 24)
+            on_disk("compacted", 24)
                 .topic("cleanup.policy=compact segment.bytes=16777216 file.delete.delay.ms=0")
                 .broker("log.cleaner.backoff.ms=200"),
         );
