@@ -2,9 +2,10 @@
 
 use std::io::{self, IoSlice};
 use std::net::{Shutdown, SocketAddr};
+use std::time::Duration;
 
 use bytes::BufMut;
-use socket2::SockRef;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Interest};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpSocket, TcpStream};
@@ -19,6 +20,9 @@ use crate::task::{Wait, may_wait_for};
 
 /// Maximum bytes per `sendfile` call, so that one connection does not block a thread of the runtime for long.
 const MAX_SENDFILE: u64 = 512 << 10;
+/// The longest idle time before a keepalive probe. Firewalls silently forget idle connections: Azure's after 240 seconds,
+/// and AWS's after 350. The kernel's default is two hours.
+const MAX_KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 
 /// A connected socket.
 #[derive(Debug)]
@@ -52,7 +56,9 @@ impl Stream {
     pub(super) fn set_up(inner: TcpStream, peer: SocketAddr, options: SocketOptions) -> io::Result<Self> {
         inner.set_nodelay(true)?;
         let socket = SockRef::from(&inner);
-        socket.set_keepalive(true)?;
+        let keepalive_time = socket.tcp_keepalive_time().ok().filter(|time| !time.is_zero());
+        let keepalive_time = keepalive_time.unwrap_or(MAX_KEEPALIVE_TIME).min(MAX_KEEPALIVE_TIME);
+        socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(keepalive_time))?;
         if let Ok(size @ 1..) = usize::try_from(options.send_buffer_bytes) {
             socket.set_send_buffer_size(size)?;
         }
@@ -230,6 +236,16 @@ mod tests {
         let size = size().unwrap();
         // Linux doubles the requested size, so accept up to twice as much.
         assert!((10_000..=20_000).contains(&size), "{size}");
+    }
+
+    #[tokio::test]
+    async fn both_ends_probe_an_idle_connection_before_a_firewall_forgets_it() {
+        for stream in <[Stream; 2]>::from(pair().await) {
+            let socket = || Some(SockRef::from(real_or!(Whole, &stream.inner, _ => None)));
+            let socket = socket().unwrap();
+            assert!(socket.keepalive().unwrap());
+            assert!(socket.tcp_keepalive_time().unwrap() <= Duration::from_secs(60));
+        }
     }
 
     #[tokio::test]
