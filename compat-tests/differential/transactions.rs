@@ -250,6 +250,7 @@ fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     client.send("abort", version, &producer.end(false))?;
     settle(client, &producer.id)?;
     client.send("abort again", version, &producer.end(false))?;
+    client.send("commit after the abort", version, &producer.end(true))?;
     observe(client, "aborted", &producer)
 }
 

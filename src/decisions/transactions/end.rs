@@ -92,8 +92,11 @@ pub(crate) fn needs_new_id(transaction: &Transaction, version: TransactionVersio
 /// | state | abort, previous epoch | abort, current epoch | commit, previous epoch | commit, current epoch |
 /// |---|---|---|---|---|
 /// | Empty | fenced | ends | fenced | invalid |
-/// | CompleteAbort | repeated | ends | invalid | invalid |
+/// | CompleteAbort | repeated | ends | fenced | invalid |
 /// | CompleteCommit | invalid | ends | repeated | invalid |
+///
+/// A timeout aborts the transaction and bumps the epoch, so a late commit has the previous epoch. Applications recover
+/// from PRODUCER_FENCED, but not from INVALID_TXN_STATE (KAFKA-20785).
 fn check(transaction: &Transaction, request: &EndTxn) -> Result<End, ErrorCode> {
     let (current, sent, state) = (transaction.producer, request.producer, transaction.state);
     if state.is_prepared() {
@@ -111,6 +114,7 @@ fn check(transaction: &Transaction, request: &EndTxn) -> Result<End, ErrorCode> 
     match state.outcome() {
         None if state == TransactionState::Ongoing || !request.commit => Ok(End::Now),
         Some(outcome) if is_repeated && outcome == request.commit => Ok(End::Repeated),
+        Some(false) if is_repeated => Err(ErrorCode::ProducerFenced),
         Some(_) if !is_repeated && !request.commit => Ok(End::Now),
         _ => Err(ErrorCode::InvalidTxnState),
     }
@@ -119,7 +123,7 @@ fn check(transaction: &Transaction, request: &EndTxn) -> Result<End, ErrorCode> 
 /// Validates a request under transaction version 0 or 1, where EndTxn does not bump the epoch.
 fn check_v1(transaction: &Transaction, request: &EndTxn) -> Result<End, ErrorCode> {
     if transaction.producer.id != request.producer.id {
-        return Err(ErrorCode::InvalidProducerIdMapping);
+        return Err(transaction.refusal_of_other_id(request.producer));
     }
     if transaction.producer.epoch != request.producer.epoch {
         return Err(ErrorCode::ProducerFenced);

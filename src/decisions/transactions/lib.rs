@@ -272,7 +272,7 @@ impl Transactions {
                 out.respond_with(to, request, |it, out| self.add_partitions(state, it.0, out))
             }
             Request::VerifyPartitions(request) => {
-                out.respond_with(to, request, |it, _| partitions::verify(state, it.0))
+                out.respond_with(to, request, |it, out| partitions::verify(state, it.0, out))
             }
             Request::EndTxn(request) => self.end_txn(state, ReplyTo::new(to), request, out),
             Request::Describe(request) => out.respond_with(to, request, |it, _| state.get(&it.0).cloned()),

@@ -21,7 +21,10 @@ impl Transactions {
         }
         let transaction = match find(state, &request) {
             Ok(transaction) => transaction,
-            Err(error) => return error,
+            Err(error) => {
+                confirm_refusal(state, &request, out);
+                return error;
+            }
         };
         let is_ongoing = transaction.state == TransactionState::Ongoing;
         if is_ongoing && request.partitions.is_subset(&transaction.partitions) {
@@ -37,8 +40,11 @@ impl Transactions {
 }
 
 /// Returns an error code for each partition: NONE if it belongs to the ongoing transaction.
-pub(crate) fn verify(state: &State, request: Partitions) -> BTreeMap<TopicPartition, ErrorCode> {
+pub(crate) fn verify(state: &State, request: Partitions, out: &mut Decision) -> BTreeMap<TopicPartition, ErrorCode> {
     let transaction = find(state, &request);
+    if !transaction.is_ok_and(|transaction| request.partitions.is_subset(&transaction.partitions)) {
+        confirm_refusal(state, &request, out);
+    }
     let verify = |partition: TopicPartition| {
         let error = match transaction {
             Ok(transaction) if transaction.partitions.contains(&partition) => ErrorCode::None,
@@ -50,13 +56,29 @@ pub(crate) fn verify(state: &State, request: Partitions) -> BTreeMap<TopicPartit
     request.partitions.into_iter().map(verify).collect_map()
 }
 
+/// Writes the state of a transactional id again if a successor of this coordinator might accept the request. The
+/// refusal, which is fatal for most producers, then waits for a commit that a deposed coordinator does not get.
+/// Partition leaders send these requests, so the producer does not notice that its coordinator has moved.
+fn confirm_refusal(state: &State, request: &Partitions, out: &mut Decision) {
+    let transaction = state.get(&request.id);
+    let needs_no_commit = transaction.is_some_and(|transaction| {
+        let (current, sent) = (transaction.producer, request.producer);
+        let has_old_epoch = sent.id == current.id && sent.epoch < current.epoch;
+        // A prepared state is not written twice: that would look like the end of another transaction.
+        has_old_epoch || transaction.state.is_prepared()
+    });
+    if !request.id.is_empty() && !needs_no_commit {
+        out.write(&request.id, transaction.cloned());
+    }
+}
+
 fn find<'a>(state: &'a State, request: &Partitions) -> Result<&'a Arc<Transaction>, ErrorCode> {
     if request.id.is_empty() {
         return Err(ErrorCode::InvalidRequest);
     }
     let transaction = state.get(&request.id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
     if transaction.producer.id != request.producer.id {
-        return Err(ErrorCode::InvalidProducerIdMapping);
+        return Err(transaction.refusal_of_other_id(request.producer));
     }
     if transaction.producer.epoch != request.producer.epoch {
         return Err(ErrorCode::ProducerFenced);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicPartition};
+use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicPartition};
 
 /// The state of a transaction. The discriminants are the values stored in `__transaction_state`.
 ///
@@ -236,6 +236,16 @@ impl Transaction {
                     Self { producer: self.producer.next_epoch(), last_epoch: ProducerEpoch::NONE, ..self.clone() };
                 fenced.prepared(false, TransactionVersion::V0, None, now)
             }
+        }
+    }
+
+    /// Returns the error for a request with another producer id. A timeout in the last epoch replaces the id, and that
+    /// producer is only fenced.
+    pub(crate) fn refusal_of_other_id(&self, sent: ProducerIdAndEpoch) -> ErrorCode {
+        if sent.id == self.previous_producer_id && sent.is_exhausted() {
+            ErrorCode::ProducerFenced
+        } else {
+            ErrorCode::InvalidProducerIdMapping
         }
     }
 

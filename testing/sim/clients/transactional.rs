@@ -23,13 +23,9 @@ use crate::dice::Draw;
 use crate::plan::TOPIC;
 use crate::rare::Rare;
 
-/// The errors after which a transaction cannot go on. INVALID_TXN_STATE is what TRANSACTION_ABORTABLE was in version 1.
-const FENCED: [ErrorCode; 4] = [
-    ErrorCode::InvalidProducerEpoch,
-    ErrorCode::ProducerFenced,
-    ErrorCode::TransactionAbortable,
-    ErrorCode::InvalidTxnState,
-];
+/// The errors after which an application aborts its transaction or replaces its producer, and goes on.
+const RECOVERABLE: [ErrorCode; 3] =
+    [ErrorCode::InvalidProducerEpoch, ErrorCode::ProducerFenced, ErrorCode::TransactionAbortable];
 
 /// A producer between two calls of InitProducerId.
 struct Instance {
@@ -103,16 +99,20 @@ async fn init(client: &mut Client, id: &str, is_version_2: bool, timeout_ms: i32
         .with_transaction_timeout_ms(timeout_ms);
     let (version, produce) = if is_version_2 { (5, 12) } else { (4, 11) };
     let reply = client.call(&To::Transaction(id.to_owned()), version, &request, |it| it.error_code).await;
-    accepted(client, "InitProducerId", reply.code)?;
+    accepted(client, "InitProducerId", reply.code, false)?;
     let (producer_id, epoch) = (reply.response.producer_id.0, reply.response.producer_epoch);
     client.tell(format_args!("{id} is producer {producer_id} in epoch {epoch}"));
     Ok(Producer::new(Some(id), producer_id, epoch, produce))
 }
 
-fn accepted(client: &Client, api: &str, code: i16) -> Result<(), Ended> {
+/// Treats an error as Java's `TransactionManager` does. INVALID_TXN_STATE is fatal unless it answers Produce. It is
+/// excused only if the transaction [is exposed](Instance::is_exposed).
+fn accepted(client: &Client, api: &str, code: i16, is_exposed: bool) -> Result<(), Ended> {
+    let may_be_invalid = api == "Produce" || is_exposed;
     match code {
         0 => return Ok(()),
-        code if is(code, &FENCED) => client.all.journal.count(Rare::Fenced),
+        code if is(code, &RECOVERABLE) => client.all.journal.count(Rare::Fenced),
+        code if is(code, &[ErrorCode::InvalidTxnState]) && may_be_invalid => client.all.journal.count(Rare::Fenced),
         code => client.unexpected(api, code),
     }
     client.tell(format_args!("{api} returns {}", client::error::name(code)));
@@ -171,13 +171,14 @@ impl Instance {
             if reply.code == 0 {
                 client.violate("a fenced producer commits", format!("transaction {number} of {}", self.id));
             }
+            accepted(client, "EndTxn", reply.code, false)?;
             return Err(Ended);
         }
         if commits && reply.code != 0 && reply.is_retry {
             client.all.journal.count(Rare::UnknownOutcome);
             set_outcome(client, Outcome::Unknown);
         }
-        accepted(client, "EndTxn", reply.code)?;
+        accepted(client, "EndTxn", reply.code, self.is_exposed(client))?;
         set_outcome(client, if commits { Outcome::Committed } else { Outcome::Aborted });
         if commits {
             self.position = self.position.map(|position| position + 1);
@@ -213,7 +214,7 @@ impl Instance {
             let batches: VecDeque<_> =
                 written.map(|it| self.producer.batch(&mut client.dice, partition, &[it])).collect();
             let delivered = self.producer.deliver(client, partition, batches).await;
-            accepted(client, "Produce", delivered.err().unwrap_or(0))?;
+            accepted(client, "Produce", delivered.err().unwrap_or(0), self.is_exposed(client))?;
         }
         if let Some((_, position)) = consumed {
             self.commit_offset(client, position).await?;
@@ -234,7 +235,7 @@ impl Instance {
             first_error(results.map(|it| it.partition_error_code))
         });
         let code = reply.await.code;
-        accepted(client, "AddPartitionsToTxn", code)
+        accepted(client, "AddPartitionsToTxn", code, self.is_exposed(client))
     }
 
     async fn commit_offset(&self, client: &mut Client, offset: i64) -> Result<(), Ended> {
@@ -245,7 +246,7 @@ impl Instance {
                 .with_producer_epoch(self.producer.epoch)
                 .with_group_id(GroupId(string(&self.id)));
             let code = client.call(&To::Transaction(self.id.clone()), 3, &request, |it| it.error_code).await.code;
-            accepted(client, "AddOffsetsToTxn", code)?;
+            accepted(client, "AddOffsetsToTxn", code, self.is_exposed(client))?;
         }
         let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset);
         let topic = TxnOffsetCommitRequestTopic::default().with_name(topic_name(TOPIC));
@@ -261,7 +262,7 @@ impl Instance {
             first_error(response.topics.iter().flat_map(|it| &it.partitions).map(|it| it.error_code))
         });
         let code = reply.await.code;
-        accepted(client, "TxnOffsetCommit", code)
+        accepted(client, "TxnOffsetCommit", code, self.is_exposed(client))
     }
 
     fn transactional_id(&self) -> TransactionalId {

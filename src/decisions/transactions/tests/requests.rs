@@ -72,7 +72,7 @@ fn end_txn_is_idempotent_under_transaction_version_2() {
         CompleteCommit commit +0: INVALID_TXN_STATE
         CompleteAbort  abort  -1: epoch +0, CompleteAbort
         CompleteAbort  abort  +0: epoch +1, PrepareAbort
-        CompleteAbort  commit -1: INVALID_TXN_STATE
+        CompleteAbort  commit -1: PRODUCER_FENCED
         CompleteAbort  commit +0: INVALID_TXN_STATE
     "#]]
     .assert_eq(&end_txn(V2, &[-1, 0]));
@@ -135,7 +135,43 @@ fn a_transaction_that_takes_too_long_is_aborted() {
     coordinator.write_markers();
     assert_eq!(coordinator.state(), CompleteAbort);
     assert_eq!(coordinator.add(producer, 0), ErrorCode::ProducerFenced);
-    assert_eq!(coordinator.end(producer, true, V2), Err(ErrorCode::InvalidTxnState));
+    assert_eq!(coordinator.end(producer, true, V2), Err(ErrorCode::ProducerFenced));
+}
+
+#[test]
+fn a_timeout_in_the_last_epoch_only_fences_the_producer() {
+    let (mut coordinator, mut last) = in_state(Empty, V2);
+    while !last.is_exhausted() {
+        last = coordinator.init(Some(last)).unwrap();
+    }
+    assert_eq!(coordinator.add(last, 0), ErrorCode::None);
+    coordinator.pass(10_000);
+    coordinator.write_markers();
+    assert_ne!(coordinator.shard.latest().get(ID).unwrap().producer.id, last.id);
+    assert_eq!(coordinator.add(last, 1), ErrorCode::ProducerFenced);
+    for version in [V0, V2] {
+        assert_eq!(coordinator.end(last, true, version), Err(ErrorCode::ProducerFenced));
+    }
+}
+
+#[test]
+fn a_refusal_of_what_a_successor_may_have_granted_waits_for_a_commit() {
+    for (state, sent, partition, waits) in [
+        (Ongoing, producer(100, 0), 0, false),
+        (Ongoing, producer(100, 0), 1, true),
+        (Empty, producer(100, 0), 0, true),
+        (Empty, producer(100, 1), 0, true),
+        (Empty, producer(7, 0), 0, true),
+        (CompleteCommit, producer(100, 0), 0, false),
+    ] {
+        let (Coordinator { mut shard, now, .. }, _) = in_state(state, V2);
+        let request = crate::VerifyPartitions(partitions(sent, partition)).into();
+        let effects = shard.on_event(now, Event::Request { to: Token(0), request }).effects;
+        assert_eq!(effects.is_empty(), waits, "{state:?}, {sent:?}, partition {partition}");
+    }
+    let Coordinator { mut shard, now, .. } = Coordinator::new(Settings::default());
+    let request = crate::AddPartitions(partitions(producer(7, 0), 0)).into();
+    assert!(shard.on_event(now, Event::Request { to: Token(0), request }).effects.is_empty(), "an unknown id");
 }
 
 #[test]

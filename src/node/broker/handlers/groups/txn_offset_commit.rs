@@ -63,9 +63,13 @@ impl Handle<TxnOffsetCommitRequest> for Node {
                 self.groups.send(&request.group_id, commit)
             }
         };
-        let context = context.clone();
+        let (context, is_verified) = (context.clone(), pending.is_ok());
         coordinator_response(pending, move |result| {
-            let outcome = result.flatten();
+            let outcome = result.flatten().map_err(|error| match error {
+                // A late marker has voided the verification. That error is fatal, whereas a retry verifies again.
+                ErrorCode::InvalidTxnState if is_verified => ErrorCode::CoordinatorLoadInProgress,
+                error => error,
+            });
             responses.extend(to_response(requested, by_id, outcome));
             response(&context, merge_topics(responses))
         })
@@ -91,6 +95,7 @@ impl Node {
             // Older clients do not retry NETWORK_EXCEPTION. Return COORDINATOR_LOAD_IN_PROGRESS instead, which they
             // retry without looking up the coordinator again.
             ErrorCode::NetworkException => ErrorCode::CoordinatorLoadInProgress,
+            ErrorCode::NotLeaderOrFollower => ErrorCode::NotCoordinator,
             error => error,
         })
     }
