@@ -5,7 +5,7 @@ use model::{BrokerEpoch, ErrorCode, NodeId};
 
 use crate::brokers::check_epoch;
 use crate::draft::Draft;
-use crate::partition_change::{Election, PartitionChange, SAME_LEADER};
+use crate::partition_change::{Election, PartitionChange, SAME_LEADER, is_replica_online};
 use crate::{AlterPartition, AlterPartitionResult, ApiError, Controller, Decision, NewIsr, Reply};
 
 impl Controller {
@@ -85,6 +85,10 @@ fn check(image: &Image, broker: NodeId, partition: &Partition, wanted: &NewIsr) 
     }
     if wanted.recovering && (isr.len() > 1 || !partition.recovering) {
         return Err(ErrorCode::InvalidRequest);
+    }
+    // Only those that join are checked, so that an offline member does not block other changes.
+    if isr.iter().any(|id| !partition.isr.contains(id) && !is_replica_online(image, partition, *id)) {
+        return Err(ErrorCode::IneligibleReplica);
     }
     let eligible = |(id, epoch): &(NodeId, BrokerEpoch)| {
         let registered = image.brokers.get(id).filter(|_| image.is_active(*id));

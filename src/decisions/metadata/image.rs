@@ -13,6 +13,7 @@ use model::{NodeId, ProducerId, TopicId, TopicName};
 use crate::records::*;
 use crate::{Map, MetadataVersion, Record};
 pub use acls::Acls;
+pub use brokers::is_online_dir;
 pub use configs::{ConfigResource, QuotaEntity, ResourceType};
 pub use topics::{Partition, Topic};
 

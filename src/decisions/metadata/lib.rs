@@ -22,7 +22,7 @@ mod version;
 
 pub use delta::Delta;
 pub use features::Feature;
-pub use image::{Acls, ConfigResource, Image, Partition, QuotaEntity, ResourceType, Topic};
+pub use image::{Acls, ConfigResource, Image, Partition, QuotaEntity, ResourceType, Topic, is_online_dir};
 pub use map::Map;
 pub use record::{Record, RecordError};
 pub use version::MetadataVersion;

@@ -178,6 +178,7 @@ fn partition(dir: &std::path::Path, isr: &[i32]) -> Arc<Partition> {
         replicas,
         isr,
         newcomers: Vec::new(),
+        directories: Vec::new(),
     };
     partition.become_leader(NodeId(1), leadership, 30_000).unwrap();
     Arc::new(partition)

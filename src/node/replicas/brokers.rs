@@ -1,12 +1,12 @@
 //! Registered brokers and their epochs, for ISR decisions: a partition leader adds a follower to the ISR only if its
-//! broker is active (neither fenced nor in controlled shutdown) and its broker epoch is current.
+//! broker is active (neither fenced nor in controlled shutdown), its broker epoch is current, and its directory is online.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use metadata::Image;
-use model::{BrokerEpoch, NodeId};
+use model::{BrokerEpoch, DirectoryId, NodeId};
 use replication::leader::BrokerView;
 use sorting::Collect as _;
 
@@ -20,11 +20,12 @@ pub struct Brokers {
     pub contacts: Arc<Contacts>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 struct Registered {
     epoch: BrokerEpoch,
     active: bool,
     fenced: bool,
+    online_dirs: Vec<DirectoryId>,
 }
 
 impl Brokers {
@@ -34,8 +35,8 @@ impl Brokers {
             .brokers
             .iter()
             .map(|(id, broker)| {
-                let (epoch, fenced) = (broker.broker_epoch, broker.fenced);
-                (*id, Registered { epoch, active: image.is_active(*id), fenced })
+                let (epoch, fenced, online_dirs) = (broker.broker_epoch, broker.fenced, broker.log_dirs.clone());
+                (*id, Registered { epoch, active: image.is_active(*id), fenced, online_dirs })
             })
             .collect_map();
         let changed = **self.registered.load() != registered;
@@ -57,5 +58,13 @@ impl BrokerView for Brokers {
 
     fn is_alive(&self, broker: NodeId) -> bool {
         self.registered.load().get(&broker).is_some_and(|broker| !broker.fenced)
+    }
+
+    fn is_offline(&self, broker: NodeId, directory: DirectoryId) -> bool {
+        !self
+            .registered
+            .load()
+            .get(&broker)
+            .is_some_and(|broker| metadata::is_online_dir(&broker.online_dirs, directory))
     }
 }

@@ -1,11 +1,12 @@
-//! The invariants of the quorum: one leader in an epoch, and the same metadata at the same offset on all nodes.
+//! The invariants of the quorum: one leader in an epoch, and the same metadata at the same offset on all nodes. Also
+//! checks the changes of each ISR.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::Probe;
 use metadata::Image;
-use model::TopicPartition;
+use model::{NodeId, TopicPartition};
 use quorum::{AppliedImage, METADATA_DIR};
 
 use super::commits::Committed;
@@ -116,6 +117,10 @@ impl Metadata {
                 let state =
                     format!("leader {leader} in epoch {leader_epoch}, replicas {replicas}, ISR {isr}, ELR {elr}");
                 self.journal.tell("metadata", format_args!("{}-{index}: {state}", topic.name));
+                if let Some(id) = old.and_then(|old| joined_offline((before, old), (after, new))) {
+                    let witness = format!("node {id} in {}-{index}: {state}", topic.name);
+                    self.journal.violate("a replica in an offline directory joins the ISR", witness);
+                }
                 if old.is_some_and(|old| old.isr.len() >= 2 && new.isr.len() < 2) {
                     self.journal.count(Rare::BelowMinIsr);
                 }
@@ -142,4 +147,14 @@ impl Metadata {
             }
         }
     }
+}
+
+/// Returns a replica that has joined the ISR from an offline directory. Several records may lie between the two images,
+/// so the directory must be offline in both.
+fn joined_offline(before: (&Image, &metadata::Partition), after: (&Image, &metadata::Partition)) -> Option<NodeId> {
+    let is_offline = |(image, partition): (&Image, &metadata::Partition), id| {
+        partition.directory(id).is_some_and(|directory| !image.has_online_dir(id, directory))
+    };
+    let mut joined = after.1.isr.iter().copied().filter(|id| !before.1.isr.contains(id));
+    joined.find(|id| is_offline(before, *id) && is_offline(after, *id))
 }

@@ -189,3 +189,25 @@ fn the_second_isr_in_one_request_has_a_stale_epoch() {
     assert!(script.text().contains("INVALID_UPDATE_VERSION"));
     assert_eq!(partition(script.shard.latest(), "t", 0).isr, [NodeId(1), NodeId(2)]);
 }
+
+#[test]
+fn a_replica_in_an_offline_directory_cannot_rejoin_the_isr() {
+    let mut script = cluster(1);
+    let two_dirs = RegisterBroker { log_dirs: vec![id(102), id(103)], ..registration(2) };
+    send(&mut script, "", Event::RegisterBroker(two_dirs));
+    send_heartbeat(&mut script, 2);
+    send(&mut script, "", create(vec![assigned("t", 1, &[(0, &[1, 2])])]));
+    let assign = |script: &mut Script, directory| {
+        let (epoch, replicas) = (heartbeat(script, 2).epoch, vec![(directory, id(1), PartitionIndex(0))]);
+        send(script, "", Event::AssignReplicas(AssignReplicas { broker: NodeId(2), epoch, replicas }));
+    };
+    assign(&mut script, id(103));
+    let failure = BrokerHeartbeat { offline_log_dirs: vec![id(103)], ..heartbeat(&script, 2) };
+    send(&mut script, "", Event::BrokerHeartbeat(failure));
+    for (directory, members) in [(id(103), 1), (Uuid::LOST_DIR, 1), (id(102), 2)] {
+        assign(&mut script, directory);
+        let wanted = new_isr(&script, &[1, 2]);
+        alter_isr(&mut script, 1, wanted);
+        assert_eq!(partition(script.shard.latest(), "t", 0).isr.len(), members, "in {directory}");
+    }
+}

@@ -7,6 +7,16 @@ use model::{BrokerEpoch, DirectoryId, NodeId};
 use super::Image;
 use crate::records::*;
 
+/// Returns true if a log directory is online on a broker whose registration lists `log_dirs`. The placeholders for
+/// unassigned and migrating directories count as online.
+pub fn is_online_dir(log_dirs: &[DirectoryId], directory: DirectoryId) -> bool {
+    match directory {
+        DirectoryId::UNASSIGNED_DIR | DirectoryId::MIGRATING_DIR => true,
+        DirectoryId::LOST_DIR => false,
+        directory => log_dirs.is_empty() || log_dirs.contains(&directory),
+    }
+}
+
 impl Image {
     /// Returns true if the broker is registered, and neither fenced nor in controlled shutdown. Only active brokers may
     /// lead partitions or join an ISR.
@@ -19,15 +29,9 @@ impl Image {
         self.brokers.get(&broker).is_some_and(|broker| !broker.fenced)
     }
 
-    /// Returns true if a log directory is online on a broker (`BrokerRegistration.hasOnlineDir`). The placeholders for
-    /// unassigned and migrating directories count as online.
+    /// Returns true if a log directory is online on a broker (`BrokerRegistration.hasOnlineDir`).
     pub fn has_online_dir(&self, broker: NodeId, directory: DirectoryId) -> bool {
-        let Some(broker) = self.brokers.get(&broker) else { return false };
-        match directory {
-            DirectoryId::UNASSIGNED_DIR | DirectoryId::MIGRATING_DIR => true,
-            DirectoryId::LOST_DIR => false,
-            directory => broker.log_dirs.is_empty() || broker.log_dirs.contains(&directory),
-        }
+        self.brokers.get(&broker).is_some_and(|broker| is_online_dir(&broker.log_dirs, directory))
     }
 
     pub(super) fn change_broker(

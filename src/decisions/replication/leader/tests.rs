@@ -47,6 +47,7 @@ fn leadership(leader_epoch: i32, partition_epoch: i32, isr: &[i32]) -> Partition
         replicas: nodes(&[1, 2, 3]),
         isr: nodes(isr),
         newcomers: Vec::new(),
+        directories: Vec::new(),
     }
 }
 
@@ -366,4 +367,24 @@ fn a_new_replica_counts_towards_min_insync_replicas_once_it_has_been_in_sync() {
     let leaving = case.leader.on_tick(Timestamp(case.now), &case.brokers).isr_change.unwrap();
     assert_eq!(case.accept(&leaving).high_watermark, None, "replica 2 is eligible, before any metadata says so");
     assert_eq!(case.leader.check_min_isr(), Err(ErrorCode::NotEnoughReplicas));
+}
+
+#[test]
+fn a_follower_in_an_offline_directory_leaves_the_isr_and_returns_only_in_an_online_one() {
+    let mut case = case(&[1, 2, 3], 10, 10);
+    let assign = |case: &mut Case, partition_epoch, isr: &[i32], directory| {
+        let directories = vec![DirectoryId::UNASSIGNED_DIR, DirectoryId::UNASSIGNED_DIR, directory];
+        let leadership = PartitionLeadership { directories, ..leadership(5, partition_epoch, isr) };
+        let _ = case.leader.on_metadata(leadership, Timestamp(0), &case.brokers);
+    };
+    let _ = (case.fetch(2, 10), case.fetch(3, 10));
+    assign(&mut case, 8, &[1, 2, 3], DirectoryId::LOST_DIR);
+    let shrink = case.tick().unwrap();
+    assert_eq!(replicas(&shrink), [(1, 10), (2, 20)]);
+    let _ = case.accept(&shrink);
+    assert_eq!(case.fetch(3, 10).isr_change, None);
+    let _ = case.append(12);
+    assert_eq!(case.fetch(2, 12), advanced(12), "the high watermark should not wait for follower 3");
+    assign(&mut case, 10, &[1, 2], DirectoryId::UNASSIGNED_DIR);
+    assert!(case.fetch(3, 12).isr_change.is_some());
 }

@@ -226,6 +226,7 @@ impl Cluster {
             replicas: BROKERS.map(NodeId).to_vec(),
             isr: image.isr.iter().copied().map(NodeId).collect(),
             newcomers: Vec::new(),
+            directories: Vec::new(),
         };
         let mut effects = LeaderEffects::default();
         if image.leader == id {

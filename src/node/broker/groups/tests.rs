@@ -92,8 +92,14 @@ async fn an_offset_fetch_that_times_out_returns_not_coordinator() {
     let partition = node.groups.led_partition_of(GROUP).unwrap();
     let (leader_epoch, partition_epoch) = (partition.leader_epoch(), PartitionEpoch(100));
     let replicas = vec![NodeId(1), NodeId(2)];
-    let leadership =
-        PartitionLeadership { leader_epoch, partition_epoch, isr: replicas.clone(), replicas, newcomers: Vec::new() };
+    let leadership = PartitionLeadership {
+        leader_epoch,
+        partition_epoch,
+        isr: replicas.clone(),
+        replicas,
+        newcomers: Vec::new(),
+        directories: Vec::new(),
+    };
     partition.become_leader(NodeId(1), leadership, 60_000).unwrap();
     assert_eq!(commit(&node).await, Err(ErrorCode::CoordinatorNotAvailable));
     let group = OffsetFetchRequestGroup::default().with_group_id(StrBytes::from_static_str(GROUP).into());

@@ -32,6 +32,7 @@ impl Case {
             replicas: vec![NodeId(1), NodeId(2), NodeId(3)],
             isr: isr.iter().copied().map(NodeId).collect(),
             newcomers: Vec::new(),
+            directories: Vec::new(),
         };
         self.partition.become_leader(NodeId(1), leadership, 60_000).unwrap();
     }

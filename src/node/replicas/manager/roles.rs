@@ -197,6 +197,11 @@ impl ReplicaManager {
         }
         self.note_if_in_sync(partition, registered);
         partition.was_last_leader.store(leader == me || registered.last_known_elr == [me], Relaxed);
+        if partition.log().is_offline() {
+            // It can append nothing, but a leader on Apache Kafka would take its fetch as a request to join the ISR.
+            self.fetchers.remove_partition(partition.topic_id, partition.id.partition);
+            return None;
+        }
         if !registered.isr.contains(&me) && leader != NodeId::NONE && partition.awaits_repair() {
             // Its next fetch could put it into the ISR.
             self.fetchers.remove_partition(partition.topic_id, partition.id.partition);
@@ -261,6 +266,7 @@ impl ReplicaManager {
             leader_epoch: epoch,
             partition_epoch: registered.partition_epoch,
             replicas: registered.replicas.clone(),
+            directories: registered.directories.clone(),
             isr: registered.isr.clone(),
             newcomers: registered.newcomers(),
         };

@@ -63,6 +63,7 @@ impl Cluster {
             leader_epoch: partition.leader_epoch,
             partition_epoch: partition.partition_epoch,
             replicas: partition.replicas.clone(),
+            directories: partition.directories.clone(),
             isr: partition.isr.clone(),
             newcomers: partition.newcomers(),
         };
