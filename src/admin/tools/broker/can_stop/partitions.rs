@@ -44,9 +44,28 @@ struct Brokers<'a> {
     responding: BTreeSet<i32>,
     /// The replicas without room for records: broker, topic and partition.
     full: BTreeSet<(i32, String, i32)>,
+    /// For each broker with an offline log directory, the replicas in its other ones: topic and partition.
+    online: BTreeMap<i32, BTreeSet<(String, i32)>>,
 }
 
 impl Brokers<'_> {
+    fn note_offline_dirs(&mut self, id: i32, dirs: &DescribeLogDirsResponse) {
+        if dirs.results.iter().all(|dir| dir.error_code == 0) {
+            return;
+        }
+        let online = self.online.entry(id).or_default();
+        for topic in dirs.results.iter().filter(|dir| dir.error_code == 0).flat_map(|dir| &dir.topics) {
+            let current = topic.partitions.iter().filter(|partition| !partition.is_future_key);
+            online.extend(current.map(|partition| (topic.name.to_string(), partition.partition_index)));
+        }
+    }
+
+    /// Returns true if a broker responds, and its replica is in an online directory.
+    fn serves(&self, id: i32, partition: &PartitionState) -> bool {
+        let is_online = |online: &BTreeSet<_>| online.contains(&(partition.topic.clone(), partition.partition));
+        self.responding.contains(&id) && self.online.get(&id).is_none_or(is_online)
+    }
+
     fn note_full_disks(&mut self, id: i32, dirs: &DescribeLogDirsResponse) {
         for dir in &dirs.results {
             let shortages = own_fields::get(&dir.unknown_tagged_fields).map(DirectoryShortages::into_shortages);
@@ -60,7 +79,7 @@ impl Brokers<'_> {
 
     /// A partition that refuses producers already is no obstacle: a stop may be needed to enlarge the disk.
     fn harm_by_full_disk(&self, partition: &PartitionState, min_isr: usize) -> Option<Harm> {
-        let in_sync = partition.isr.iter().copied().filter(|id| self.responding.contains(id));
+        let in_sync = partition.isr.iter().copied().filter(|id| self.serves(*id, partition));
         let is_full = |id: &i32| self.full.contains(&(*id, partition.topic.clone(), partition.partition));
         let (full, with_room): (Vec<i32>, Vec<i32>) = in_sync.partition(is_full);
         let blocker = full.into_iter().find(|id| !self.stopping.contains(id))?;
@@ -78,11 +97,12 @@ pub async fn obstacles(
     ignored: &[Regex],
 ) -> Result<Vec<Obstacle>, ToolError> {
     let mut obstacles = Vec::new();
-    let mut brokers = Brokers { stopping, responding: BTreeSet::new(), full: BTreeSet::new() };
+    let mut brokers = Brokers { stopping, responding: BTreeSet::new(), full: BTreeSet::new(), online: BTreeMap::new() };
     for (id, dirs) in crate::broker::log_dirs(cluster, registered).await {
         let Ok(dirs) = dirs else { continue };
         brokers.responding.insert(id);
         brokers.note_full_disks(id, &dirs);
+        brokers.note_offline_dirs(id, &dirs);
         if stopping.contains(&id) {
             obstacles.extend(hidden_topics(cluster, id, &dirs, states).await?);
         }
@@ -110,14 +130,14 @@ pub async fn obstacles(
 fn harm(partition: &PartitionState, min_isr: Option<usize>, brokers: &Brokers<'_>) -> Option<Harm> {
     let stops = |id: &i32| brokers.stopping.contains(id);
     if partition.leader.is_none() {
-        let loses_candidate = partition.replicas.iter().any(|id| stops(id) && brokers.responding.contains(id));
+        let loses_candidate = partition.replicas.iter().any(|id| stops(id) && brokers.serves(*id, partition));
         return if loses_candidate { Some(Harm::StaysOffline) } else { None };
     }
     if !partition.isr.iter().any(stops) {
         return None;
     }
     let other_replicas = partition.replicas.iter().filter(|id| !stops(id)).count();
-    let in_sync = partition.isr.iter().filter(|id| !stops(id) && brokers.responding.contains(id)).count();
+    let in_sync = partition.isr.iter().filter(|id| !stops(id) && brokers.serves(**id, partition)).count();
     if other_replicas == 0 {
         return Some(Harm::NoOtherReplica);
     }
@@ -193,19 +213,34 @@ async fn hidden_topics(
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::describe_log_dirs_response::{
+        DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
+    };
+
     use super::*;
 
     #[test]
     fn only_replicas_that_are_in_sync_and_respond_stand_in_for_a_broker() {
-        let brokers = Brokers {
+        let mut brokers = Brokers {
             stopping: &BTreeSet::from([1]),
-            responding: BTreeSet::from([1, 2, 3, 5]),
+            responding: BTreeSet::from([1, 2, 3, 5, 6, 7]),
             full: BTreeSet::from([(5, String::new(), 0)]),
+            online: BTreeMap::new(),
         };
+        // Brokers 6 and 7 have an offline directory. Only 7 has the partition in its other one.
+        for (id, index) in [(6, 1), (7, 0)] {
+            let partition = DescribeLogDirsPartition::default().with_partition_index(index);
+            let topic = DescribeLogDirsTopic::default().with_partitions(vec![partition]);
+            let offline = DescribeLogDirsResult::default().with_error_code(ErrorCode::KafkaStorageError.code());
+            let dirs = vec![offline, DescribeLogDirsResult::default().with_topics(vec![topic])];
+            brokers.note_offline_dirs(id, &DescribeLogDirsResponse::default().with_results(dirs));
+        }
         for (replicas, isr, min_isr, expected) in [
             (&[1, 2, 3][..], &[1, 2, 3][..], Some(2), None),
             (&[1, 2, 5], &[1, 2, 5], Some(1), Some(Harm::FullDisk(5))),
             (&[1, 2, 3, 5], &[1, 2, 3, 5], Some(2), None),
+            (&[1, 2, 6], &[1, 2, 6], Some(2), Some(Harm::BelowMinIsr(2))),
+            (&[1, 2, 7], &[1, 2, 7], Some(2), None),
             (&[1, 2, 3], &[2], Some(2), None),
             (&[1, 2, 3], &[1, 2], Some(2), Some(Harm::BelowMinIsr(2))),
             (&[1, 2, 4], &[1, 2, 4], Some(2), Some(Harm::BelowMinIsr(2))),
