@@ -55,6 +55,12 @@ impl PartitionState {
         !(self.adding.is_empty() && self.removing.is_empty())
     }
 
+    /// Returns true if one of the `running` brokers has no replica, and so could take one over.
+    pub fn has_spare_broker(&self, running: &[i32]) -> bool {
+        let target = self.target();
+        running.iter().any(|id| !target.contains(id))
+    }
+
     /// Returns the replicas before the reassignment, or the current replicas if no reassignment is in progress.
     pub fn original(&self) -> Vec<i32> {
         self.replicas.iter().filter(|id| !self.adding.contains(id)).copied().collect()

@@ -11,6 +11,7 @@ use crate::partition::state::PartitionState;
 /// Returns the problem of a broker that is down, with its consequences. `command` makes a command line.
 pub fn down(
     id: i32,
+    running: &[i32],
     partitions: &[PartitionState],
     topic_problems: &[Problem],
     command: &dyn Fn(&str) -> String,
@@ -31,8 +32,12 @@ pub fn down(
     let severity = caused.map(|problem| problem.severity).fold(Degraded, Ord::min);
     // Unregistering the last copy of a partition would not bring it back.
     let (drain, unregister) = (command(&format!("broker drain {id}")), command(&format!("cluster unregister {id}")));
+    let hosted = Vec::from_iter(partitions.iter().filter(|partition| partition.replicas.contains(&id)));
     let advice = match offline {
-        0 if partitions.iter().any(|partition| partition.replicas.contains(&id)) => {
+        0 if !hosted.iter().all(|partition| partition.has_spare_broker(running)) => {
+            "start it; if it is gone for good, replace it: see \"A lost disk\" in docs/operations.md".to_owned()
+        }
+        0 if !hosted.is_empty() => {
             format!("start it; if it is gone for good, replace it, or run `{drain}` and `{unregister}`")
         }
         0 => format!("start it, or run `{unregister}` if it was shut down for good"),
@@ -75,7 +80,15 @@ fn usage(total: i64, usable: i64) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use super::usage;
+    use super::*;
+
+    #[test]
+    fn a_drain_is_advised_only_if_another_broker_can_take_the_replicas() {
+        let partitions = [PartitionState { leader: Some(1), replicas: vec![1, 2, 3], ..PartitionState::default() }];
+        let text = |running: &[i32]| down(3, running, &partitions, &[], &str::to_owned).to_string();
+        assert!(text(&[1, 2]).ends_with("replace it: see \"A lost disk\" in docs/operations.md"), "{}", text(&[1, 2]));
+        assert!(text(&[1, 2, 4]).contains("run `broker drain 3`"), "{}", text(&[1, 2, 4]));
+    }
 
     #[test]
     fn usage_is_a_percentage_if_sizes_are_reported() {
