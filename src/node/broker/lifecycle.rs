@@ -41,9 +41,14 @@ pub use restarted_peers::RestartedPeers;
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The heartbeat interval while other brokers have yet to reach this one.
 const AWAIT_PEERS_INTERVAL: Duration = Duration::from_millis(100);
-/// How long to wait for the controller. The broker abandons a controlled shutdown if it gets no response for this long.
-/// It also logs a warning if being unfenced takes this long.
+/// How long to wait for the controller. A broker that no other needs abandons a controlled shutdown if it gets no
+/// response for this long. It also logs a warning if being unfenced takes this long.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
+/// How long a controlled shutdown waits for a response while other brokers need this one. It outlasts the restart of a
+/// controller.
+const NEEDED_FOR: Duration = Duration::from_secs(30);
+/// How often a controlled shutdown without responses asks whether the broker is still needed.
+const NEED_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Time limit of a controlled shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -129,22 +134,28 @@ impl BrokerLifecycle {
     }
 
     /// Requests a controlled shutdown, and returns when partition leadership has moved to other brokers. Gives up after
-    /// 60 s, or when the controller stops responding.
-    pub async fn shut_down(&self) {
+    /// 60 s, or when the controller stops responding. While `is_needed` returns true it waits longer for the controller:
+    /// without one, nobody could succeed this broker, and it still serves.
+    pub async fn shut_down(&self, is_needed: impl Fn() -> bool) {
         self.stopping.store(true, Ordering::Release);
         let mut response = self.response.subscribe();
         response.mark_unchanged();
         self.wake();
-        let deadline = host::clock::monotonic().plus(SHUTDOWN_TIMEOUT);
+        let mut responded_at = host::clock::monotonic();
+        let deadline = responded_at.plus(SHUTDOWN_TIMEOUT);
         loop {
-            let next = host::task::timeout(UNRESPONSIVE_AFTER, response.changed()).await;
-            match next {
-                Ok(Ok(())) if response.borrow_and_update().is_some_and(|response| response.should_shut_down) => return,
-                Ok(Ok(())) if host::clock::monotonic() < deadline => {}
-                _ => {
-                    warn!("controlled shutdown timed out; leadership of some partitions may not have moved");
+            let next = host::task::timeout(NEED_CHECK_INTERVAL, response.changed()).await;
+            let now = host::clock::monotonic();
+            if matches!(next, Ok(Ok(()))) {
+                if response.borrow_and_update().is_some_and(|response| response.should_shut_down) {
                     return;
                 }
+                responded_at = now;
+            }
+            let patience = if is_needed() { NEEDED_FOR } else { UNRESPONSIVE_AFTER };
+            if now >= responded_at.plus(patience) || now >= deadline {
+                warn!("controlled shutdown timed out; leadership of some partitions may not have moved");
+                return;
             }
         }
     }
@@ -296,8 +307,8 @@ impl HeartbeatSender {
         };
         let mut unknown_tags = Default::default();
         own_fields::insert_tag(&mut unknown_tags, &state);
-        if let Some(short) = own_fields::DirectoryShortages::of(self.logs.shortages()) {
-            own_fields::insert_tag(&mut unknown_tags, &short);
+        if let Some(low_on_space) = own_fields::DirectoryShortages::of(self.logs.shortages()) {
+            own_fields::insert_tag(&mut unknown_tags, &low_on_space);
         }
         if let Some(doubts) = self.doubts.report() {
             own_fields::insert_tag(&mut unknown_tags, &doubts);

@@ -36,6 +36,7 @@ use crate::other_replicas::OtherReplicas;
 use crate::partition::{FollowerError, Membership, Partition};
 use crate::partitions::Partitions;
 use crate::read::remote::RemoteReads;
+use crate::shutdown::Shutdown;
 use crate::throttles::Throttles;
 
 /// How long a partition's new fetcher waits for a write of the old one, before the partition is postponed.
@@ -58,6 +59,7 @@ pub struct LocalReplicas {
     pub remote_reads: Arc<RemoteReads>,
     pub others: Arc<OtherReplicas>,
     pub doubts: Arc<DoubtedReplicas>,
+    pub shutdown: Arc<Shutdown>,
     /// The builder of connections to leaders.
     pub channel: ChannelBuilder,
 }

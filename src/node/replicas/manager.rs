@@ -37,6 +37,7 @@ use crate::partitions::Partitions;
 use crate::read::Reads;
 use crate::read::remote::RemoteReads;
 use crate::remote::RemoteLogManager;
+use crate::shutdown::Shutdown;
 use crate::throttles::Throttles;
 
 /// All replicas on this broker.
@@ -69,6 +70,8 @@ pub struct ReplicaManager {
     pub throttles: Arc<Throttles>,
     /// The counters.
     pub metrics: Arc<ReplicaMetrics>,
+    /// Whether other brokers need this one while it shuts down.
+    pub shutdown: Arc<Shutdown>,
     log_errands: Arc<LogErrands>,
     /// The replicas that were reported as lost while they waited for their logs, until the metadata shows it.
     given_up_unopened: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
@@ -100,6 +103,7 @@ impl ReplicaManager {
         );
         let doubts =
             Arc::new(DoubtedReplicas::new(metadata.clone(), logs.clone(), partitions.clone(), controller.clone()));
+        let shutdown = Arc::<Shutdown>::default();
         let fetchers = Fetchers::new(LocalReplicas {
             metadata: metadata.clone(),
             logs: logs.clone(),
@@ -110,6 +114,7 @@ impl ReplicaManager {
             remote_reads: remote_reads.clone(),
             others: others.clone(),
             doubts: doubts.clone(),
+            shutdown: shutdown.clone(),
             channel,
         });
         let isr = Arc::new(IsrManager::new(metadata.clone(), partitions.clone(), controller.clone(), metrics.clone()));
@@ -138,6 +143,7 @@ impl ReplicaManager {
             others,
             throttles,
             metrics,
+            shutdown,
             brokers: Arc::default(),
         }
     }

@@ -56,7 +56,7 @@ async fn a_broker_is_unfenced_once_it_is_ready_and_then_shuts_down() {
             lifecycle.due.notified().await;
             heartbeat().await
         },
-        lifecycle.shut_down()
+        lifecycle.shut_down(|| false)
     );
     assert_eq!(heartbeat_when_stopping, (false, true, true, INTERVAL));
 }

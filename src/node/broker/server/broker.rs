@@ -179,7 +179,9 @@ impl RunningBroker {
     /// Hands over the leaderships, and stops all tasks.
     pub async fn stop(self) {
         if self.node.config().server.controlled_shutdown_enable {
-            self.lifecycle.shut_down().await;
+            let (shutdown, config) = (&self.node.replicas.shutdown, self.node.config());
+            shutdown.begin();
+            self.lifecycle.shut_down(|| shutdown.is_needed(config.replication.fetch_wait_max_ms)).await;
         }
         if let Some(registry) = self.registry {
             registry.cancel().await;

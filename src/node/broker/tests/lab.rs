@@ -101,9 +101,14 @@ impl Lab {
         all.into_iter().filter(|it| it.kind == kind).map(|it| it.subject).collect()
     }
 
+    /// Tells a node to shut down, as SIGTERM does.
+    pub fn begin_stop(&self, id: i32) {
+        self.node(id).spawn(async { STOP.get().notify_one() });
+    }
+
     /// Shuts a node down cleanly.
     pub fn stop(&self, id: i32) {
-        self.node(id).spawn(async { STOP.get().notify_one() });
+        self.begin_stop(id);
         self.within(30 * SECOND, "the node stops", || !self.node(id).is_running());
     }
 

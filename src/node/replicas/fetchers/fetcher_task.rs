@@ -16,7 +16,7 @@ use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use replication::follower::{Follower, FollowerStep, PartitionResponse, SessionStatus, TopicIdPartition, Truncation};
 
 use super::tier::Restarts;
-use super::{Cut, LeaderFetcher, LocalReplicas, link, mirrored_tails, request, space};
+use super::{Cut, LeaderFetcher, LocalReplicas, link, mirrored_tails, request, space, truncation};
 use crate::partition::{FetchedRecords, Partition};
 use crate::room;
 use crate::special_timestamps::{EARLIEST, LATEST};
@@ -95,7 +95,8 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             let Some(connection) = &mut connection else { return Err(io::ErrorKind::NotConnected.into()) };
             let ready_ms = if is_short_poll { Some(0) } else { wake.map(|wake| wake.ms_since(now)) };
             let fetch = request::fetch(&local.metadata, &request, ready_ms);
-            let fetch = fetch.with_unknown_tagged_fields(room::fetch_fields(&local.logs));
+            let mut fetch = fetch.with_unknown_tagged_fields(room::fetch_fields(&local.logs));
+            local.shutdown.announce(&mut fetch.unknown_tagged_fields);
             connection.call::<FetchRequest>(&fetch, deadline(&local)).await
         };
         let outcome = tokio::select! {
@@ -254,6 +255,10 @@ impl LeaderFetcher {
             local.report_stuck(&partition, format_args!("broker {} responds with {}", self.node, error.name()));
         }
         match step {
+            FollowerStep::Append if request::is_tail_compacted(data) && truncation::may_drop_tail(&partition) => {
+                self.truncate(local, &partition, epoch, Cut::At(truncation::committed_end(&log)));
+                None
+            }
             FollowerStep::Append => {
                 let records = data.records.as_deref().unwrap_or_default();
                 let room = space::check(&partition, records.len(), &self.sizes);
@@ -290,7 +295,11 @@ impl LeaderFetcher {
                 };
                 let leader_high_watermark = Offset(data.high_watermark);
                 let order = Truncation { to, leader_epoch: epoch, leader_end, leader_high_watermark };
-                self.truncate_or_object(local, &partition, order);
+                if request::is_tail_compacted(data) {
+                    self.truncate_uncommitted(local, &partition, order);
+                } else {
+                    self.truncate_or_object(local, &partition, order);
+                }
                 None
             }
             FollowerStep::Wait | FollowerStep::Stop => None,

@@ -36,6 +36,7 @@ impl Handle<FetchRequest> for Node {
         let is_follower = replica_of(&request) >= 0 && self.security.may_replicate(context);
         if is_follower {
             self.replicas.contacts().note_fetch(NodeId(replica_of(&request)));
+            self.replicas.shutdown.note_fetch(&request.unknown_tagged_fields);
             self.replicas.partitions.room.note_fetch(NodeId(replica_of(&request)), &request.unknown_tagged_fields);
         }
         let is_long = !is_follower && self.fetches.sessions.expected_reads(request.session_id) > LONG_REQUEST_ENTRIES;
@@ -313,7 +314,7 @@ impl Node {
         params: &FetchParams,
         read: Result<PartitionRead, ReadFailure>,
     ) -> fetch::Partition<FileSlice> {
-        let PartitionRead { high_watermark, last_stable_offset, log_start, found } =
+        let PartitionRead { high_watermark, last_stable_offset, log_start, is_tail_compacted, found } =
             match read.map_err(ReadFailure::code) {
                 Ok(read) => read,
                 Err(error) => {
@@ -331,7 +332,7 @@ impl Node {
             last_stable_offset,
             log_start_offset: log_start,
             diverging: None,
-            is_tail_compacted: false,
+            is_tail_compacted,
             current_leader: None,
             aborted: params.committed_only.then(Vec::new),
             preferred_read_replica: NodeId::NONE,
@@ -341,9 +342,6 @@ impl Node {
             Found::Nothing | Found::Pending(_) => empty,
             Found::CloserReplica(closer) => fetch::Partition { preferred_read_replica: closer, aborted: None, ..empty },
             Found::Diverging(epoch, end) => fetch::Partition { diverging: Some((epoch, end)), ..empty },
-            Found::CompactedTail(epoch, from) => {
-                fetch::Partition { diverging: Some((epoch, from)), is_tail_compacted: true, ..empty }
-            }
             Found::Batches(Records { batches, aborted, .. }) => {
                 let records = match batches {
                     Batches::File(slice) => Chunk::Slice(FileSlice(slice)),
