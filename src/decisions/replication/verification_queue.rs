@@ -62,6 +62,11 @@ impl<W> VerificationQueue<W> {
         !std::mem::replace(&mut self.is_sending, true)
     }
 
+    /// Returns the transactions that wait for a request.
+    pub fn waiting(&self) -> impl Iterator<Item = &UnverifiedTransaction<W>> {
+        self.waiting.iter()
+    }
+
     /// Returns the transactions for the next request; call it once the previous request has completed. If the result is
     /// empty, the caller stops sending.
     pub fn next_request(&mut self) -> Vec<UnverifiedTransaction<W>> {

@@ -8,9 +8,22 @@ use client::{Address, ChannelBuilder, Pool};
 use controller_server::Controllers;
 use host::task::BoxFuture;
 use metadata::Image;
-use model::NodeId;
+use model::{NodeId, PartitionIndex};
 use replicas::MetadataCache;
 use wire::client::{AnyRequest, AnyResponse, ClientRequest};
+
+/// How often an unanswered request is checked for a new leader. A former leader that works responds sooner, so an
+/// ordinary election repeats no request.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Returns true if the metadata shows that a request, or one that waits behind it, belongs to another broker.
+pub type HasMoved<'a> = &'a (dyn Fn(&Image) -> bool + Sync);
+
+/// Returns true if a broker leads a partition.
+pub fn leads(image: &Image, broker: NodeId, topic: &str, index: PartitionIndex) -> bool {
+    let partition = image.topic(topic).and_then(|topic| topic.partitions.get(&index));
+    partition.is_some_and(|partition| partition.leader == broker)
+}
 
 /// This broker's handler of one API, called without a connection.
 pub trait OwnHandler<R: ClientRequest>: Send + Sync {
@@ -32,6 +45,15 @@ impl Connector {
         Pool::new(format!("broker-{}-{name}", self.metadata.id()), self.channel.clone())
     }
 
+    async fn until_moved(&self, has_moved: HasMoved<'_>) {
+        loop {
+            host::task::sleep(LEADER_CHECK_INTERVAL).await;
+            if self.metadata.with_image(has_moved) {
+                return;
+            }
+        }
+    }
+
     /// Does the work of [`Peers::send`] for another broker.
     async fn send(
         &self,
@@ -39,6 +61,7 @@ impl Connector {
         to: NodeId,
         request: Box<dyn AnyRequest>,
         timeout: Duration,
+        has_moved: HasMoved<'_>,
     ) -> Result<AnyResponse, PeerError> {
         let Self { metadata, controllers, .. } = self;
         let is_fenced = |image: &Image| image.brokers.get(&to).is_none_or(|broker| broker.fenced);
@@ -50,8 +73,9 @@ impl Connector {
             biased;
             response = &mut calling => return response.map_err(PeerError::Unreachable),
             _ = controllers.until_applied(is_fenced) => {}
+            () = self.until_moved(has_moved) => {}
         }
-        Err(PeerError::Fenced(Box::pin(async { drop(calling.await) })))
+        Err(PeerError::Replaced(Box::pin(async { drop(calling.await) })))
     }
 }
 
@@ -59,9 +83,9 @@ impl Connector {
 pub enum PeerError {
     /// The broker is fenced, is stopping, or has no inter-broker listener.
     Absent,
-    /// The broker was fenced before it responded, and the request may still arrive. The future ends when it is answered
-    /// or times out; dropping it closes the connection.
-    Fenced(BoxFuture<'static, ()>),
+    /// The broker was fenced or lost a leadership before it responded, and the request may still arrive. The future ends
+    /// when it is answered or times out; dropping it closes the connection.
+    Replaced(BoxFuture<'static, ()>),
     Unreachable(io::Error),
 }
 
@@ -78,28 +102,41 @@ impl<R: ClientRequest + 'static> Peers<R> {
         Self { connector: connector.clone(), pool: Arc::new(connector.pool(name)), own }
     }
 
-    /// Sends a request once. Waits for `request.timeout.ms`, but stops as soon as the broker is fenced, because its
-    /// partitions then get new leaders.
-    pub async fn send(&self, to: NodeId, request: R) -> Result<R::Response, PeerError> {
+    /// Sends a request once. Waits for `request.timeout.ms`, but stops when the broker is fenced, or `has_moved` says so:
+    /// a broker can lose some leaderships and keep others.
+    pub async fn send(&self, to: NodeId, request: R, has_moved: HasMoved<'_>) -> Result<R::Response, PeerError> {
         let metadata = &self.connector.metadata;
         let config = metadata.config();
         let timeout = Duration::from_millis(config.server.request_timeout_ms.max(1).unsigned_abs().into());
         if to == metadata.id() {
-            return self.handle_here(request, timeout).await;
+            return self.handle_here(request, timeout, has_moved).await;
         }
-        let response = self.connector.send(self.pool.clone(), to, Box::new(request), timeout).await?;
+        let response = self.connector.send(self.pool.clone(), to, Box::new(request), timeout, has_moved).await?;
         Ok(response.into_typed::<R>())
     }
 
     /// Calls this broker's handler in a task of its own. It may get stuck in a stalled disk, and the caller must then go
     /// on to the partition's next leader.
-    async fn handle_here(&self, request: R, timeout: Duration) -> Result<R::Response, PeerError> {
+    async fn handle_here(
+        &self,
+        request: R,
+        timeout: Duration,
+        has_moved: HasMoved<'_>,
+    ) -> Result<R::Response, PeerError> {
         let own = self.own.upgrade().ok_or(PeerError::Absent)?;
         let mut handling = host::task::JoinSet::new();
         handling.spawn(async move { own.handle_own(request).await });
-        match host::task::timeout(timeout, handling.join_next()).await {
-            Ok(handled) => handled.and_then(Result::ok).flatten().ok_or(PeerError::Absent),
-            Err(_) => Err(PeerError::Unreachable(io::ErrorKind::TimedOut.into())),
+        let mut calling = Box::pin(async move {
+            match host::task::timeout(timeout, handling.join_next()).await {
+                Ok(handled) => handled.and_then(Result::ok).flatten().ok_or(PeerError::Absent),
+                Err(_) => Err(PeerError::Unreachable(io::ErrorKind::TimedOut.into())),
+            }
+        });
+        tokio::select! {
+            biased;
+            response = &mut calling => return response,
+            () = self.connector.until_moved(has_moved) => {}
         }
+        Err(PeerError::Replaced(Box::pin(async { drop(calling.await) })))
     }
 }

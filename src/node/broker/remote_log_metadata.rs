@@ -7,6 +7,7 @@ use controller_server::Controllers;
 use host::task::BoxFuture;
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use metadata::Image;
 use model::{InternalTopic, NodeId, PartitionIndex};
 use replicas::MetadataCache;
 use replicas::remote::{ClusterLink, LinkError};
@@ -14,7 +15,7 @@ use requests::text::text;
 use tiering::METADATA_TOPIC;
 
 use crate::internal_topics::controller::{catch_up, check, create};
-use crate::peers::{Connector, OwnHandler, PeerError, Peers};
+use crate::peers::{Connector, OwnHandler, PeerError, Peers, leads};
 
 pub struct TierLink {
     metadata: Arc<MetadataCache>,
@@ -42,8 +43,9 @@ impl ClusterLink for TierLink {
                 .with_acks(-1)
                 .with_timeout_ms(self.metadata.config().server.request_timeout_ms)
                 .with_topic_data(vec![topic.with_partition_data(vec![data])]);
-            let response = self.peers.send(leader, request).await.map_err(|error| match error {
-                PeerError::Absent | PeerError::Fenced(_) => LinkError::NoLeader,
+            let has_moved = |image: &Image| !leads(image, leader, METADATA_TOPIC, partition);
+            let response = self.peers.send(leader, request, &has_moved).await.map_err(|error| match error {
+                PeerError::Absent | PeerError::Replaced(_) => LinkError::NoLeader,
                 PeerError::Unreachable(error) => LinkError::Broker(leader, error.into()),
             })?;
             let written = response.responses.first().and_then(|it| it.partition_responses.first());

@@ -9,6 +9,7 @@ use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxn
 use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ProducerId as CodecProducerId, TransactionalId,
 };
+use metadata::Image;
 use model::{ErrorCode, NodeId, PartitionIndex, ProducerIdAndEpoch, TopicPartition};
 use parking_lot::Mutex;
 use replicas::MetadataCache;
@@ -79,7 +80,11 @@ async fn send_all(peers: Arc<Peers<AddPartitionsToTxnRequest>>, broker: Arc<Coor
             return;
         }
         let request = AddPartitionsToTxnRequest::default().with_transactions(transactions.iter().map(encode).collect());
-        let result = match peers.send(broker.id, request).await {
+        let has_moved = |image: &Image| {
+            let is_elsewhere = |it: &Unverified| leader_for(image, TransactionShard::TOPIC, &it.id) != Some(broker.id);
+            transactions.iter().any(is_elsewhere) || broker.queue.lock().waiting().any(is_elsewhere)
+        };
+        let result = match peers.send(broker.id, request, &has_moved).await {
             Ok(response) => errors_by_transaction(response),
             Err(error) => {
                 if let PeerError::Unreachable(error) = error {

@@ -19,7 +19,7 @@ use tokio::sync::{oneshot, watch};
 use transactions::{MarkerRequest, MarkerResults, is_final};
 use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
-use crate::peers::{PeerError, Peers};
+use crate::peers::{HasMoved, PeerError, Peers, leads};
 
 /// Soft limit on the partitions in one WriteTxnMarkers request. A request may exceed the limit, because a marker's
 /// partitions are never split across requests.
@@ -35,7 +35,7 @@ type Results = BTreeMap<TopicPartition, ErrorCode>;
 #[derive(Default)]
 struct Attempt {
     results: Results,
-    /// Set if the leader was fenced before it responded. The channel closes when the response arrives or times out.
+    /// Set if the leader was replaced before it responded. The channel closes when the response arrives or times out.
     unanswered: Option<watch::Receiver<()>>,
 }
 
@@ -144,7 +144,7 @@ impl MarkerSender {
             tasks.spawn(async move {
                 let attempt = match channel {
                     Some(channel) => channel.send(&peers, leader, marker).await,
-                    None => Attempt { results: write_here(&peers, leader, marker).await, unanswered: None },
+                    None => write_here(&peers, leader, marker).await,
                 };
                 Step::Attempt { partitions, attempt, is_first }
             });
@@ -167,24 +167,13 @@ impl Channel {
                 Err(oneshot::error::TryRecvError::Empty) => {}
             }
             let (markers, senders) = self.next_request();
-            let request = WriteTxnMarkersRequest { markers, ..Default::default() };
-            let (mut by_producer, unanswered) = match peers.send(to, request).await {
-                Ok(response) => (by_producer(response), None),
-                Err(PeerError::Fenced(calling)) => {
-                    tracing::debug!(broker = %to, "a broker was fenced with transaction markers in flight");
-                    let (in_flight, unanswered) = watch::channel(());
-                    host::task::spawn(async move {
-                        calling.await;
-                        drop(in_flight);
-                    });
-                    (BTreeMap::new(), Some(unanswered))
-                }
-                Err(PeerError::Absent) => (BTreeMap::new(), None),
-                Err(PeerError::Unreachable(error)) => {
-                    tracing::debug!(broker = %to, %error, "transaction markers could not be sent");
-                    (BTreeMap::new(), None)
-                }
+            let topics = Vec::from_iter(markers.iter().flat_map(|marker| &marker.topics).cloned());
+            // The queued markers count too, or they would wait for a partition that this broker keeps.
+            let has_moved = |image: &Image| {
+                !leads_all(image, to, &topics)
+                    || self.queue.lock().iter().any(|queued| !leads_all(image, to, &queued.marker.topics))
             };
+            let (mut by_producer, unanswered) = exchange(peers, to, markers, &has_moved).await;
             for (producer, sender) in senders {
                 let results = by_producer.remove(&producer).unwrap_or_default();
                 // Ignore a send error: the receiver is gone only if the node is stopping.
@@ -209,10 +198,41 @@ impl Channel {
 }
 
 /// Writes a marker to partitions that this broker leads.
-async fn write_here(peers: &Peers<WriteTxnMarkersRequest>, here: NodeId, marker: WritableTxnMarker) -> Results {
-    let producer = marker.producer_id;
-    let response = peers.send(here, WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() }).await;
-    response.ok().and_then(|response| by_producer(response).remove(&producer)).unwrap_or_default()
+async fn write_here(peers: &Peers<WriteTxnMarkersRequest>, here: NodeId, marker: WritableTxnMarker) -> Attempt {
+    let (producer, topics) = (marker.producer_id, marker.topics.clone());
+    let has_moved = |image: &Image| !leads_all(image, here, &topics);
+    let (mut by_producer, unanswered) = exchange(peers, here, vec![marker], &has_moved).await;
+    Attempt { results: by_producer.remove(&producer).unwrap_or_default(), unanswered }
+}
+
+/// Sends one request. Returns its results, and [`Attempt::unanswered`].
+async fn exchange(
+    peers: &Peers<WriteTxnMarkersRequest>,
+    to: NodeId,
+    markers: Vec<WritableTxnMarker>,
+    has_moved: HasMoved<'_>,
+) -> (BTreeMap<ProducerId, Results>, Option<watch::Receiver<()>>) {
+    match peers.send(to, WriteTxnMarkersRequest { markers, ..Default::default() }, has_moved).await {
+        Ok(response) => (by_producer(response), None),
+        Err(PeerError::Replaced(calling)) => {
+            tracing::debug!(broker = %to, "a leader was replaced with transaction markers in flight");
+            let (in_flight, unanswered) = watch::channel(());
+            host::task::spawn(async move {
+                calling.await;
+                drop(in_flight);
+            });
+            (BTreeMap::new(), Some(unanswered))
+        }
+        Err(PeerError::Absent) => (BTreeMap::new(), None),
+        Err(PeerError::Unreachable(error)) => {
+            tracing::debug!(broker = %to, %error, "transaction markers could not be sent");
+            (BTreeMap::new(), None)
+        }
+    }
+}
+
+fn leads_all(image: &Image, broker: NodeId, topics: &[WritableTxnMarkerTopic]) -> bool {
+    topics.iter().all(|topic| topic.partition_indexes.iter().all(|index| leads(image, broker, &topic.name, *index)))
 }
 
 /// Groups partitions by leader, which may be [`NodeId::NONE`]. Deleted partitions need no marker, so they are returned

@@ -22,7 +22,7 @@ use tokio::sync::Semaphore;
 use super::led_partition::LedPartition;
 use super::log::{self, Search};
 use super::settings::{DeadLetterSettings, is_true};
-use crate::peers::{Connector, OwnHandler, Peers};
+use crate::peers::{Connector, OwnHandler, Peers, leads};
 
 /// The topic config that permits dead letters in a topic.
 const ENABLE: &str = "errors.deadletterqueue.group.enable";
@@ -129,7 +129,10 @@ impl DeadLetterQueues {
             .with_acks(-1)
             .with_timeout_ms(self.replicas.metadata.config().server.request_timeout_ms)
             .with_topic_data(vec![topic.with_partition_data(vec![data])]);
-        let response = self.peers.send(destination.leader, request).await.map_err(|_| Failure::Temporary)?;
+        let has_moved =
+            |image: &Image| !leads(image, destination.leader, &destination.settings.topic, destination.partition);
+        let response =
+            self.peers.send(destination.leader, request, &has_moved).await.map_err(|_| Failure::Temporary)?;
         let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
         check(partition.map(|partition| partition.error_code), &destination.settings.topic)?;
         Ok(covered)

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use coordinator_runtime::{CoordinatorShard, leader_for};
 use kafka_protocol::messages::FindCoordinatorRequest;
+use metadata::Image;
 use model::{ApiError, ErrorCode, NodeId, PartitionIndex, TopicId};
 use parking_lot::Mutex;
 use replicas::MetadataCache;
@@ -52,8 +53,8 @@ impl Finder {
             // If another operation is creating the topic, this one finds it at its next attempt.
             let creator = self.creator.try_lock().ok()?;
             let request = FindCoordinatorRequest::default().with_key_type(SHARE);
-            let found =
-                creator.send(self.metadata.id(), request.with_coordinator_keys(vec![text(name.as_str())])).await;
+            let request = request.with_coordinator_keys(vec![text(name.as_str())]);
+            let found = creator.send(self.metadata.id(), request, &|_| false).await;
             if found.is_err() || !has_topic() {
                 // Each failure costs a request to the controller and a warning.
                 host::task::sleep(Duration::from_secs(1)).await;
@@ -139,8 +140,10 @@ impl<T: StateApi> Courier<T> {
                 topics.entry(at.0).or_default().push((at.1, operation));
                 waiters.insert(at, waiter);
             }
+            let sent = Vec::from_iter(waiters.keys().copied());
+            let has_moved = |image: &Image| self.has_moved(image, &to, &sent);
             // Ignore errors from `waiter.send`: the receiver is gone if its caller has given up.
-            match self.peers.send(to.0, T::request(&to.1, topics.into_iter().collect())).await {
+            match self.peers.send(to.0, T::request(&to.1, topics.into_iter().collect()), &has_moved).await {
                 Ok(response) => {
                     for (topic, results) in T::results(response) {
                         for (index, result) in results {
@@ -159,6 +162,17 @@ impl<T: StateApi> Courier<T> {
                 }
             }
         }
+    }
+
+    /// Returns true if a partition that was `sent`, or that waits in the outbox, has another coordinator.
+    fn has_moved(&self, image: &Image, to: &Destination, sent: &[(TopicId, PartitionIndex)]) -> bool {
+        let is_elsewhere = |(topic_id, partition)| {
+            let key = SharePartitionKey { group: to.1.clone(), topic_id, partition };
+            leader_for(image, ShareShard::TOPIC, &key.to_string()) != Some(to.0)
+        };
+        let outboxes = self.outboxes.lock();
+        let waiting = outboxes.get(to).into_iter().flatten().map(|parcel| parcel.at);
+        sent.iter().copied().chain(waiting).any(is_elsewhere)
     }
 
     /// Takes the operations for one request, which has one result for each partition and so at most one operation.
