@@ -20,7 +20,7 @@ use host::sync::RwLock;
 use kafka_protocol::messages::ProduceRequest;
 use metadata::Image;
 use model::{ApiError, ErrorCode, PartitionIndex, TopicId};
-use replicas::ReplicaManager;
+use replicas::{Partition, ReplicaManager};
 use share::{Acknowledgement, Rules, SessionKey, SessionPartition};
 use share_state::SharePartitionKey;
 use share_state::in_flight::InFlightReport;
@@ -92,7 +92,7 @@ impl Delivery {
         let key = SharePartitionKey { group: session.group.clone(), topic_id, partition };
         let led = self.partitions.read().get(&key).cloned();
         led.and_then(|led| led.acknowledge(&session.member, acknowledgements, rules)).unwrap_or_else(|| {
-            let code = self.replicas.partitions.led(topic_id, partition).err();
+            let code = self.led_replica(topic_id, partition).err();
             Err(with_message(code.unwrap_or(ErrorCode::UnknownTopicOrPartition)))
         })
     }
@@ -124,7 +124,7 @@ impl Delivery {
             return Ok(led);
         }
         // Check the leadership under the lock, so that `on_metadata` sees every partition that it must drop.
-        let replica = self.replicas.partitions.led(key.topic_id, key.partition)?;
+        let replica = self.led_replica(key.topic_id, key.partition)?;
         if partitions.len() >= MAX_SHARE_PARTITIONS {
             if self.may_warn() {
                 tracing::warn!(limit = MAX_SHARE_PARTITIONS, "no more share partitions can be loaded");
@@ -136,6 +136,16 @@ impl Delivery {
         partitions.insert(key, led.clone());
         host::task::spawn(driver::run(self.clone(), led.clone()));
         Ok(led)
+    }
+
+    /// Returns a partition that this broker leads. A former leader says so even if its replica is offline: after
+    /// KAFKA_STORAGE_ERROR, Java's share consumer stays with the broker, whatever the metadata says.
+    fn led_replica(&self, topic: TopicId, index: PartitionIndex) -> Result<Arc<Partition>, ErrorCode> {
+        let metadata = &self.replicas.metadata;
+        match metadata.leader_of(topic, index) {
+            Some((leader, _)) if leader != metadata.id() => Err(ErrorCode::NotLeaderOrFollower),
+            _ => self.replicas.partitions.led(topic, index),
+        }
     }
 
     /// Returns true once in a while, for warnings that clients can cause with every request.
