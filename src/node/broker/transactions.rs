@@ -10,7 +10,7 @@ mod verification;
 use std::sync::{Arc, Weak};
 
 use config::NodeConfig;
-use coordinator_runtime::{Coordinators, Pending, Runtime, RuntimeConfig};
+use coordinator_runtime::{Coordinator, Coordinators, Pending, Runtime, RuntimeConfig};
 use kafka_protocol::messages::AddPartitionsToTxnRequest;
 use machine::Call;
 use metadata::Image;
@@ -18,7 +18,7 @@ use model::ErrorCode;
 use model::batch::Compression;
 use parking_lot::Mutex;
 use replicas::ReplicaManager;
-use transactions::{Event, Request, Response, Settings, TransactionVersion, Transactions};
+use transactions::{Describe, Event, Request, Response, Settings, TransactionVersion, Transactions};
 use wire::Context;
 use wire::txn_markers::WriteTxnMarkersRequest;
 
@@ -102,10 +102,24 @@ impl TransactionCoordinators {
     /// Sends a request to the coordinator of a transactional id. Requests are processed in the order in which they are
     /// sent. A reply may have to wait until a write to `__transaction_state` is replicated.
     pub fn send<C: Call<Request, Response>>(&self, id: &str, request: C) -> PendingTransactionReply<C> {
+        let coordinator = self.coordinator(id)?;
+        // It cannot end a transaction. After CONCURRENT_TRANSACTIONS, a producer would never look for its successor.
+        if coordinator.partition().is_cut_off() {
+            return Err(ErrorCode::NotCoordinator);
+        }
+        coordinator.call(request)
+    }
+
+    /// Asks for the state of a transaction. Unlike [`Self::send`], this also works on a broker that is cut off.
+    pub fn describe(&self, id: &str) -> PendingTransactionReply<Describe> {
+        self.coordinator(id)?.call(Describe(id.into()))
+    }
+
+    fn coordinator(&self, id: &str) -> Result<Arc<Coordinator<TransactionShard>>, ErrorCode> {
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);
         }
-        self.shards.of(id)?.call(request)
+        self.shards.of(id)
     }
 
     /// Sends a request to every transaction coordinator on this broker.

@@ -53,6 +53,14 @@ impl Node {
         partitions.any(|partition| partition.is_cut_off()) && has_waited_enough(context)
     }
 
+    /// Returns true if a member has kept sending heartbeats to a coordinator that is cut off. They need no write, so
+    /// they would succeed while the member's session expires at the successor.
+    pub(crate) fn sends_member_away(&self, context: &Context, group: &str) -> bool {
+        self.replicas.contacts().is_alone()
+            && self.groups.led_partition_of(group).is_ok_and(|partition| partition.is_cut_off())
+            && has_waited_enough(context)
+    }
+
     /// Returns true if a client has kept asking for a coordinator, and would again be sent to this broker.
     pub(crate) fn sends_coordinated_client_away(&self, context: &Context, coordinator: NodeId) -> bool {
         coordinator == self.metadata.id() && self.replicas.contacts().is_alone() && has_waited_enough(context)

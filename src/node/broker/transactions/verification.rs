@@ -44,6 +44,10 @@ impl Verifier {
         }
         let now = host::clock::now();
         let start = async |(partition, sequence): &(Arc<Partition>, Sequence)| {
+            // A coordinator's error would make the producer try here again, without asking for the leader.
+            if partition.is_cut_off() {
+                return Err(ErrorCode::NotLeaderOrFollower);
+            }
             // The verification waits for any append to the log.
             let _turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
             let started = partition.log().start_verification(append.producer, *sequence, adds_partitions, now);

@@ -22,6 +22,9 @@ impl Handle<ConsumerGroupHeartbeatRequest> for Node {
         context: &Context,
         request: ConsumerGroupHeartbeatRequest,
     ) -> HandlerResponse<ConsumerGroupHeartbeatResponse, FileSlice> {
+        if self.sends_member_away(context, &request.group_id) {
+            return HandlerResponse::Close;
+        }
         if !crate::groups::has_consumer_groups(&self.metadata) {
             return error_response(ApiError::code(ErrorCode::UnsupportedVersion)).into();
         }

@@ -39,6 +39,9 @@ impl Handle<FindCoordinatorRequest> for Node {
         if !context.finds_many_coordinators() {
             let response = FindCoordinatorResponse::default();
             return match self.coordinator(context, request.key_type, &request.key, &mut tried_creation).await {
+                Ok(broker) if self.sends_coordinated_client_away(context, broker.node) => {
+                    return HandlerResponse::Close;
+                }
                 Ok(broker) => response
                     .with_node_id(BrokerId(broker.node.0))
                     .with_host(text(broker.host))
@@ -55,6 +58,9 @@ impl Handle<FindCoordinatorRequest> for Node {
         let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
         for key in request.coordinator_keys {
             let coordinator = match self.coordinator(context, request.key_type, &key, &mut tried_creation).await {
+                Ok(broker) if self.sends_coordinated_client_away(context, broker.node) => {
+                    return HandlerResponse::Close;
+                }
                 Ok(broker) => Coordinator::default()
                     .with_node_id(BrokerId(broker.node.0))
                     .with_host(text(broker.host))

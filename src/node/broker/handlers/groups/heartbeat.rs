@@ -16,6 +16,9 @@ impl Handle<HeartbeatRequest> for Node {
         context: &Context,
         request: HeartbeatRequest,
     ) -> HandlerResponse<HeartbeatResponse, FileSlice> {
+        if self.sends_member_away(context, &request.group_id) {
+            return HandlerResponse::Close;
+        }
         let pending = if !self.authorization(context).group(AclOperation::Read, &request.group_id) {
             Err(ErrorCode::GroupAuthorizationFailed)
         } else if request.group_id.is_empty() {

@@ -28,6 +28,9 @@ impl Handle<StreamsGroupHeartbeatRequest> for Node {
         context: &Context,
         request: StreamsGroupHeartbeatRequest,
     ) -> HandlerResponse<StreamsGroupHeartbeatResponse, FileSlice> {
+        if self.sends_member_away(context, &request.group_id) {
+            return HandlerResponse::Close;
+        }
         if !has_streams_groups(&self.metadata) {
             return error_response(ApiError::code(ErrorCode::UnsupportedVersion)).into();
         }

@@ -57,6 +57,9 @@ impl Handle<ShareFetchRequest> for Node {
                 }));
             }
         };
+        if fetch.as_ref().is_some_and(|fetch| self.sends_share_consumer_away(context, fetch)) {
+            return HandlerResponse::Close;
+        }
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let context = context.clone();
         let response = async move {

@@ -21,6 +21,9 @@ impl Handle<ShareGroupHeartbeatRequest> for Node {
         context: &Context,
         request: ShareGroupHeartbeatRequest,
     ) -> HandlerResponse<ShareGroupHeartbeatResponse, FileSlice> {
+        if self.sends_member_away(context, &request.group_id) {
+            return HandlerResponse::Close;
+        }
         if let Err(error) = self.admit_share_heartbeat(context, &request) {
             return error_response(ApiError::code(error)).into();
         }

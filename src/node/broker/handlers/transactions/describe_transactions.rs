@@ -11,7 +11,7 @@ use requests::Authorization;
 use requests::FileSlice;
 use requests::list_response::ListResponse;
 use requests::text::{text, topic_name};
-use transactions::{Describe, Transaction};
+use transactions::Transaction;
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
@@ -25,7 +25,7 @@ impl Handle<DescribeTransactionsRequest> for Node {
         let rights = self.authorization(context);
         let send = |id: kafka_protocol::messages::TransactionalId| {
             let pending = match rights.transactional_id(AclOperation::Describe, &id) {
-                true => self.transactions.send(&id, Describe(id.as_str().into())),
+                true => self.transactions.describe(&id),
                 false => Err(ErrorCode::TransactionalIdAuthorizationFailed),
             };
             (id, pending)

@@ -7,7 +7,7 @@ use model::acl::AclOperation;
 use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch};
 use requests::FileSlice;
 use requests::audit::Caller;
-use transactions::{Describe, InitProducerId};
+use transactions::InitProducerId;
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::handlers::audit;
@@ -58,7 +58,7 @@ impl Handle<InitProducerIdRequest> for Node {
         let context = context.clone();
         let storms = self.storms.clone();
         let is_new_instance = init.expected.is_none();
-        let before = self.transactions.send(&id, Describe(id.as_str().into()));
+        let before = self.transactions.describe(&id);
         let pending = self.transactions.send(&id, init);
         audit::to_the_end(async move {
             let result = coordinator_result(pending).await;

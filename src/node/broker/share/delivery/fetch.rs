@@ -80,6 +80,10 @@ impl ShareFetch {
         Self { delivery, member, settings, limits, targets, woken: None, has_records: false, retry_after: None }
     }
 
+    pub fn partitions(&self) -> impl Iterator<Item = SessionPartition> {
+        self.targets.iter().map(|target| target.partition)
+    }
+
     pub fn partition_count(&self) -> usize {
         self.targets.len()
     }
