@@ -28,7 +28,8 @@ pub fn transaction(lab: &Lab, coordinator: i32, topic: &str) -> (ProduceRequest,
 #[test]
 fn a_marker_goes_to_the_new_leader_even_from_behind_one_for_a_partition_that_stays() {
     for topics in [&["moves"][..], &["stays", "moves"]] {
-        let lab = Lab::with_controllers(&[4, 5, 6]);
+        // With a factor of three, the controller would add a replica on broker 1, and the commits would wait for that.
+        let lab = Lab::with(&[4, 5, 6], "transaction.state.log.replication.factor=2");
         lab.create("__transaction_state", 1, &[3, 2], &[]);
         lab.create("stays", 1, &[1], &[]);
         lab.create("moves", 1, &[1, 2, 3], &[]);
