@@ -50,7 +50,7 @@ fn among_three_brokers_the_schemas_outlive_a_lost_disk_whatever_the_offsets_topi
 #[test]
 fn an_emptied_topic_leaves_the_registry_reading_until_its_mode_is_set() {
     // After ten minutes without a leader, a broker reads the topic anew in any case.
-    for (seconds, mode) in [(1, "IMPORT"), (660, "READWRITE")] {
+    for (seconds, mode) in [(1, "IMPORT"), (seed::short_or_long(1, 660), "READWRITE")] {
         let lab = Lab::with(&[4], SETTINGS);
         lab.create("_schemas", 1, &[1], &[("cleanup.policy", "compact")]);
         assert_has(&register(&lab, 2, "int"), r#""id":1"#);
