@@ -55,12 +55,7 @@ fn findings(topics: &[Topic<'_>], brokers: usize, low_settings: &[&str], command
             continue;
         };
         if lacks_replicas(partitions, brokers) {
-            let lack = too_few_replicas(internal, first.target().len(), brokers, low_settings, command);
-            // Scripts wait for a healthy cluster, and those of earlier releases have never had to repair `_schemas`.
-            match internal {
-                InternalTopic::Schemas => found.warnings.push(lack),
-                _ => found.problems.push(lack),
-            }
+            found.problems.push(too_few_replicas(internal, first.target().len(), brokers, low_settings, command));
         } else if has_low_min_isr(internal, partitions, configs) {
             let set = command(&format!("config set --topic {} min.insync.replicas=2", first.topic));
             let message = "has min.insync.replicas=1, so an acknowledged record may be on one disk only";
@@ -147,7 +142,7 @@ mod tests {
             [("__consumer_offsets", 1, "1"), ("_schemas", 2, "1"), ("a", 1, "1"), ("b", 1, "1"), ("c", 2, "1")];
         expect![[r#"
             topic __consumer_offsets: only 1 replicas, although there are 3 brokers; run `partition move --topic __consumer_offsets --replication-factor 3`; so that the next internal topic gets as many, set offsets.topic.replication.factor=3 in the brokers' files
-            warning: topic _schemas: only 2 replicas, although there are 3 brokers; run `partition move --topic _schemas --replication-factor 3`; so that the next internal topic gets as many, set offsets.topic.replication.factor=3 in the brokers' files
+            topic _schemas: only 2 replicas, although there are 3 brokers; run `partition move --topic _schemas --replication-factor 3`; so that the next internal topic gets as many, set offsets.topic.replication.factor=3 in the brokers' files
             warning: 2 topics: only one replica among 3 brokers, so a lost disk loses their records; run `partition move --topic=a --topic=b --replication-factor 3`; new topics get default.replication.factor
         "#]].assert_eq(&text(3, &topics));
     }
