@@ -16,8 +16,9 @@ use quorum::{AppliedImage, Quorum, Status};
 use super::connection::{self, ConnectResult, ConnectionEnd};
 use super::witness::Witness;
 
-/// Delays before each reconnect, for a broker that keeps closing connections soon after accepting them.
-const CLOSED_MS: &[u64] = &[0, 20, 50, 100, 250, 500, 1_000];
+/// Delays before each reconnect, for a broker that keeps closing connections soon after accepting them. Its kill is
+/// noticed after the last one.
+const CLOSED_MS: &[u64] = &[0, 20, 50, 100, 250, 500];
 /// Delays after refused connections.
 const REFUSED_MS: &[u64] = &[20, 50, 100, 250];
 /// Delays after inconclusive attempts, such as timeouts, which do not show whether the broker is dead or alive.
