@@ -9,7 +9,7 @@ use groups::share::{PartitionErrors, StateChange, StateOperation};
 use groups::{BatchKind, Effect, Event, Groups, Record, RegexRefresh, Request, Response, State, Token};
 use metadata::Image;
 use model::batch::{Batch, BatchSettings, EndTransactionMarker, Record as Stored};
-use model::{LeaderEpoch, ProducerIdAndEpoch, Timestamp, TransactionCheck};
+use model::{LeaderEpoch, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck};
 use sorting::Collect as _;
 use tokio::sync::Semaphore;
 
@@ -139,16 +139,20 @@ impl CoordinatorShard for GroupShard {
 
     fn encode<'a>(record: &Record, out: &'a mut BytesMut) -> Result<EncodedRecord<'a>, String> {
         let (key, value) = record.encode(out).map_err(|error| error.to_string())?;
-        let transactional = |producer: ProducerIdAndEpoch| BatchSettings {
+        let transactional = |producer: ProducerIdAndEpoch, base_sequence| BatchSettings {
             producer_id: producer.id,
             producer_epoch: producer.epoch,
+            base_sequence,
             is_transactional: true,
             ..BatchSettings::default()
         };
+        // The sequence numbers are those of `CoordinatorRuntime`. Kafka's cleaner fails on a transaction without one.
         let batch = match record.batch() {
-            BatchKind::Plain => BatchSettings::default(),
-            BatchKind::Transactional(producer) => transactional(producer),
-            BatchKind::Marker { producer, .. } => BatchSettings { is_control: true, ..transactional(producer) },
+            BatchKind::Plain => BatchSettings { base_sequence: Sequence(0), ..BatchSettings::default() },
+            BatchKind::Transactional(producer) => transactional(producer, Sequence(0)),
+            BatchKind::Marker { producer, .. } => {
+                BatchSettings { is_control: true, ..transactional(producer, Sequence::NONE) }
+            }
         };
         Ok(EncodedRecord { key, value, batch })
     }

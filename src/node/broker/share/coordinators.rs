@@ -13,7 +13,7 @@ use coordinator_runtime::{
 use machine::Call;
 use metadata::{Delta, Image};
 use model::batch::{Batch, BatchSettings, Record as Stored};
-use model::{LeaderEpoch, PartitionIndex, Timestamp, TopicId};
+use model::{LeaderEpoch, PartitionIndex, Sequence, Timestamp, TopicId};
 use replicas::{MetadataCache, ReplicaManager};
 use share_state::{
     Addressed, Event, Record, Reply, Request, Response, Settings, SharePartitionKey, ShareStates, State,
@@ -188,7 +188,9 @@ impl CoordinatorShard for ShareShard {
 
     fn encode<'a>(record: &Record, out: &'a mut BytesMut) -> Result<EncodedRecord<'a>, String> {
         let (key, value) = record.encode(out).map_err(|error| error.to_string())?;
-        Ok(EncodedRecord { key, value, batch: BatchSettings::default() })
+        // As in Kafka's `CoordinatorRuntime`.
+        let batch = BatchSettings { base_sequence: Sequence(0), ..BatchSettings::default() };
+        Ok(EncodedRecord { key, value, batch })
     }
 
     fn decode(batch: &Batch<'_>, record: &Stored<'_>) -> Result<Option<Record>, String> {
