@@ -186,7 +186,7 @@ impl Follower {
         self.fetch_offset
     }
 
-    /// Returns the leader epoch of the last record (KIP-595).
+    /// Returns the leader epoch of the last record (KIP-595), except after [`Follower::keep_tail`].
     pub fn last_fetched_epoch(&self) -> Option<LeaderEpoch> {
         self.last_epoch
     }
@@ -281,6 +281,14 @@ impl Follower {
     pub fn truncated(&mut self, end: Offset, epoch: Option<LeaderEpoch>) {
         (self.fetch_offset, self.last_epoch) = (end, epoch);
         self.state = self.resume_at.take().map_or(FetchState::Fetching, FetchState::Delayed);
+    }
+
+    /// Resumes fetching without a truncation, from a leader whose epochs agree, but which has compacted away the committed
+    /// records at the end of this log. It would repeat its order, so fetches name no last epoch until an append.
+    ///
+    /// That hides no divergence: a leader does not truncate within its epoch, and another epoch has another `Follower`.
+    pub fn keep_tail(&mut self) {
+        self.truncated(self.fetch_offset, None);
     }
 
     /// Delays the next fetch until `until`.

@@ -283,6 +283,20 @@ impl Producers {
         self.ongoing.keys().next().copied()
     }
 
+    /// Returns the first offset and the producer of each open transaction.
+    pub fn open_transactions(&self) -> Vec<(Offset, ProducerId)> {
+        self.ongoing.iter().map(|(first, id)| (*first, *id)).collect()
+    }
+
+    /// Ends the open transaction that begins at `first`, without a marker.
+    pub fn forget_transaction(&mut self, first: Offset) {
+        if let Some(id) = self.ongoing.remove(&first)
+            && let Some(entry) = self.producers.get_mut(&id)
+        {
+            entry.transaction = None;
+        }
+    }
+
     /// Applies a new high watermark. Transactions whose markers are below it are stable now.
     pub fn on_high_watermark(&mut self, high_watermark: Offset) {
         self.unreplicated.retain(|_, marker| *marker >= high_watermark);

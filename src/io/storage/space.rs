@@ -8,6 +8,7 @@ mod crowded;
 mod forecast;
 mod growth;
 mod inodes;
+mod loans;
 mod remedy;
 mod report;
 mod rule;
@@ -27,6 +28,7 @@ use host::sync::Mutex;
 use model::TopicName;
 
 pub use growth::GrowingTopic;
+pub(crate) use loans::Loan;
 pub use model::space::{Level, Shortage, TopicKind, Writer};
 pub use remedy::Restriction;
 pub(crate) use remedy::{ReplicaSize, TopicUse};
@@ -65,6 +67,7 @@ pub struct Volume {
     status: ArcSwap<Status>,
     watch: Mutex<watch::Watch>,
     claims: Mutex<claims::Claims>,
+    loans: Mutex<loans::Loans>,
 }
 
 /// The last measurement of a [`Volume`].
@@ -83,6 +86,7 @@ pub struct Status {
     capacity: u64,
     lacks_inodes: bool,
     log_bytes: u64,
+    /// It includes what compactions have borrowed.
     balance: i64,
     thresholds: Thresholds,
     /// `Volume::written` before the measurement.
@@ -100,6 +104,7 @@ impl Default for Volume {
             status: ArcSwap::from_pointee(Status { balance: UNLIMITED, ..Status::default() }),
             watch: Mutex::default(),
             claims: Mutex::default(),
+            loans: Mutex::default(),
         }
     }
 }
@@ -152,7 +157,7 @@ impl Volume {
     pub fn check_room(&self, work: Work, done: u64, left: u64) -> Result<(), NoRoom> {
         let status = self.status.load();
         let needed = status.thresholds.needed_for(work, signed(done), signed(left));
-        let balance = self.balance_after(&status);
+        let balance = self.balance_after(&status) - signed(self.loans.lock().held);
         let lacks_inodes = self.inodes.are_scarce() && matches!(work, Work::Copy | Work::NewLog(TopicKind::Ordinary));
         if left == 0 || (balance >= needed && !lacks_inodes) {
             return Ok(());

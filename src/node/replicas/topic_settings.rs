@@ -20,6 +20,8 @@ pub struct TopicSettings {
     pub rules: Rules,
     /// `min.insync.replicas`.
     pub min_insync_replicas: i32,
+    /// `unclean.leader.election.enable`.
+    pub allows_unclean_election: bool,
     /// Replicas on this broker that are throttled (KIP-73).
     pub throttled: ThrottledReplicas,
 }
@@ -70,6 +72,7 @@ impl TopicSettings {
                 log: LogConfig::default(),
                 rules: Rules { writers, ..Rules::default() },
                 min_insync_replicas: 1,
+                allows_unclean_election: false,
                 throttled: ThrottledReplicas::default(),
             },
         }
@@ -139,7 +142,8 @@ impl TopicSettings {
             leader: Throttled::of(&topic.leader_replication_throttled_replicas, node.node_id),
             follower: Throttled::of(&topic.follower_replication_throttled_replicas, node.node_id),
         };
-        Self { log, rules, min_insync_replicas: topic.min_insync_replicas, throttled }
+        let allows_unclean_election = topic.unclean_leader_election_enable;
+        Self { log, rules, min_insync_replicas: topic.min_insync_replicas, allows_unclean_election, throttled }
     }
 }
 

@@ -10,8 +10,9 @@
 //!    segments, and swaps the new segments in.
 //!
 //! Where space is short, `Copy` first reads each group without writing (a [`Trial`]). It leaves out one that would lose
-//! nothing, or that does not fit. After the latter, the compaction is *partial*: superseded records remain, so it leaves
-//! all tombstones and markers as they are, and the cleaner checkpoint too.
+//! nothing, or that does not fit. A compaction that is not due yet also leaves out one that frees little. After either of
+//! the last two, the compaction is *partial*: superseded records remain, so it leaves all tombstones and markers as they
+//! are, and the cleaner checkpoint too.
 //!
 //! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. No data is lost.
 
@@ -36,6 +37,7 @@ use std::sync::Arc;
 
 use model::batch::{Batch, BatchError, Batches, for_each_record};
 use model::{Offset, ProducerId, Timestamp};
+use replication::epochs::EpochCache;
 
 use super::output::{self, Output};
 use super::segment::Segment;
@@ -52,6 +54,9 @@ use rewrite::{Kept, filter_batch};
 use segment_reader::SegmentReader;
 pub(super) use state::CompactionState;
 use transactions::Transactions;
+
+/// An early compaction copies at most this many bytes for each one that it frees.
+const MAX_COPIED_PER_FREED: u64 = 10;
 
 /// Limits of one compaction (`CleanerConfig`).
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -152,7 +157,11 @@ pub struct Cleaning {
     buffer: Vec<u8>,
     stage: Stage,
     stats: CleanerStats,
-    /// Why the compaction is partial.
+    /// See [`Cleaning::set_early`].
+    is_early: bool,
+    /// True once a group with superseded records was left out.
+    is_partial: bool,
+    /// The first group that did not fit.
     refused: Option<NoRoom>,
 }
 
@@ -227,6 +236,11 @@ impl Cleaning {
         let dirty = log.compaction().segments_within(range.first_dirty, range.first_uncleanable);
         let ends = dirty.iter().skip(1).map(|next| next.base).chain([range.first_uncleanable]);
         let left = dirty.iter().cloned().zip(ends).collect();
+        let mut map = OffsetMap::new(cleaner_config.map_bytes, cleaner_config.load_factor, max_keys, secret);
+        if dirty.is_empty() {
+            // The clean segments are rewritten all the same.
+            map.set_latest(range.first_uncleanable.plus(-1));
+        }
         Some(Cleaning {
             log: log.clone(),
             generation,
@@ -237,11 +251,13 @@ impl Cleaning {
             compacted_elsewhere: Offset(i64::MAX),
             removed_elsewhere: None,
             checks: Checks::starting_at(range.first_dirty),
-            map: OffsetMap::new(cleaner_config.map_bytes, cleaner_config.load_factor, max_keys, secret),
+            map,
             transactions: Transactions::default(),
             buffer: Vec::new(),
             stage: Stage::Map { left, reader: None },
             stats: CleanerStats::default(),
+            is_early: false,
+            is_partial: false,
             refused: None,
         })
     }
@@ -270,6 +286,11 @@ impl Cleaning {
     /// Lets only the batches that start in these sorted ranges lose their tombstones or their marker.
     pub fn set_removed_elsewhere(&mut self, ranges: Vec<Range<Offset>>) {
         self.removed_elsewhere = Some(ranges);
+    }
+
+    /// Marks a compaction that only a lack of space has started. It copies only the groups that free a fair share.
+    pub fn set_early(&mut self) {
+        self.is_early = true;
     }
 
     /// The statistics so far.
@@ -399,9 +420,8 @@ impl Cleaning {
         let Stage::Copy { left, group } = &mut self.stage else { return Ok(CleanStep::More(0)) };
         let Some(mut current) = group.take() else {
             let Some(segments) = left.pop_front() else { return self.finish() };
-            let size = segments.iter().map(|segment| segment.size()).sum();
             let mut next = SegmentGroup::begin(&self.log, segments, self.max_segment_bytes, self.now)?;
-            if self.log.disk.volume.check_room(Work::Copy, 0, size).is_err() {
+            if self.is_early || self.log.disk.volume.check_room(Work::Copy, 0, next.size()).is_err() {
                 next.trial = Some(Trial { transactions: self.transactions.clone(), kept_bytes: 0, has_changes: false });
             }
             *group = Some(Box::new(next));
@@ -409,10 +429,14 @@ impl Cleaning {
         };
         if current.at == current.segments.len() {
             if let Some(trial) = current.trial.take() {
+                let freed = current.size().saturating_sub(trial.kept_bytes);
                 if !trial.has_changes {
                     // Recovery takes all below the cleaner checkpoint for synced.
                     self.log.secure_sealed()?;
+                } else if self.is_early && trial.kept_bytes > freed * MAX_COPIED_PER_FREED {
+                    self.is_partial = true;
                 } else if let Err(refused) = self.log.disk.volume.check_room(Work::Compaction, 0, trial.kept_bytes) {
+                    self.is_partial = true;
                     self.refused.get_or_insert(refused);
                 } else {
                     self.transactions = trial.transactions;
@@ -422,13 +446,7 @@ impl Cleaning {
                 return Ok(CleanStep::More(0));
             }
             self.log.repair().retire_unreadable_files()?;
-            let replaced = current.segments.iter().map(|segment| segment.size()).sum();
             current.swap(&self.log, self.generation, self.now)?;
-            // Otherwise a long compaction would fill the disk with what it has replaced.
-            if self.log.disk.volume.check_room(Work::Copy, 0, 2 * replaced).is_err() {
-                self.log.remove_due_files(Timestamp(i64::MAX))?;
-                self.log.disk.volume.credit(replaced);
-            }
             return Ok(CleanStep::More(0));
         }
         let bytes = self.clean_batches(&mut current).inspect_err(|error| {
@@ -454,6 +472,7 @@ impl Cleaning {
                 SegmentReader::new(segment.file_uncached()?, 0, segment.size())
             }
         };
+        let epochs = if log.config().is_replicated { log.leader_epochs() } else { EpochCache::default() };
         let record_filter = RecordFilter {
             map: &self.map,
             producers: &group.producers,
@@ -464,7 +483,8 @@ impl Cleaning {
             compacted_elsewhere: self.compacted_elsewhere,
             removed_elsewhere: self.removed_elsewhere.as_deref(),
             retried: &group.retried,
-            is_partial: self.refused.is_some(),
+            epochs: &epochs,
+            is_partial: self.is_partial,
         };
         let bytes = reading.next(&mut self.buffer, self.cleaner_config.buffer_bytes)?;
         for batch in Batches::new(bytes) {
@@ -520,8 +540,12 @@ impl Cleaning {
         if let Some(refused) = self.refused.take() {
             return Err(CleanError::NoSpace(refused.into()));
         }
+        if self.is_partial {
+            return Ok(CleanStep::Done(self.range.first_dirty));
+        }
         let end = self.map.latest().plus(1).max(self.range.first_dirty);
         if self.log.compaction().set_checkpoint(end, self.generation) {
+            self.log.compaction.note_run();
             Ok(CleanStep::Done(end))
         } else {
             Err(CleanError::Interrupted)
@@ -548,6 +572,10 @@ impl SegmentGroup {
         Ok(Self { at: 0, reader, bounds, output, producers, retried, segments, checked: None, trial: None })
     }
 
+    fn size(&self) -> u64 {
+        self.segments.iter().map(|segment| segment.size()).sum()
+    }
+
     /// Replaces the segments of the group by the compacted ones.
     fn swap(mut self, log: &Log, generation: u64, now: Timestamp) -> Result<(), CleanError> {
         let modified = self.segments.last().map_or(Ok(now), |last| last.modified())?;
@@ -564,7 +592,20 @@ impl SegmentGroup {
             gaps.keep_only(&bases);
             gaps.cleaned_below = gaps.cleaned_below.max(Some(self.bounds.end));
         })?;
-        self.output.swap_in(log, self.segments, &new, generation)
+        let replaced = self.size();
+        self.output.swap_in(log, self.segments, &new, generation)?;
+        let volume = &log.disk.volume;
+        let has_room_for_both = volume.check_room(Work::Copy, 0, 2 * replaced).is_ok();
+        let kept = self.output.written();
+        drop(self.output);
+        if has_room_for_both {
+            volume.charge(kept);
+        } else {
+            // Otherwise a long compaction would fill the disk with what it has replaced.
+            log.remove_due_files(Timestamp(i64::MAX))?;
+            volume.credit(replaced.saturating_sub(kept));
+        }
+        Ok(())
     }
 }
 

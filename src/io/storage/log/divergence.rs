@@ -1,8 +1,17 @@
 //! Finds records of another replica that compaction has made impossible to compare with this log.
 //!
-//! Leader epochs reveal where two logs diverge only if each log knows where its epochs end. A log that was copied or
-//! recovered after compaction takes an epoch to begin with its first remaining batch, which may be too late. Another
-//! replica may have uncommitted records of the epoch before in that gap.
+//! A follower must never keep a record that its leader's history lacks, and never drop a committed one that it has.
+//! Leader epochs tell the two apart only if each log knows where its epochs begin. A log that is copied or recovered
+//! learns that from its batches, so a gap must not hide it.
+//!
+//! **The cleaner leaves no such gap.** It keeps the offsets and the epoch of each epoch's first batch
+//! (`cleaner/record_filter.rs`). So every copy has the epochs of the leaders that wrote them. Uncommitted records, and those
+//! that an unclean election has lost, show as an ordinary divergence, also to a follower on Apache Kafka.
+//!
+//! **The cleaners of Kafka, and of Ottla up to 0.4.0, do leave such gaps,** and a leader cannot tell them from others. So it
+//! orders no truncation, but tells a follower that ends in a gap before a later epoch (`CompactedTail`). That follower is
+//! not in sync, because a gap lies below a committed batch, so it may drop the records above its high watermark. It keeps
+//! the others (`replicas/fetchers/truncation.rs`). They are wrong only if such a gap hides an unclean election.
 
 use model::{LeaderEpoch, Offset};
 
@@ -11,9 +20,6 @@ use super::{Log, ReadError, StorageError};
 impl Log {
     /// Takes the last `epoch` and the `end` offset of a replica whose leader epochs agree with this log's. If that
     /// replica ends in a gap after the last batch that this log has of the epoch, returns where the gap begins.
-    ///
-    /// The replica loses nothing by truncating there. Compaction has removed the records of the gap, and it leaves a
-    /// gap only below a committed batch, so the replica is not in sync either.
     ///
     /// # Errors
     /// The read failed.

@@ -10,7 +10,7 @@ use model::{Offset, Timestamp};
 use crate::log::files::{CLEANED, LOG, PartitionDir};
 use crate::log::segment::Segment;
 use crate::log::{AbortedTxn, CleanError, Log, files};
-use crate::space::Work;
+use crate::space::{Loan, Work};
 
 /// The largest file position that an index can store, and also the largest relative offset.
 pub(super) const MAX_POSITION: u64 = i32::MAX as u64;
@@ -22,6 +22,8 @@ pub(super) struct Output {
     work: Work,
     /// The bytes in all segments so far.
     written: u64,
+    /// The same bytes, if they are a compaction's.
+    loan: Option<Loan>,
     index_interval_bytes: u64,
     /// The maximum size of a segment, in bytes.
     max_segment_bytes: u64,
@@ -47,6 +49,7 @@ impl Output {
             partition_dir: partition_dir.clone(),
             work,
             written: 0,
+            loan: (work == Work::Compaction).then(|| Loan::new(partition_dir.disk.volume.clone())),
             index_interval_bytes,
             max_segment_bytes,
             now,
@@ -87,13 +90,26 @@ impl Output {
     /// Writes the buffered batches if there is room; returns their size in bytes.
     pub(super) fn write(&mut self) -> io::Result<u64> {
         let len = self.waiting.len() as u64;
-        self.partition_dir.disk.volume.check_room(self.work, self.written, len)?;
-        self.partition_dir.disk.volume.charge(len);
+        let volume = &self.partition_dir.disk.volume;
+        if let Some(loan) = &mut self.loan {
+            // Producers go on meanwhile. A copy that has nothing to add must give way to them too.
+            let asked = if self.written > 0 { len.max(1) } else { len };
+            volume.check_room(self.work, self.written, asked)?;
+            loan.grow(len);
+        } else {
+            volume.check_room(self.work, self.written, len)?;
+            volume.charge(len);
+        }
         self.written += len;
         self.current.file()?.write_all_at(&self.waiting, self.current.size())?;
         self.current.set_size(self.current.size() + len);
         self.waiting.clear();
         Ok(len)
+    }
+
+    /// Returns the bytes in all segments so far.
+    pub(super) fn written(&self) -> u64 {
+        self.written
     }
 
     fn position(&self) -> u64 {
@@ -118,7 +134,9 @@ impl Output {
     /// Syncs all segments and returns them. Sets their modification time to `modified`, which is the modification time
     /// of the last segment being replaced.
     pub(super) fn finish(&mut self, modified: Timestamp) -> io::Result<Vec<Arc<Segment>>> {
-        self.write()?;
+        if !self.waiting.is_empty() {
+            self.write()?;
+        }
         let all: Vec<_> = self.full.iter().chain([&self.current]).cloned().collect();
         for segment in &all {
             segment.complete_indexes()?;
@@ -154,6 +172,7 @@ impl Output {
 
 impl Drop for Output {
     fn drop(&mut self) {
+        self.loan = None;
         if self.swapped {
             return;
         }

@@ -1,10 +1,10 @@
 //! Brings a producer state forward by reading the batches after its snapshot.
 
 use std::io;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use model::Offset;
+use model::{Offset, ProducerId};
 use replication::producers::Producers;
 use replication::validate::BatchInfo;
 
@@ -63,4 +63,50 @@ fn replay(producers: &mut Producers, segment: &Segment, upto: Offset) -> io::Res
         Ok(if producers.end_offset() < upto { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
     })?;
     Ok(is_whole && unreadable.is_none())
+}
+
+/// Ends the transactions that compaction has removed whole. A snapshot from before their markers has them as open, and
+/// the replay no longer finds those markers.
+///
+/// The cleaner passes only transactions that have ended, and removes a marker only after all batches that it is for. So a
+/// transaction is over if it began below `cleaned_below`, and has no batch left. Then no record depends on its outcome.
+pub(super) fn end_compacted_transactions(
+    producers: &mut Producers,
+    segments: &[Arc<Segment>],
+    cleaned_below: Option<Offset>,
+) -> io::Result<()> {
+    for (first, id) in producers.open_transactions() {
+        if Some(first) >= cleaned_below {
+            break;
+        }
+        if unless_corrupt(may_have_batch(segments, id, first..producers.end_offset()))? == Some(false) {
+            producers.forget_transaction(first);
+        }
+    }
+    Ok(())
+}
+
+/// Returns false if `offsets` are free of damage, and of transactional data of the producer.
+fn may_have_batch(segments: &[Arc<Segment>], id: ProducerId, offsets: Range<Offset>) -> io::Result<bool> {
+    for (at, segment) in segments.iter().enumerate() {
+        let is_earlier = segments.get(at + 1).is_some_and(|next| next.base <= offsets.start);
+        if is_earlier || segment.base >= offsets.end {
+            continue;
+        }
+        if !segment.is_sound() {
+            return Ok(true);
+        }
+        let position = if offsets.start > segment.base { segment.position_before(offsets.start)? } else { 0 };
+        let mut may_have = false;
+        let (_, unreadable) = scan::batches(&*segment.file_uncached()?, position, segment.size(), |_, batch| {
+            let is_data = batch.producer_id() == id && batch.is_transactional() && !batch.is_control();
+            may_have = batch.check_crc().is_err() || (is_data && offsets.contains(&batch.last_offset()));
+            let is_over = may_have || batch.base_offset() >= offsets.end;
+            Ok(if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        if may_have || unreadable.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

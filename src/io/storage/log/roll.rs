@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use model::{Offset, Timestamp};
 
@@ -23,16 +24,26 @@ impl Log {
         self.view.end().size
     }
 
-    /// Returns the bytes that the file system has allocated ahead of the files that grow, or did last.
+    /// Returns the bytes that the file system has allocated ahead of the log's files.
+    ///
+    /// A sealed segment can keep such blocks for minutes. It gets no new ones, so it is left out once it has none.
     pub(crate) fn allocated_ahead(&self) -> u64 {
         let segments = self.view.segments();
-        let newest = segments.iter().rev().take(2).filter(|segment| segment.size() >= MIN_ROLLED_BYTES);
-        let mut paths = Vec::from_iter(newest.map(|segment| segment.path(LOG)));
+        let mut total = 0;
+        for (age, segment) in segments.iter().rev().enumerate() {
+            let is_active = age == 0;
+            if segment.size() >= MIN_ROLLED_BYTES && (is_active || segment.may_have_blocks_ahead.load(Relaxed)) {
+                let ahead = host::fs::allocated_ahead(&segment.path(LOG));
+                segment.may_have_blocks_ahead.store(is_active || ahead > 0, Relaxed);
+                total += ahead;
+            }
+        }
         if self.compaction.is_claimed() {
             let files = host::fs::list_dir(self.dir()).unwrap_or_default();
-            paths.extend(files.into_iter().filter(|file| file.name.ends_with(CLEANED)).map(|file| file.path));
+            let copies = files.iter().filter(|file| file.name.ends_with(CLEANED));
+            total += copies.map(|file| host::fs::allocated_ahead(&file.path)).sum::<u64>();
         }
-        paths.iter().map(|path| host::fs::allocated_ahead(path)).sum()
+        total
     }
 
     /// Rolls an active segment of at least `min_bytes`, so that retention or compaction can free its space.

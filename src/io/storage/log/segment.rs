@@ -44,6 +44,8 @@ pub(super) struct Segment {
     pub(super) created: Timestamp,
     /// The largest timestamp of the first batch, read on first use; `UNKNOWN` until then.
     first_timestamp: AtomicI64,
+    /// False once the sealed segment has been seen without blocks that are allocated ahead.
+    pub(super) may_have_blocks_ahead: AtomicBool,
     pub(super) condition: Arc<Mutex<Condition>>,
     pub(super) positions: Mutex<Positions>,
 }
@@ -139,6 +141,7 @@ impl Segment {
             files,
             created: now,
             first_timestamp: AtomicI64::new(UNKNOWN),
+            may_have_blocks_ahead: true.into(),
             positions: Mutex::default(),
         }
     }

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use host::clock::Instant;
 use host::troubles::Trouble;
-use model::{Offset, Timestamp, TopicPartition};
+use model::{InternalTopic, Offset, Timestamp, TopicPartition};
 
 use super::compaction_pause::{Allowed, Pause};
 use super::{Hosted, LogManager};
 use crate::checkpoints;
 use crate::dirs::LogDir;
 use crate::log::{CleanError, CleanStep, CleanableRange, CleanerConfig, Cleaning, Log};
-use crate::space::NoRoom;
+use crate::space::{Level, MIN_ROLLED_BYTES, NoRoom};
 use crate::stats::LastCleaning;
 
 /// The compaction of one log. Call [`LogManager::clean_step`] until it returns `None`. Dropping the job aborts it.
@@ -77,13 +77,17 @@ impl LogManager {
     ///
     /// A new coordinator replays its whole log, and the active segment is never compacted. This keeps the log within a
     /// small multiple of the live state. While a log cannot be compacted, each roll waits for twice as much as the last.
+    ///
+    /// `max.compaction.lag.ms` rolls it too, even without an append.
     pub fn roll_coordinator_logs(&self, now: Timestamp) {
         for (at, hosted) in self.compacted_unless(|log| log.compaction().is_blocked()) {
             if !at.topic.is_internal() {
                 continue;
             }
             let sealed_bytes = hosted.log.size().saturating_sub(hosted.log.active_bytes());
-            if let Err(error) = hosted.log.roll_to_free_space(sealed_bytes.max(MIN_COORDINATOR_SEGMENT), now) {
+            let is_overdue = hosted.log.compaction().is_active_overdue(now);
+            let min_bytes = if is_overdue { 1 } else { sealed_bytes.max(MIN_COORDINATOR_SEGMENT) };
+            if let Err(error) = hosted.log.roll_to_free_space(min_bytes, now) {
                 self.handle_error(&at, &hosted, &error);
             }
         }
@@ -96,7 +100,10 @@ impl LogManager {
         loop {
             let (at, Hosted { log, dir }, range) = self.filthiest(now)?;
             // If another thread has just started to compact this log, choose again.
-            let Some(cleaning) = Cleaning::begin(&log, range, cleaner_config, now) else { continue };
+            let Some(mut cleaning) = Cleaning::begin(&log, range, cleaner_config, now) else { continue };
+            if !is_due_by_configs(&at, &log, range) {
+                cleaning.set_early();
+            }
             tracing::debug!(partition = %at, from = %range.first_dirty, upto = %range.first_uncleanable, "compacting");
             return Some(CleaningJob { at, dir, cleaning, started: host::clock::monotonic(), has_failed: false });
         }
@@ -110,6 +117,14 @@ impl LogManager {
             if allowed == Allowed::Nothing {
                 continue;
             }
+            let level = if allowed == Allowed::Any { hosted.log.disk().volume.level() } else { Level::Ample };
+            // Once producers are refused, even a small active segment may hold the tombstones that free the disk.
+            if level >= Level::Tight
+                && let Err(error) = hosted.log.roll_to_free_space(MIN_ROLLED_BYTES, now)
+            {
+                self.handle_error(&at, &hosted, &error);
+                continue;
+            }
             let range = match hosted.log.compaction().cleanable(now) {
                 Ok(range) => range,
                 Err(error) => {
@@ -120,9 +135,8 @@ impl LogManager {
             };
             max_dirty_ratio = range.ratio().max(max_dirty_ratio);
             let is_worse = filthiest.as_ref().is_none_or(|(.., worst)| range.ratio() > worst.ratio());
-            let is_for_space = allowed == Allowed::Any && hosted.log.disk().volume.is_low_on_space();
-            let min_ratio = if is_for_space { 0.0 } else { hosted.log.config().min_cleanable_ratio };
-            if is_worse && range.is_due(min_ratio) {
+            let is_for_space = level > Level::Ample && range.is_due(0.0);
+            if is_worse && (is_for_space || is_due_by_configs(&at, &hosted.log, range)) {
                 filthiest = Some((at, hosted, range));
             }
         }
@@ -237,4 +251,15 @@ impl LogManager {
         let chosen = logs.iter().filter(|(_, hosted)| may_compact(&hosted.log) && is_usable(&hosted.dir));
         chosen.map(|(at, hosted)| (at.clone(), hosted.clone())).collect()
     }
+}
+
+/// Returns true if the topic's configs ask for a compaction of `range`.
+///
+/// With `max.compaction.lag.ms`, a log of `__consumer_offsets` is compacted once after each start even if it is clean. So
+/// an operator can have all batches of earlier releases corrected (`cleaner/rewrite.rs`).
+fn is_due_by_configs(at: &TopicPartition, log: &Log, range: CleanableRange) -> bool {
+    let config = log.config();
+    let is_offsets = at.topic.as_str() == InternalTopic::Offsets.name();
+    let awaits_correction = is_offsets && config.max_compaction_lag_ms < i64::MAX && !log.compaction().has_run();
+    range.is_due(config.min_cleanable_ratio) || (awaits_correction && range.clean_bytes > 0)
 }

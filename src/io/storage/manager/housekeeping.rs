@@ -116,11 +116,10 @@ impl LogManager {
         }
         if is_urgent {
             // No append may come that would roll them. Each roll has the cleaner read the whole log.
-            let worth_a_roll = |log: &Log| if level >= Level::Tight { 0 } else { log.size() / 16 };
             self.for_logs(
                 dir,
                 |log| log.config().compact,
-                |log, _| log.roll_to_free_space(worth_a_roll(log).max(MIN_ROLLED_BYTES), now),
+                |log, _| log.roll_to_free_space((log.size() / 16).max(MIN_ROLLED_BYTES), now),
             );
         }
         if due(&mut schedule.retention, config.retention_check_ms) || is_urgent {

@@ -6,7 +6,10 @@
 //! ```text
 //! version 1 cache BOOT-MOUNT
 //! orders-0 INODE-BIRTH 2        a log's directory, its identity, and min.insync.replicas when it was last in sync
+//! orders-1 INODE-BIRTH 2 T1,T2  the same, with the times of the `.aside` files that it had while it was whole
 //! ```
+//!
+//! Any other `.aside` file is a sign of a loss since then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -14,7 +17,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
-use model::TopicPartition;
+use model::{Timestamp, TopicPartition};
 
 use super::LogManager;
 use crate::dirs::LogDir;
@@ -41,10 +44,19 @@ struct Intact {
     min_isr: usize,
     /// That of its directory, once it has been looked up.
     identity: Option<String>,
+    /// The times of the `.aside` files that it had when it was last seen whole.
+    set_aside: Vec<Timestamp>,
 }
 
-/// The lines of the files, by the path of the log: its identity, and `min.insync.replicas`.
-type Listed = BTreeMap<PathBuf, (String, usize)>;
+/// A line of a file.
+pub(super) struct Line {
+    identity: String,
+    min_isr: usize,
+    set_aside: Vec<Timestamp>,
+}
+
+/// The lines of the files, by the path of the log.
+type Listed = BTreeMap<PathBuf, Line>;
 
 impl LogManager {
     /// Notes that a log has all committed records, and that at least `min_isr` replicas will get each further one.
@@ -54,9 +66,24 @@ impl LogManager {
         }
         let Some(hosted) = self.logs.read().get(at).cloned() else { return };
         hosted.log.note_has_been_in_sync();
+        let set_aside = set_aside_if_whole(&hosted.log).unwrap_or_default();
         let mut intact = self.intact.lock();
-        intact.logs.insert(at.clone(), Intact { log: Arc::downgrade(&hosted.log), min_isr, identity: None });
+        intact.logs.insert(at.clone(), Intact { log: Arc::downgrade(&hosted.log), min_isr, identity: None, set_aside });
         intact.changed.insert(hosted.dir.path().to_owned());
+    }
+
+    /// Call this after a repair. If an intact log is whole again, its `.aside` files do not count against it.
+    pub fn note_repaired(&self, at: &TopicPartition) {
+        let Some(hosted) = self.logs.read().get(at).cloned() else { return };
+        let Some(set_aside) = set_aside_if_whole(&hosted.log) else { return };
+        let mut intact = self.intact.lock();
+        if let Some(entry) = intact.logs.get_mut(at)
+            && entry.log.as_ptr() == Arc::as_ptr(&hosted.log)
+            && entry.set_aside != set_aside
+        {
+            entry.set_aside = set_aside;
+            intact.changed.insert(hosted.dir.path().to_owned());
+        }
     }
 
     /// Notes that a log proves nothing until it is in sync again.
@@ -92,10 +119,12 @@ impl LogManager {
             let _ = dir.watch(host::fs::remove_file(dir.path().join(FILE)));
             let Some(lines) = first_line(dir).and_then(|first| text.strip_prefix(&first)) else { continue };
             for line in lines.lines() {
-                if let [name, identity, min_isr] = Vec::from_iter(line.split(' '))[..]
+                if let [name, identity, min_isr, ref rest @ ..] = Vec::from_iter(line.split(' '))[..]
                     && let Ok(min_isr) = min_isr.parse()
                 {
-                    listed.insert(dir.path().join(name), (identity.to_owned(), min_isr));
+                    let times = rest.iter().flat_map(|word| word.split(','));
+                    let set_aside = times.filter_map(|time| time.parse().ok().map(Timestamp)).collect();
+                    listed.insert(dir.path().join(name), Line { identity: identity.to_owned(), min_isr, set_aside });
                 }
             }
         }
@@ -106,17 +135,18 @@ impl LogManager {
     pub(super) fn adopt_intact(&self, listed: &Listed, has_high_watermark: &dyn Fn(&TopicPartition) -> bool) {
         for (at, log) in self.all() {
             // Above the stored high watermark, recovery cannot tell a torn write from damage to committed records.
-            if log.repair().was_cut_at_load() || log.lost_end().is_some() || !log.repair().files_set_aside().is_empty()
-            {
+            if log.repair().was_cut_at_load() || log.lost_end().is_some() {
                 continue;
             }
-            if log.end_offset().0 == 0 && has_high_watermark(&at) {
+            let set_aside = log.repair().files_set_aside();
+            if log.end_offset().0 == 0 && set_aside.is_empty() && has_high_watermark(&at) {
                 log.note_has_been_in_sync();
                 self.intact.lock().found_empty.insert(at.clone(), Arc::downgrade(&log));
             }
-            let Some((identity, min_isr)) = listed.get(&log.dir()) else { continue };
-            if host::fs::file_identity(&log.dir()).as_ref() == Some(identity) {
-                self.note_in_sync(&at, *min_isr);
+            let Some(line) = listed.get(&log.dir()) else { continue };
+            let has_new_loss = set_aside.iter().any(|file| !line.set_aside.contains(&file.since));
+            if !has_new_loss && host::fs::file_identity(&log.dir()).as_ref() == Some(&line.identity) {
+                self.note_in_sync(&at, line.min_isr);
             }
         }
     }
@@ -150,7 +180,11 @@ impl LogManager {
         for (at, entry) in entries {
             let Some(log) = entry.log.upgrade().filter(|log| Arc::ptr_eq(log.disk(), dir.disk())) else { continue };
             let Some(identity) = entry.identity.or_else(|| host::fs::file_identity(&log.dir())) else { continue };
-            let _ = writeln!(text, "{at} {identity} {}", entry.min_isr);
+            let _ = write!(text, "{at} {identity} {}", entry.min_isr);
+            for (index, time) in entry.set_aside.iter().enumerate() {
+                let _ = write!(text, "{}{}", if index == 0 { ' ' } else { ',' }, time.0);
+            }
+            text.push('\n');
             if let Some(current) = self.intact.lock().logs.get_mut(&at)
                 && current.log.ptr_eq(&entry.log)
             {
@@ -159,6 +193,14 @@ impl LogManager {
         }
         host::fs::replace(dir.path().join(FILE), text.as_bytes())
     }
+}
+
+/// Returns the times of a log's `.aside` files, unless it is short or damaged.
+fn set_aside_if_whole(log: &Log) -> Option<Vec<Timestamp>> {
+    // The files first: a loss in between must not pass for one that has been made good.
+    let times = log.repair().files_set_aside().iter().map(|file| file.since).collect();
+    let is_whole = log.lost_end().is_none() && !log.repair().has_damage();
+    is_whole.then_some(times)
 }
 
 fn first_line(dir: &LogDir) -> Option<String> {

@@ -140,3 +140,28 @@ fn only_a_node_without_logs_takes_the_marks_for_a_crowded_disk_and_it_keeps_them
         assert_eq!(began_crowded(GIB), is_crowded);
     }
 }
+
+#[test]
+fn a_loan_takes_room_from_other_work_but_not_from_producers() {
+    let thresholds = Thresholds { step: 100, reserve: 0 };
+    let status = ArcSwap::from_pointee(Status { balance: 450, thresholds, ..Status::default() });
+    let volume = Arc::new(Volume { status, ample_until: 0.into(), ..Volume::default() });
+    let mut loan = Loan::new(volume.clone());
+    loan.grow(390);
+    assert!(volume.admits(Writer::Client, &"t".into()));
+    assert!(volume.check_room(Work::Compaction, 390, 10).is_ok());
+    volume.charge(20);
+    assert!(volume.check_room(Work::Compaction, 390, 1).is_err(), "the copy should give way");
+    drop(loan);
+    assert!(volume.check_room(Work::Compaction, 0, 300).is_ok());
+}
+
+#[test]
+fn blocks_that_xfs_moves_while_they_are_counted_are_not_missed() {
+    // Of 100 bytes, some are free and the others are allocated ahead. That changes before or after the count.
+    for (free_before, counted, free_after) in [(5, 0, 100), (5, 95, 100), (100, 0, 5), (100, 95, 5), (5, 95, 5)] {
+        let bounds = watch::with_allocated_ahead(free_before, || counted, || free_after);
+        assert!(bounds.contains(&100), "{bounds:?}");
+        assert!(free_before != free_after || bounds == (100..=100));
+    }
+}

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -176,14 +177,19 @@ impl Volume {
         let written = self.written.load(Relaxed);
         let has_run_out = self.has_run_out();
         watch.may_overstate_free |= has_run_out;
+        let lent_before = self.loans.lock().held;
         let (capacity, mut free) = self.capacity_and_free();
         let reserve_bytes = self.reserves.iter().map(|reserve| reserve.measure()).sum();
         let space = if watch.began_crowded { capacity.min(free + watch.survey.log_bytes) } else { capacity };
         let min_free = watch.config.min_free_bytes.unwrap_or_else(|| default_min_free(space));
         let mut thresholds = Thresholds { step: signed(min_free) / 2, reserve: 0 };
+        // The bytes that may be free too, because they have moved during the measurement.
+        let mut unsure = 0;
         // Far from the thresholds, this is not worth a look at each log.
         if signed(free) < 4 * thresholds.of(Level::Low) && self.dirs().any(host::fs::allocates_ahead) {
-            free += logs.map_or(0, Logs::allocated_ahead);
+            let ahead = || logs.map_or(0, Logs::allocated_ahead);
+            let (least, most) = with_allocated_ahead(free, ahead, || self.capacity_and_free().1).into_inner();
+            (free, unsure) = (least, most - least);
         }
         if let Some((total, free)) = self.dirs().find_map(host::fs::total_and_free_inodes) {
             self.inodes.note(total, free);
@@ -194,8 +200,17 @@ impl Volume {
 
         // A little free space after a failed write is what the reserve has given up. Much of it is a quota's illusion.
         let believed = if watch.may_overstate_free && free > SLACK_BYTES + PROBE_BYTES { 0 } else { free };
-        let balance = signed(believed) + signed(reserve_bytes) - thresholds.reserve;
-        let level = thresholds.level(balance, self.status.load().shortage.level);
+        let mut balance = signed(believed) + signed(reserve_bytes) - thresholds.reserve;
+        let before = self.status();
+        // After a failed write, only what is really free counts.
+        if !watch.may_overstate_free {
+            let mut loans = self.loans.lock();
+            unsure += loans.held.abs_diff(lent_before) + loans.returning();
+            let least = balance + signed(loans.held.min(lent_before));
+            let counted = before.balance - signed(written.saturating_sub(before.written));
+            balance = counted.clamp(least, least + signed(unsure));
+        }
+        let level = thresholds.level(balance, before.shortage.level);
         let lacks_inodes = self.inodes.are_scarce();
         let level = if lacks_inodes { level.max(Level::Critical) } else { level };
         let shortage = Shortage { level, fastest: watch.growth.fastest.clone() };
@@ -258,6 +273,20 @@ impl Volume {
     fn capacity_and_free(&self) -> (u64, u64) {
         self.dirs().find_map(capacity_and_free).unwrap_or((0, UNLIMITED.unsigned_abs()))
     }
+}
+
+/// Returns the bounds of the free bytes, with those that are allocated `ahead`.
+///
+/// XFS allocates such blocks and takes them back while they are being counted. Blocks that it takes back then are
+/// neither in the count nor in `free_before`, so the free space is measured again afterwards.
+pub(super) fn with_allocated_ahead(
+    free_before: u64,
+    ahead: impl FnOnce() -> u64,
+    free_after: impl FnOnce() -> u64,
+) -> RangeInclusive<u64> {
+    let ahead = ahead();
+    let free_after = free_after();
+    free_before.min(free_after) + ahead..=free_before.max(free_after) + ahead
 }
 
 /// Returns `None` if the file system fails, or does not tell its size.

@@ -64,19 +64,3 @@ fn an_unclean_election_is_reported_at_once_and_with_its_extent_when_the_old_lead
     lab.world.run_for(25 * SECOND);
     assert_eq!(dropped(&lab, 1), [(1, 3)]);
 }
-
-#[test]
-fn records_that_were_compacted_while_a_replica_was_down_are_not_reported() {
-    let lab = Lab::start();
-    // Each batch gets a segment of its own.
-    lab.create("t", 1, &[1, 2, 3], &[("cleanup.policy", "compact"), ("internal.segment.bytes", "100")]);
-    (0..3).for_each(|offset| assert_eq!(lab.write(1, "t", 0, -1), (0, offset)));
-    lab.stop(1);
-    lab.within(20 * SECOND, "broker 2 leads", || lab.leader(2, "t") == Some(2));
-    (3..9).for_each(|offset| assert_eq!(lab.write(2, "t", 0, -1), (0, offset)));
-    let first_offset = || i64::from_be_bytes(*lab.first_batch(2, "t").records.unwrap().first_chunk().unwrap());
-    lab.within(60 * SECOND, "the first epoch is compacted away", || first_offset() > 3);
-    lab.restart(1);
-    lab.within(30 * SECOND, "broker 1 is in sync", || lab.leader_and_isr(2, "t").1.len() == 3);
-    assert_eq!(dropped(&lab, 1), []);
-}

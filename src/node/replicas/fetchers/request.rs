@@ -87,7 +87,7 @@ pub fn partition_response(data: &PartitionData) -> PartitionResponse {
     }
 }
 
-/// Returns true if the leader reports a diverging epoch only because it has compacted the end of the follower's log.
+/// Returns true if the leader has compacted away the end of the follower's log. Ottla 0.4.0 adds a diverging epoch.
 pub fn is_tail_compacted(data: &PartitionData) -> bool {
     data.unknown_tagged_fields.contains_key(&CompactedTail::TAG)
 }

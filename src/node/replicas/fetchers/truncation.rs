@@ -4,16 +4,37 @@ use std::time::Duration;
 
 use host::troubles::Trouble;
 use model::Offset;
-use replication::follower::{Cost, LogKind, Truncation};
+use replication::follower::{Cost, Follower, LogKind, Truncation};
 use replication::validate::Writers;
+use storage::log::Log;
 
 use super::{Cut, LeaderFetcher, LocalReplicas};
 use crate::partition::Partition;
+use crate::topic_settings::TopicSettings;
 
 /// A trouble lasts for twice its pause, so health warns for an hour.
 const HALF_OF_WARNING: Duration = Duration::from_secs(1_800);
 
 impl LeaderFetcher {
+    /// Carries out an order that a leader of Ottla 0.4.0 gives only because this log ends in one of its gaps, as far as the
+    /// records are not committed. `storage/log/divergence.rs` says why that suffices.
+    pub(super) fn truncate_uncommitted(&self, local: &LocalReplicas, partition: &Partition, order: Truncation) {
+        let config = local.metadata.config();
+        let settings =
+            local.metadata.with_image(|image| TopicSettings::of(&config, image, partition.id.topic.as_str()));
+        // In such a partition, the gap may well stand for other records than the committed ones.
+        if settings.allows_unclean_election || kind_of(partition) == LogKind::Mirrored {
+            return self.truncate_or_object(local, partition, order);
+        }
+        let log = partition.log();
+        let committed = committed_end(&log);
+        if committed < log.end_offset() {
+            self.truncate(local, partition, order.leader_epoch, Cut::At(order.to.max(committed)));
+        } else {
+            self.update(partition, order.leader_epoch, Follower::keep_tail);
+        }
+    }
+
     pub(super) fn truncate_or_object(&self, local: &LocalReplicas, partition: &Partition, order: Truncation) {
         let epoch = order.leader_epoch;
         let kind = kind_of(partition);
@@ -39,6 +60,21 @@ impl LeaderFetcher {
             log.give_up(dropped, host::clock::now());
         }
     }
+}
+
+/// Returns true if a follower that ends in a gap of its leader has records that it does not know to be committed.
+///
+/// A mirror's follower can be in sync there, since its leader copies gaps. It compares the bytes (`mirrored_tails.rs`).
+pub(super) fn may_drop_tail(partition: &Partition) -> bool {
+    let log = partition.log();
+    committed_end(&log) < log.end_offset() && kind_of(partition) != LogKind::Mirrored
+}
+
+/// Returns the offset below which all records of a log are known to be committed.
+pub(super) fn committed_end(log: &Log) -> Offset {
+    // After a crash, the stored high watermark may be older than the last compaction.
+    let compacted = log.compaction().checkpoint().filter(|checkpoint| *checkpoint <= log.end_offset());
+    log.high_watermark().max(compacted.unwrap_or(Offset::NONE))
 }
 
 fn kind_of(partition: &Partition) -> LogKind {

@@ -110,6 +110,7 @@ impl Healing {
 
     async fn attempt(&self, partition: &Arc<Partition>, log: &Arc<Log>, earlier: Option<Retry>) -> Retry {
         let outcome = self.outcome_of_repair(partition, log).await;
+        self.logs.note_repaired(&partition.id);
         partition.wake();
 
         let stays_unfit = match outcome {

@@ -97,6 +97,8 @@ pub struct PartitionRead {
     pub last_stable_offset: Offset,
     /// The log start offset.
     pub log_start: Offset,
+    /// True if a follower's log ends in a gap of this one, before a later leader epoch.
+    pub is_tail_compacted: bool,
     /// What the reader gets.
     pub found: Found,
 }
@@ -114,8 +116,6 @@ pub enum Found {
     CloserReplica(NodeId),
     /// The reader's log diverges from this one, in which this epoch ends at this offset (KIP-595).
     Diverging(LeaderEpoch, Offset),
-    /// A follower's log ends in this epoch, whose records from this offset on were removed here by compaction.
-    CompactedTail(LeaderEpoch, Offset),
 }
 
 /// The outcome of a fetch.

@@ -8,7 +8,7 @@ use replication::head::{Beginning, Origin};
 use replication::producers::Producers;
 
 use super::reset;
-use crate::log::producer_replay::advance;
+use crate::log::producer_replay::{advance, end_compacted_transactions};
 use crate::log::segment::{Segment, Tail};
 use crate::log::view::{self, LogEnd};
 use crate::log::{Log, StorageError, Writer};
@@ -112,6 +112,7 @@ fn producers_at(
     // From below the first segment, at whose base offset the truncation may take a snapshot.
     log.repair().invalidate_producers(log.repair().first_base_if_lacks_tier(&producers).map(|base| base.plus(-1)))?;
     log.repair().invalidate_producers(advance(&mut producers, segments, end, |_| Ok(()))?)?;
+    end_compacted_transactions(&mut producers, segments, log.damage.cleaned_below(log.compaction().checkpoint()))?;
     Ok(producers)
 }
 

@@ -69,6 +69,20 @@ impl Compaction<'_> {
         self.log.last_stable_offset() < self.log.view.end().base
     }
 
+    /// Returns true if a compaction has been completed since the log was opened.
+    pub(crate) fn has_run(&self) -> bool {
+        self.log.compaction.has_run()
+    }
+
+    /// Returns true if the active segment begins with a batch that is older than `max.compaction.lag.ms`.
+    pub(crate) fn is_active_overdue(&self, now: Timestamp) -> bool {
+        let cutoff = now.plus_ms(self.log.config().max_compaction_lag_ms.max(0).saturating_neg());
+        if cutoff <= Timestamp(0) {
+            return false;
+        }
+        matches!(self.log.view.active().first_timestamp(), Ok(Some(first)) if first > Timestamp(0) && first < cutoff)
+    }
+
     /// Returns true during a compaction, a repair, or a move to another log directory.
     pub fn is_being_copied(&self) -> bool {
         self.log.compaction.is_claimed() || self.log.compaction.is_paused()

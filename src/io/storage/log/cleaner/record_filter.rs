@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use model::batch::{Batch, BatchError, Record};
-use model::{Offset, ProducerEpoch, ProducerId, Timestamp};
+use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
+use replication::epochs::EpochCache;
 
 use super::offset_map::OffsetMap;
 use super::transactions::{Marker, Transactions};
@@ -36,6 +37,8 @@ pub(super) struct RecordFilter<'a> {
     pub(super) removed_elsewhere: Option<&'a [Range<Offset>]>,
     /// The last offsets of the batches that their producers may send again. A follower learns of them from the headers.
     pub(super) retried: &'a BTreeSet<Offset>,
+    /// The log's leader epochs. Empty if there is no other replica.
+    pub(super) epochs: &'a EpochCache,
     /// True if an earlier segment was left out. No delete horizon is set or acted on then.
     pub(super) is_partial: bool,
 }
@@ -47,6 +50,9 @@ pub(super) struct BatchRetention {
     pub(super) drop_records: bool,
     /// The batch header is retained even without records.
     pub(super) keep_empty: bool,
+    /// The batch is the first of a leader epoch. Its offsets and its epoch are retained, so that no gap hides where the
+    /// epoch begins: see `log/divergence.rs`.
+    pub(super) begins_epoch: bool,
     /// The batch is a marker whose transaction has no records left. It is removed at its delete horizon.
     pub(super) is_obsolete_marker: bool,
     /// The `.txnindex` entry to keep with the batch. Set only for an abort marker that is still needed.
@@ -78,6 +84,7 @@ impl RecordFilter<'_> {
             keep_empty: self.is_last_of_producer(batch)
                 || self.retried.contains(&batch.last_offset())
                 || batch.next_offset() == self.high_watermark,
+            begins_epoch: self.begins_epoch(batch),
             is_obsolete_marker: obsolete && batch.is_control(),
             aborted,
         })
@@ -95,6 +102,11 @@ impl RecordFilter<'_> {
         let Some(ranges) = self.removed_elsewhere else { return true };
         let next = ranges.partition_point(|range| range.end <= batch.base_offset());
         ranges.get(next).is_some_and(|range| range.contains(&batch.base_offset()))
+    }
+
+    fn begins_epoch(&self, batch: &Batch<'_>) -> bool {
+        let before = self.epochs.epoch_for_offset(batch.base_offset().plus(-1)).unwrap_or(LeaderEpoch(0));
+        self.epochs.epoch_for_offset(batch.last_offset()).is_some_and(|epoch| epoch > before)
     }
 
     fn is_last_of_producer(&self, batch: &Batch<'_>) -> bool {

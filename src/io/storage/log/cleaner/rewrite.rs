@@ -1,10 +1,10 @@
 //! Rewrites a batch without the records that compaction removes (`MemoryRecords.filterTo`).
 
 use bytes::Bytes;
-use model::Timestamp;
 use model::batch::{
-    Batch, BatchBuilder, BatchError, BatchSettings, TimestampType, empty_batch_header, for_each_record,
+    Batch, BatchBuilder, BatchError, BatchSettings, HEADER_LENGTH, TimestampType, empty_batch_header, for_each_record,
 };
+use model::{Sequence, Timestamp};
 
 use super::record_filter::{BatchRetention, RecordFilter};
 
@@ -38,7 +38,7 @@ pub(super) fn filter_batch(
 ) -> Result<FilterResult, BatchError> {
     if retention.drop_records {
         return Ok(FilterResult {
-            kept: nothing(batch, retention),
+            kept: nothing(batch, retention)?,
             records: batch.count().max(0) as u64,
             records_kept: 0,
         });
@@ -56,8 +56,8 @@ pub(super) fn filter_batch(
     let is_deletion = keeps_tombstone || retention.is_obsolete_marker;
     let needs_horizon = is_deletion && batch.delete_horizon().is_none() && !record_filter.is_partial;
     let kept = if records_kept == 0 {
-        nothing(batch, retention)
-    } else if records_kept == records && !needs_horizon {
+        nothing(batch, retention)?
+    } else if records_kept == records && !needs_horizon && !lacks_sequence(batch) {
         Kept::Verbatim
     } else {
         let horizon = if needs_horizon { Some(record_filter.new_horizon()) } else { batch.delete_horizon() };
@@ -80,7 +80,7 @@ pub(super) fn rebuild(
         append_time: (batch.timestamp_type() == TimestampType::LogAppendTime).then(|| batch.max_timestamp()),
         producer_id: batch.producer_id(),
         producer_epoch: batch.producer_epoch(),
-        base_sequence: batch.base_sequence(),
+        base_sequence: if lacks_sequence(batch) { Sequence(0) } else { batch.base_sequence() },
         is_transactional: batch.is_transactional(),
         is_control: batch.is_control(),
         delete_horizon: horizon,
@@ -96,12 +96,35 @@ pub(super) fn rebuild(
     builder.build()
 }
 
+/// Returns true for the offset commits that Ottla 0.4.0 and earlier wrote in transactions. Kafka's cleaner gives up on a
+/// log when it has to remove some of the records of such a batch.
+fn lacks_sequence(batch: &Batch<'_>) -> bool {
+    batch.is_transactional() && !batch.is_control() && batch.base_sequence() == Sequence::NONE
+}
+
 /// Returns what remains of a batch when none of its records are retained.
-fn nothing(batch: &Batch<'_>, retention: BatchRetention) -> Kept {
-    match retention.keep_empty {
-        // A batch that is already empty needs no rewrite.
-        true if batch.count() == 0 => Kept::Verbatim,
-        true => Kept::Rewritten(Bytes::copy_from_slice(&empty_batch_header(batch))),
-        false => Kept::Nothing,
-    }
+fn nothing(batch: &Batch<'_>, retention: BatchRetention) -> Result<Kept, BatchError> {
+    let header = if retention.keep_empty {
+        empty_batch_header(batch)
+    } else if retention.begins_epoch {
+        header_without_producer(batch)?
+    } else {
+        return Ok(Kept::Nothing);
+    };
+    // A batch that is already empty needs no rewrite.
+    let is_unchanged = batch.count() == 0 && (retention.keep_empty || !batch.producer_id().is_some());
+    Ok(if is_unchanged { Kept::Verbatim } else { Kept::Rewritten(Bytes::copy_from_slice(&header)) })
+}
+
+/// Returns an empty batch with only the offsets, the leader epoch and the timestamp of `batch`. With its producer, it
+/// would open a transaction on each replica that copies it, and need the marker for ever.
+fn header_without_producer(batch: &Batch<'_>) -> Result<[u8; HEADER_LENGTH], BatchError> {
+    let mut builder = BatchBuilder::new(BatchSettings {
+        base_offset: batch.base_offset(),
+        leader_epoch: batch.leader_epoch(),
+        last_offset_delta: Some(batch.last_offset_delta()),
+        ..BatchSettings::default()
+    });
+    builder.append(None, None, &[], batch.max_timestamp());
+    Ok(empty_batch_header(&Batch::first(&builder.build()?)?))
 }

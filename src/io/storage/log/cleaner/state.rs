@@ -12,6 +12,8 @@ pub struct CompactionState {
     checkpoint: AtomicI64,
     /// True if `checkpoint` was lowered, which leaves the value on disk too high.
     was_lowered: AtomicBool,
+    /// True once a compaction has been completed since the log was opened.
+    has_run: AtomicBool,
     generation: AtomicU64,
     /// True while a compaction or a repair is running.
     is_claimed: AtomicBool,
@@ -45,6 +47,14 @@ impl CompactionState {
 
     pub fn take_lowered(&self) -> bool {
         self.was_lowered.swap(false, SeqCst)
+    }
+
+    pub fn note_run(&self) {
+        self.has_run.store(true, SeqCst);
+    }
+
+    pub fn has_run(&self) -> bool {
+        self.has_run.load(SeqCst)
     }
 
     /// Returns a number that rises when the log is truncated, moved, closed or deleted, and when compaction is paused or

@@ -162,8 +162,7 @@ impl Check {
             let is_foreign = matches!(window.bytes_or_nothing(16..17)?, [0 | 1])
                 && unless_corrupt(starts_with_old_message(&segment))? == Some(true);
             let producers = log.repair().producers_before(segment.base, snapshot)?;
-            let is_compacted =
-                Some(segment.base) < log.compaction().checkpoint().max(log.damage.gaps.lock().cleaned_below);
+            let is_compacted = Some(segment.base) < log.damage.cleaned_below(log.compaction().checkpoint());
             Ok(Check {
                 log: log.clone(),
                 has_wrong_snapshot: snapshot == Some(segment.base)

@@ -128,6 +128,11 @@ impl Damage {
         self.gaps.lock().is_stored
     }
 
+    /// Returns the offset up to which compaction may have removed batches, given the cleaner checkpoint.
+    pub(in crate::log) fn cleaned_below(&self, checkpoint: Option<Offset>) -> Option<Offset> {
+        checkpoint.max(self.gaps.lock().cleaned_below)
+    }
+
     /// Writes the gaps of a log that is being opened.
     pub(in crate::log) fn overwrite_gap_file(&mut self, dir: &PartitionDir) -> io::Result<()> {
         self.gaps.lock().is_stored = true;

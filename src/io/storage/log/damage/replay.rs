@@ -18,7 +18,7 @@ use super::walk::Walk;
 use super::window::Window;
 use crate::log::error::corrupt;
 use crate::log::files::PartitionDir;
-use crate::log::producer_replay::advance;
+use crate::log::producer_replay::{advance, end_compacted_transactions};
 use crate::log::segment::Segment;
 use crate::log::{AbortedTxn, StorageError, Writer};
 
@@ -133,6 +133,8 @@ impl Repair<'_> {
             lacks_deleted = segment.missing_from().is_some() && segment_end <= start;
         }
         producers.set_end_offset(end);
+        let cleaned_below = self.log.damage.cleaned_below(self.log.compaction().checkpoint());
+        end_compacted_transactions(&mut producers, &all, cleaned_below)?;
         self.log.producers.change(|state| {
             state.replace(producers);
             state.on_high_watermark(self.log.high_watermark());

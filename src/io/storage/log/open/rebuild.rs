@@ -13,7 +13,7 @@ use super::derived::{Derived, Replayed};
 use super::indexes::Unsound;
 use crate::log::error::{corrupt, unless_corrupt};
 use crate::log::files;
-use crate::log::producer_replay::advance;
+use crate::log::producer_replay::{advance, end_compacted_transactions};
 
 impl Opening<'_> {
     pub(super) fn recover(&mut self, base: Offset) -> io::Result<()> {
@@ -141,6 +141,10 @@ impl Opening<'_> {
             })?;
             self.invalidate_producers(incomplete)?;
             self.log.producers = Some(producers);
+        }
+        if let Some(producers) = &mut self.log.producers {
+            let cleaned_below = self.log.damage.cleaned_below(self.options.cleaner_checkpoint);
+            end_compacted_transactions(producers, &self.log.segments, cleaned_below)?;
         }
         self.log.producers.iter().try_for_each(|producers| self.log.snapshots.take(self.dir, producers))
     }

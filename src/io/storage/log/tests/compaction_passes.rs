@@ -1,6 +1,6 @@
-//! A pass whose map fills up checks the segments that it depends on, and no others.
+//! A pass whose map fills up checks the segments that it depends on, and no others. A partial one keeps all tombstones.
 
-use super::keyed::{SETTINGS, begin, end, finish, fresh, in_transaction, put, put_as};
+use super::keyed::{SETTINGS, begin, compact, end, finish, fresh, in_transaction, one_line, put, put_as, table};
 use super::kit::NOW;
 use crate::log::{CleanError, CleanStep, CleanerConfig, Log};
 
@@ -53,4 +53,27 @@ fn a_pass_finds_a_wrong_index_of_aborts_far_behind_its_map() {
         assert!(matches!(outcome, Err(CleanError::Uncleanable(_))), "{commits}: {outcome:?}");
         assert_eq!(log.compaction().checkpoint(), None);
     }
+}
+
+#[test]
+fn an_early_compaction_leaves_out_what_frees_little_and_keeps_the_tombstones_for_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = fresh(&dir);
+    let large = "v".repeat(800);
+    put(&log, &[("deleted", "old"), ("a", &large), ("b", &large)]);
+    log.roll(NOW).unwrap();
+    put(&log, &[("deleted", ""), ("hot", &large), ("hot", &large)]);
+    log.roll(NOW).unwrap();
+    let before = log.size();
+    for round in 0..2 {
+        let mut cleaning = begin(&log, SETTINGS, NOW.plus_ms(5_000 * round)).unwrap();
+        cleaning.set_early();
+        finish(cleaning).unwrap();
+    }
+    assert!((800..850).contains(&(before - log.size())), "only the second segment should be copied");
+    assert!(one_line(&log).starts_with("0:deleted=old"));
+    assert!(!table(&log).contains_key("deleted"), "the tombstone should stay");
+    assert_eq!(log.compaction().checkpoint(), None);
+    assert!(compact(&log, NOW));
+    assert!(one_line(&log).starts_with("1:a="));
 }

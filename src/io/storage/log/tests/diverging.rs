@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use model::batch::BatchSettings;
-use model::{LeaderEpoch, Offset};
+use model::batch::{BatchSettings, Batches, EndTransactionMarker, patch_base_offset_and_epoch};
+use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::keyed::*;
 use super::kit::*;
-use crate::log::{CopyStep, Log};
+use crate::log::{CopyStep, Log, LogConfig};
 
 /// Appends a batch for each key, in its leader epoch.
 fn written(dir: &tempfile::TempDir, keys: &[(&str, i32)]) -> Arc<Log> {
@@ -24,7 +24,7 @@ fn catch_up(future: &Log, current: &Log) {
     assert!((0..100).any(|_| future.copy_from(current, 1 << 20, NOW).unwrap() == CopyStep::CaughtUp));
 }
 
-/// Returns a log that was copied after compaction.
+/// Returns a log that was copied after a compaction like Kafka's, which keeps nothing for the leader epochs.
 fn compacted_copy(dir: &tempfile::TempDir, keys: &[(&str, i32)]) -> Arc<Log> {
     let other = tempfile::tempdir().unwrap();
     let (original, copy) = (written(&other, keys), fresh(dir));
@@ -32,6 +32,92 @@ fn compacted_copy(dir: &tempfile::TempDir, keys: &[(&str, i32)]) -> Arc<Log> {
     assert!(compact(&original, NOW));
     catch_up(&copy, &original);
     copy
+}
+
+#[test]
+fn no_gap_of_a_replicated_log_hides_where_a_leader_epoch_begins() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let epochs = [1, 1, 1, 2, 4, 4, 4, 5, 5, 5];
+    let (original, copy) = (written(&dirs[0], &epochs.map(|epoch| ("k", epoch))), fresh(&dirs[1]));
+    original.set_config(LogConfig { is_replicated: true, ..compacted() });
+    original.set_high_watermark(original.end_offset());
+    assert!(compact(&original, NOW));
+    catch_up(&copy, &original);
+    assert_eq!(one_line(&copy), "0:empty 3:empty 4:empty 7:empty 9:k=5");
+    assert_eq!(copy.leader_epochs(), original.leader_epochs());
+}
+
+#[test]
+fn a_header_that_stays_for_its_epoch_needs_no_marker() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = fresh(&dir);
+    log.set_config(LogConfig { is_replicated: true, producer_expiration_ms: 1, ..compacted() });
+    let append = |settings| {
+        log.append_as_leader(&check(keyed(&[("k", "1")], settings)), LeaderEpoch(1), NOW).unwrap();
+        log.set_high_watermark(log.end_offset());
+    };
+    append(in_transaction(7, 0));
+    let marker = EndTransactionMarker { commit: false, coordinator_epoch: 0, timestamp: NOW };
+    let mut marker = marker.batch(ProducerId(7), ProducerEpoch(0)).unwrap().to_vec();
+    patch_base_offset_and_epoch(&mut marker, Offset(1), LeaderEpoch(1));
+    log.append_as_follower(&marker, LeaderEpoch(1), NOW).unwrap();
+    log.expire_producers(NOW.plus_ms(10));
+    for round in 0..3 {
+        append(BatchSettings::default());
+        log.roll(NOW).unwrap();
+        assert!(compact(&log, NOW.plus_ms(5_000 * round)));
+    }
+    assert_eq!(one_line(&log), "0:empty 4:k=1");
+    let bytes = log.read_checked(Offset(0)..Offset(1), 1 << 20).unwrap().read_all().unwrap();
+    let header = Batches::new(&bytes).next().unwrap().unwrap();
+    assert!(!header.producer_id().is_some() && !header.is_transactional() && !header.is_control());
+}
+
+/// Returns a log in which compaction has removed the transaction of producer 7, whose marker lay after a producer
+/// snapshot. That of producer 8 has the offsets 3 and 5, and keeps both.
+fn with_compacted_transaction(dir: &tempfile::TempDir) -> Arc<Log> {
+    let log = fresh(dir);
+    log.set_config(LogConfig { producer_expiration_ms: 1, ..compacted() });
+    // The first two segments are too large to be merged, so the snapshot between them stays.
+    let large = "v".repeat(1_200);
+    put(&log, &[("a", &large)]);
+    put_as(&log, &[("k", "0")], in_transaction(7, 0));
+    log.roll(NOW).unwrap();
+    end(&log, 7, true);
+    put_as(&log, &[("b", &large)], in_transaction(8, 0));
+    put(&log, &[("c", "0")]);
+    end(&log, 8, true);
+    log.expire_producers(NOW.plus_ms(10));
+    for round in 0..3 {
+        put(&log, &[("k", "1")]);
+        log.roll(NOW).unwrap();
+        assert!(compact(&log, NOW.plus_ms(5_000 * round)));
+    }
+    let offsets = Vec::from_iter(read_contents(&log, Offset(0), 1 << 20).into_iter().map(|(offset, _)| offset));
+    assert_eq!(offsets, [0, 3, 4, 5, 8]);
+    log
+}
+
+#[test]
+fn a_truncation_reopens_only_a_transaction_whose_marker_it_removes() {
+    for (cut, stable) in [(6, 6), (5, 3)] {
+        let dir = tempfile::tempdir().unwrap();
+        let log = with_compacted_transaction(&dir);
+        log.truncate_to(Offset(cut), NOW).unwrap();
+        assert_eq!(log.last_stable_offset(), Offset(stable));
+    }
+}
+
+#[test]
+fn a_replay_from_an_old_snapshot_reopens_no_compacted_transaction() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = with_compacted_transaction(&dir);
+    for file in host::fs::list_dir(dir.path()).unwrap() {
+        if file.name.ends_with(".snapshot") && file.name != format!("{:020}.snapshot", 2) {
+            host::fs::remove_file(file.path).unwrap();
+        }
+    }
+    assert_eq!(reopen(dir.path(), true, &log).last_stable_offset(), Offset(9));
 }
 
 #[test]

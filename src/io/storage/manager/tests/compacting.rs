@@ -252,3 +252,30 @@ fn the_log_of_a_coordinator_stays_near_the_size_of_its_live_state() {
     assert_eq!(transactions.segment_count(), 5, "it should roll at 1, 2, 4 and 8 MiB");
     assert_eq!(table.segment_count(), 1);
 }
+
+#[test]
+fn a_maximum_lag_has_all_committed_offsets_compacted_without_a_write() {
+    let root = tempfile::tempdir().unwrap();
+    let lagged = LogConfig { max_compaction_lag_ms: 1000, ..compacted(false) };
+    let logs = open(root.path(), 1);
+    filled(&logs, "__consumer_offsets", 3, compacted(false));
+    assert!(compact(&logs).is_some());
+    logs.shutdown(BrokerEpoch(1));
+    drop(logs);
+
+    let logs = LogManager::open(config(root.path(), 1), now()).unwrap();
+    logs.load(|_| compacted(false), |_, _| false, |_| None, now()).unwrap();
+    let log = logs.get(&at("__consumer_offsets", 0)).unwrap();
+    assert_eq!(compact(&logs), None);
+    log.set_config(lagged);
+    let mut job = logs.clean_filthiest(SETTINGS, now()).expect("a clean log should be compacted once");
+    let bytes: u64 = std::iter::from_fn(|| logs.clean_step(&mut job)).sum();
+    drop(job);
+    assert_eq!((bytes, compact(&logs)), (2 * log.size(), None));
+
+    put(&log, "k", "active");
+    logs.roll_coordinator_logs(now().plus_ms(-60_000));
+    assert!(log.active_bytes() > 0);
+    logs.roll_coordinator_logs(now().plus_ms(2000));
+    assert_eq!(log.active_bytes(), 0);
+}

@@ -8,6 +8,7 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDi
 use super::{
     KIB, MIN_FREE, RECORD_BYTES, assert_resumes, isr, lab_with, leave_free, leave_free_in, reported, write_bytes,
 };
+use crate::damage::TIERS;
 use crate::lab::{Lab, SECOND};
 
 const FIRST_SEGMENT: &str = "/a/t-0/00000000000000000000.log";
@@ -147,4 +148,68 @@ fn updates_go_on_behind_a_segment_that_has_no_room_for_its_compaction() {
     // The segment has stayed dirty.
     lab.node(1).lift_disk_capacity();
     lab.within(20 * SECOND, "it is compacted", || lab.node(1).disk_used(FIRST_SEGMENT) < 700 * KIB);
+}
+
+#[test]
+fn the_copy_of_a_compaction_refuses_no_producer_and_gives_way_to_them() {
+    const COPY: &str = "/a/t-0/00000000000000000000.log.cleaned";
+    // The copy has 520 KiB. It fits beside the small records, but not beside the large ones.
+    for (record_bytes, fits) in [(1, true), (3 * KIB, false)] {
+        let lab = lab_with("log.cleaner.io.max.bytes.per.second=100000\nlog.cleaner.io.buffer.size=32768\n");
+        lab.create("other", 1, &[1], &[]);
+        fill(&lab, &[1], "compact");
+        leave_free(&lab, &[1], 650 * KIB);
+        let copied = || lab.node(1).disk_used(COPY);
+        lab.within(90 * SECOND, "the copy is under way", || copied() > 100 * KIB);
+        let mut largest = 0;
+        for _ in 0..80 {
+            assert_eq!(write_bytes(&lab, 1, "other", 0, record_bytes).error_code, 0);
+            largest = largest.max(copied());
+            lab.world.run_for(SECOND / 5);
+        }
+        assert!(largest > 350 * KIB, "the copy should have passed the producers' marks: {largest}");
+        assert_eq!((copied(), lab.node(1).disk_used(FIRST_SEGMENT) < 600 * KIB), (0, fits));
+    }
+}
+
+#[test]
+fn a_compaction_runs_early_only_if_it_frees_a_fair_share() {
+    for (updates, is_worth_it) in [(4, false), (16, true)] {
+        let lab = lab_with("ottla.disk.min.free.bytes=1048576\nlog.segment.delete.delay.ms=0\n");
+        lab.create("t", 1, &[1], &[("segment.bytes", "1048576"), ("cleanup.policy", "compact")]);
+        let write = |key| assert_eq!(write_bytes(&lab, 1, "t", key, RECORD_BYTES).error_code, 0);
+        (0..64).for_each(write);
+        lab.world.run_for(20 * SECOND);
+        (0..updates).for_each(write);
+        let before = lab.node(1).disk_used(FIRST_SEGMENT);
+        leave_free(&lab, &[1], 1_900 * KIB);
+        lab.world.run_for(30 * SECOND);
+        assert_eq!(lab.node(1).disk_used(FIRST_SEGMENT) < before, is_worth_it);
+    }
+}
+
+#[test]
+fn uploaded_segments_leave_a_full_disk_before_their_time_unless_the_store_has_lost_them() {
+    for is_stored in [true, false] {
+        let lab = lab_with(TIERS);
+        lab.create("t", 1, &[1], &[("segment.bytes", "1048576"), ("remote.storage.enable", "true")]);
+        for key in 0..70 {
+            assert_eq!(write_bytes(&lab, 1, "t", key, RECORD_BYTES).error_code, 0);
+        }
+        lab.world.run_for(30 * SECOND);
+        assert!(lab.node(1).disk_used(FIRST_SEGMENT) > 0);
+        if !is_stored {
+            lab.node(1).inspect(|| {
+                for topic in host::fs::list_dir("/store").unwrap().into_iter().filter(|entry| entry.is_dir) {
+                    host::fs::remove_dir_all(topic.path).unwrap();
+                }
+            });
+        }
+        leave_free(&lab, &[1], 200 * KIB);
+        lab.within(10 * SECOND, "the segment leaves the disk", || {
+            !is_stored || lab.node(1).disk_used(FIRST_SEGMENT) == 0
+        });
+        lab.world.run_for(10 * SECOND);
+        assert!(!lab.first_batch(1, "t").records.unwrap_or_default().is_empty(), "the first record should be served");
+    }
 }

@@ -62,9 +62,7 @@ impl ReplicaManager {
                 }
                 // Let the fetch wait, or the client would ask again at once for as long as that lasts.
                 Err(ReadFailure::Unavailable) => {}
-                Ok(Found::CloserReplica(_) | Found::Diverging(..) | Found::CompactedTail(..)) | Err(_) => {
-                    result.urgent = true
-                }
+                Ok(Found::CloserReplica(_) | Found::Diverging(..)) | Err(_) => result.urgent = true,
             }
             result.partitions.push(read);
         }
@@ -106,24 +104,27 @@ impl ReplicaManager {
         let high_watermark = log.high_watermark();
         let last_stable_offset = log.last_stable_offset();
         let log_start = log.start_offset();
-        let found = |found| Ok(PartitionRead { high_watermark, last_stable_offset, log_start, found });
+        let with =
+            |found| PartitionRead { high_watermark, last_stable_offset, log_start, is_tail_compacted: false, found };
         if let Some(closer) = selector.and_then(|it| it.select(self.metadata.id(), partition, requested.fetch_offset)) {
-            return found(Found::CloserReplica(closer));
+            return Ok(with(Found::CloserReplica(closer)));
         }
         if let Some((epoch, end)) = divergence? {
-            return found(Found::Diverging(epoch, end));
+            return Ok(with(Found::Diverging(epoch, end)));
         }
         let end = match params.isolation() {
             FetchIsolation::LogEnd => log.end_offset(),
             FetchIsolation::TxnCommitted => last_stable_offset,
             FetchIsolation::HighWatermark => high_watermark,
         };
-        match unproven_tail(&log, requested, params.reader) {
-            Ok(None) => {}
-            Ok(Some(from)) => return found(Found::CompactedTail(LeaderEpoch(requested.last_fetched_epoch), from)),
-            Err(error) if error.would_block() => return found(Found::Pending(Pending::Disk)),
+        let is_tail_compacted = match unproven_tail(&log, requested, params.reader) {
+            Ok(tail) => tail.is_some(),
+            // The follower must not take its last records for committed before they have been compared.
+            Err(error) if error.would_block() => {
+                return Ok(PartitionRead { high_watermark: log_start, ..with(Found::Pending(Pending::Disk)) });
+            }
             Err(error) => return Err(self.reads.failure(partition, &error)),
-        }
+        };
         let (from, own_max) = (requested.fetch_offset, requested.max_bytes.max(0) as usize);
         let treatment = match params.reader {
             Reader::Follower(follower, _) => self.partitions.room.treatment(partition, follower),
@@ -184,7 +185,7 @@ impl ReplicaManager {
                 self.isr.record_follower_fetch(partition, fetch, requested.leader_epoch)?;
             }
         }
-        found(read)
+        Ok(PartitionRead { is_tail_compacted, ..with(read) })
     }
 
     /// Returns true for a throttled follower while the quota is exceeded. In-sync replicas are exempt, because acks=all
