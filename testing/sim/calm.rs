@@ -5,13 +5,15 @@ use std::sync::Arc;
 use crate::clients::{Clients, Phase};
 use crate::cluster::{Cluster, Violated};
 use crate::destination::Destination;
-use crate::invariants::Replicas;
+use crate::invariants::{Replicas, State};
 use crate::plan::TOPIC;
 use crate::rot::sectors::unhealed_metadata;
 use crate::site::Site;
 
 /// The time for each stage. It covers several of the longest timeouts, which are 30 seconds.
 const LIMIT_MS: u64 = 120_000;
+
+const HELD: &str = "an ended transaction holds the last stable offset";
 
 /// Returns the number of records in the history.
 pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Violated> {
@@ -24,9 +26,11 @@ pub fn run(cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<usize, Viola
     clients.enter(Phase::Ending);
     cluster.wait("a client is stuck", LIMIT_MS, |_| clients.unfinished())?;
     cluster.wait("the cluster does not settle", LIMIT_MS, unsettled)?;
+    cluster.wait(HELD, LIMIT_MS, held_stable_offset)?;
     clients.read_everything(cluster);
     cluster.wait("a record cannot be read", LIMIT_MS, |_| clients.unfinished().or_else(|| clients.unread()))?;
     cluster.wait("the cluster does not settle", LIMIT_MS, unsettled)?;
+    cluster.wait(HELD, LIMIT_MS, held_stable_offset)?;
     cluster.invariants.check_files(&cluster.nodes);
     let records = clients.check_history(&cluster.invariants.metadata.newest());
     cluster.verdict().map(|()| records)
@@ -49,6 +53,7 @@ pub fn run_at_destination(source: &mut Cluster) -> Result<(), Violated> {
     wait(source, "damage to a copy does not heal", &|it| damage(&it.cluster))?;
     wait(source, "damage to a copy does not heal", &|it| it.cluster.nodes.iter().find_map(unhealed_metadata))?;
     wait(source, "the destination does not settle", &|it| unsettled(&it.cluster))?;
+    wait(source, HELD, &|it| held_stable_offset(&it.cluster))?;
     source.at(Site::Destination, |it| clients.start_consumer(&it.add_client_machine("reader"), it.journal.now_ms(), 0));
     wait(source, "a record cannot be read", &|_| clients.unread())?;
     source.at(Site::Destination, |it| it.invariants.check_files(&it.nodes));
@@ -99,8 +104,28 @@ fn unsettled(cluster: &Cluster) -> Option<String> {
             let nodes = partition.replicas.iter().map(|id| &cluster.nodes[id.0 as usize - 1]);
             let states: Vec<_> = nodes.map(|node| Replicas::state(node, (topic.id, index.0))).collect();
             let end = states.iter().flatten().map(|state| state.end).max();
-            if !states.iter().all(|state| state.is_some_and(|state| Some(state.stable) == end)) {
+            let commits = cluster.invariants.commits.lock();
+            let records = commits.named(topic.name.as_str(), index.0).map(|committed| &committed.records);
+            let is_settled = |state: &State| {
+                let has_open = || records.is_some_and(|it| !it.open_within(0..state.end).is_empty());
+                Some(state.high_watermark) == end && (state.stable == state.high_watermark || !has_open())
+            };
+            if !states.iter().all(|state| state.as_ref().is_some_and(is_settled)) {
                 return Some(format!("{}-{index} on {:?} is {states:?}", topic.name, partition.replicas));
+            }
+        }
+    }
+    None
+}
+
+/// Names a replica of a settled cluster on which a transaction is open, although its marker is committed.
+fn held_stable_offset(cluster: &Cluster) -> Option<String> {
+    for node in &cluster.nodes {
+        let Some(replicas) = node.probe().and_then(|probe| probe.replicas.upgrade()) else { continue };
+        for partition in replicas.partitions.all().iter() {
+            let state = State::of(partition);
+            if state.stable < state.high_watermark {
+                return Some(format!("{} on node {}: {state:?}", partition.id, node.id));
             }
         }
     }

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use self::commits::Commits;
 use self::metadata::Metadata;
-pub use self::replicas::Replicas;
+pub use self::replicas::{Replicas, State};
 use crate::cleanup::Cleanup;
 use crate::journal::Journal;
 use crate::node::Node;

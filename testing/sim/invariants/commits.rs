@@ -99,7 +99,12 @@ impl Committed {
     /// Returns true if this batch was committed. Compaction rewrites a batch; its records are compared one by one.
     pub fn has(&self, batch: Stored) -> bool {
         let Some(known) = self.batch_at(batch.first) else { return false };
-        let restored = Stored { crc: known.crc, timestamp: known.timestamp, content: known.content, ..batch };
+        let mut restored = Stored { crc: known.crc, timestamp: known.timestamp, content: known.content, ..batch };
+        // Where a leader epoch begins, compaction keeps a header without its producer.
+        if batch.is_empty && batch.producer < 0 {
+            (restored.producer, restored.sequence) = (known.producer, known.sequence);
+        }
+        restored.is_empty = known.is_empty;
         known == if self.records.cleanup.compacts { restored } else { batch }
     }
 

@@ -24,6 +24,8 @@ pub struct Stored {
     pub timestamp: i64,
     pub crc: u32,
     pub content: Content,
+    /// True if compaction has left only the header.
+    pub is_empty: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,6 +139,7 @@ impl Stored {
             timestamp: batch.max_timestamp().0,
             crc: batch.crc(),
             content,
+            is_empty: batch.count() == 0,
         }
     }
 }

@@ -17,7 +17,8 @@ fn log(cleanup: Cleanup) -> Records {
     let mut records = Records::new(cleanup);
     for (offset, (content, producer, key, value)) in (0..).zip(batches) {
         let (first, last, timestamp) = (offset, offset, 100 * offset);
-        let stored = Stored { first, last, epoch: 0, producer, sequence: (0, 0), timestamp, crc: 0, content };
+        let stored =
+            Stored { first, last, epoch: 0, producer, sequence: (0, 0), timestamp, crc: 0, content, is_empty: false };
         records.add(&stored, &[Found { offset, key: Some(key.into()), value, label: None }]);
     }
     records
