@@ -1,6 +1,9 @@
 //! Log compaction: runs the same workload on Apache Kafka and on the broker under test, and compares the records that
-//! remain.
+//! remain. Also has Kafka compact what Ottla wrote.
 
+mod beside_kafka;
+mod by_kafka;
+mod files;
 mod log_text;
 mod memory;
 mod readers;
@@ -9,10 +12,10 @@ mod workload;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::Entry;
 use super::dump;
 use super::harness::Harness;
 use super::script::difference;
+use super::{Entry, Tier};
 use crate::kit::{Kind, Layout};
 
 pub fn entries() -> Vec<Entry> {
@@ -27,6 +30,11 @@ pub fn entries() -> Vec<Entry> {
         }),
         Entry::shared("compaction by LogCompactionTester, none", tester),
         Entry::shared("compaction by LogCompactionTester, zstd", tester),
+        Entry::isolated("compaction and retention by Kafka of what Ottla wrote", by_kafka::all_work).tier(Tier::All),
+        Entry::isolated("compaction by Kafka of corrected offset commits", by_kafka::after_correction).tier(Tier::All),
+        Entry::isolated("compaction finds Kafka's headers in the coordinators' batches", by_kafka::same_headers)
+            .tier(Tier::All),
+        Entry::isolated("compaction of tombstones beside a replica on Kafka", beside_kafka::tombstones).tier(Tier::All),
     ]
 }
 

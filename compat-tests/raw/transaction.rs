@@ -235,10 +235,28 @@ impl TransactionalProducer {
     /// # Errors
     /// The broker rejects a request.
     pub fn commit_offset(&mut self, connection: &mut Connection, group: &str, topic: &str, offset: i64) -> Result<()> {
+        self.commit_offsets(connection, group, (topic, 1), offset)
+    }
+
+    /// Does the same as [`TransactionalProducer::commit_offset`] for the first `partitions` of a topic, in one request.
+    ///
+    /// # Errors
+    /// The broker rejects a request.
+    pub fn commit_offsets(
+        &mut self,
+        connection: &mut Connection,
+        group: &str,
+        (topic, partitions): (&str, i32),
+        offset: i64,
+    ) -> Result<()> {
         admin::wait_for_coordinator(connection, group)?;
         let request = self.state.add_offsets(group);
         retry("AddOffsetsToTxn", || Ok(connection.call(3, &request)?.error_code))?;
-        let request = self.state.commit_offset(group, topic, offset);
+        let mut request = self.state.commit_offset(group, topic, offset);
+        for topic in &mut request.topics {
+            let first = topic.partitions.remove(0);
+            topic.partitions.extend((0..partitions).map(|index| first.clone().with_partition_index(index)));
+        }
         retry("TxnOffsetCommit", || Ok(offset_committed(&connection.call(3, &request)?)))
     }
 

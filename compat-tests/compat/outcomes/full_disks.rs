@@ -17,12 +17,13 @@ use crate::wait::eventually;
 pub const DISK_BYTES: u64 = 1_700 << 20;
 /// What the topic has before other files fill the disk.
 const FIRST_BYTES: usize = 96 << 20;
+const FREE_BYTES: u64 = 160 << 20;
 const ROUND_BYTES: usize = 8 << 20;
 /// A compacted topic waits for the cleaner at this size.
 const MAX_KIB: u64 = 205 << 10;
 
 /// Writes the first keys again in each round.
-pub fn write_and_read(stage: &mut Stage<'_>, free_mib: u64, rounds: usize) -> Result<Counts> {
+pub fn write_and_read(stage: &mut Stage<'_>, rounds: usize) -> Result<Counts> {
     let mut first = Producer::new(stage)?;
     first.write(FIRST_BYTES / stage.row.record_bytes)?;
     // After a restart, XFS allocates ahead of all active segments at once.
@@ -31,7 +32,7 @@ pub fn write_and_read(stage: &mut Stage<'_>, free_mib: u64, rounds: usize) -> Re
     let space = rustix::fs::statvfs(&dir)?;
     let free = space.f_bavail * space.f_frsize;
     let mut filler = Command::new("fallocate");
-    filler.args(["-l", &(free - (free_mib << 20)).to_string()]).arg(dir.join("other-files"));
+    filler.args(["-l", &(free - FREE_BYTES).to_string()]).arg(dir.join("other-files"));
     checks::shell::output(filler)?;
     stage.nodes.start_nodes(&[LEADER])?;
     eventually("the topic is served", || stage.committed())?;
