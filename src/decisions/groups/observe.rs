@@ -37,6 +37,8 @@ pub struct ObservedGroup {
     pub rebalance_timeout_ms: Option<i32>,
     /// The committed offsets. If the group has members, only in the topics that they subscribe to.
     pub offsets: Vec<(TopicName, Map<PartitionIndex, CommittedOffset>)>,
+    /// True if a transaction has offsets of the group, and its marker has not arrived.
+    pub has_pending_offsets: bool,
     /// The recent events, oldest first.
     pub events: Vec<GroupEvent>,
 }
@@ -103,7 +105,8 @@ impl Groups {
 
     fn observe_group(&self, state: &State, id: &GroupId, group: &Group, events_after: Timestamp) -> ObservedGroup {
         let events = self.history.after(id, events_after);
-        let mut observed = ObservedGroup { id: id.clone(), events, ..ObservedGroup::default() };
+        let has_pending_offsets = state.offsets.has_open(id);
+        let mut observed = ObservedGroup { id: id.clone(), has_pending_offsets, events, ..ObservedGroup::default() };
         match (self.classic_group(id), group) {
             (Some(classic), _) => {
                 observed.epoch = classic.generation;

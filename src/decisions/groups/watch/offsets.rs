@@ -102,7 +102,9 @@ impl Progress {
             let lag = answer.end.0 - state.skipped_to.0;
             if state.skipped_to < answer.start {
                 let lost = answer.start.0 - state.skipped_to.0;
-                if afterwards.and_then(|group| committed_in(group, &at)) == Some(offset) {
+                // Kafka Streams deletes records once their transaction is committed, which is before its marker arrives.
+                let settled = afterwards.filter(|group| !group.has_pending_offsets);
+                if settled.and_then(|group| committed_in(group, &at)) == Some(offset) {
                     let offsets = format!("offsets {} to {} of {at}", state.skipped_to, answer.start.plus(-1));
                     found(
                         Kind::Lost,

@@ -131,7 +131,10 @@ fn deleted_markers_and_a_trim_after_a_commit_are_no_loss() {
     let mut trimmed = Scene::new("rrrrr", 1);
     trimmed.start = 5;
     trimmed.commits_meanwhile = Some(5);
-    for mut scene in [searched, unsearched, trimmed] {
+    let mut awaits_marker = Scene::new("rrrrr", 1);
+    awaits_marker.start = 5;
+    awaits_marker.group.has_pending_offsets = true;
+    for mut scene in [searched, unsearched, trimmed, awaits_marker] {
         assert_eq!(scene.rounds(3), [""; 0]);
     }
     let mut single = Scene::new("rr", 1);
