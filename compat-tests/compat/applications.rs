@@ -3,6 +3,7 @@
 mod connect;
 mod copier;
 mod copies;
+pub(super) mod defaults;
 pub(super) mod output;
 mod program;
 mod trogdor;

@@ -2,7 +2,7 @@
 
 mod cluster;
 mod mirror;
-mod traffic;
+pub(super) mod traffic;
 
 use anyhow::{Context, Result};
 use checks::Need;

@@ -45,6 +45,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
         SystemPart::Applications => {
             vec![compaction::entries(), groups::entries(), queues::entries(), applications::entries()]
         }
+        SystemPart::Defaults => vec![applications::defaults::entries()],
         SystemPart::Suites | SystemPart::Librdkafka | SystemPart::LibrdkafkaVariants => vec![suites::entries(part)?],
         SystemPart::Clients => vec![clients::entries(options), serializers::entries()],
         // The other parts judge only Ottla.

@@ -15,6 +15,8 @@ pub enum SystemPart {
     Clusters,
     /// Groups, queues, compaction and whole applications
     Applications,
+    /// Applications with default settings, while a node fails
+    Defaults,
     /// The tests of kgo and rust-rdkafka
     Suites,
     /// The tests of librdkafka on one node

@@ -102,11 +102,11 @@ public class Traffic {
             slow.beginTransaction();
             for (int n = 0; n < PARTITIONS; n++) slow.send(new ProducerRecord<>(SLOW, n, null, "" + step)).get();
             leaveState();
-            waitForAll();
+            waitFor(activities);
             activities.forEach(Activity::takeLongest);
             System.out.println(answer);
             if (input.readLine() == null) break;
-            waitForAll();
+            waitFor(activities);
             answer = activities.stream().map(Activity::takeLongest).collect(Collectors.joining(", "));
             if (step % 3 == 2) slow.abortTransaction();
             else slow.commitTransaction();
@@ -352,7 +352,7 @@ public class Traffic {
     }
 
     // Waits for two rounds of successes, because the first may answer requests from before the call.
-    static void waitForAll() throws Exception {
+    static void waitFor(List<Activity> activities) throws Exception {
         for (int round = 0; round < 2; round++) {
             long now = System.nanoTime();
             for (Activity activity : activities) until(activity.name + " succeed", () -> activity.hasSucceededSince(now));

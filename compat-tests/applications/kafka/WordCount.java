@@ -6,10 +6,13 @@
 import java.util.List;
 import java.util.Properties;
 import org.apache.kafka.common.serialization.Serdes;
+import org.apache.kafka.common.utils.Bytes;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.StreamsConfig;
+import org.apache.kafka.streams.Topology;
 import org.apache.kafka.streams.kstream.Materialized;
+import org.apache.kafka.streams.state.KeyValueStore;
 
 public class WordCount {
     public static void main(String[] args) {
@@ -20,8 +23,6 @@ public class WordCount {
         config.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
         config.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         config.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
-        // A cache would skip counts.
-        config.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
         config.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, args[4]);
         if (args[4].equals("classic")) {
             // The partitions of a killed instance soon get another owner. For a streams group, the brokers set this.
@@ -30,20 +31,24 @@ public class WordCount {
         }
         config.put(StreamsConfig.consumerPrefix("auto.offset.reset"), "earliest");
 
-        StreamsBuilder builder = new StreamsBuilder();
-        builder.<String, String>stream(args[1])
-            .flatMapValues(line -> List.of(line.split(" ")))
-            .groupBy((key, word) -> word)
-            .count(Materialized.as("counts"))
-            .toStream()
-            .mapValues(String::valueOf)
-            .to(args[2]);
-
-        KafkaStreams streams = new KafkaStreams(builder.build(), config);
+        KafkaStreams streams = new KafkaStreams(topology(args[1], args[2]), config);
         streams.setStateListener((state, before) -> {
             if (state == KafkaStreams.State.ERROR) Runtime.getRuntime().halt(1);
         });
         Runtime.getRuntime().addShutdownHook(new Thread(streams::close));
         streams.start();
+    }
+
+    static Topology topology(String input, String output) {
+        StreamsBuilder builder = new StreamsBuilder();
+        builder.<String, String>stream(input)
+            .flatMapValues(line -> List.of(line.split(" ")))
+            .groupBy((key, word) -> word)
+            // A cache would skip counts.
+            .count(Materialized.<String, Long, KeyValueStore<Bytes, byte[]>>as("counts").withCachingDisabled())
+            .toStream()
+            .mapValues(String::valueOf)
+            .to(output);
+        return builder.build();
     }
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::kit::cache::{cached, run};
-use crate::kit::jars;
+use crate::kit::{jars, paths};
 
 /// Name and content of a source file.
 type File = (&'static str, &'static str);
@@ -31,6 +31,19 @@ pub fn word_count() -> Result<Command> {
     let dir = cached("application-kafka", KAFKA, |dir| javac(dir, &jars.classpath(), "WordCount.java"))?;
     let mut java = jars.java(256, "WARN");
     java.arg("-cp").arg(format!("{}:{}", dir.display(), jars.classpath())).arg("WordCount");
+    Ok(java)
+}
+
+/// Returns the command that runs `Defaults.java`, which uses the classes of two other applications.
+pub fn defaults() -> Result<Command> {
+    let (jars, folder) = (jars::ensure()?, paths::checkout()?.join("compat-tests/applications/kafka"));
+    let read = |name| std::fs::read_to_string(folder.join(name));
+    let (main, traffic, word_count) = (read("Defaults.java")?, read("Traffic.java")?, read("WordCount.java")?);
+    let files = [("Defaults.java", &*main), ("Traffic.java", &*traffic), ("WordCount.java", &*word_count)];
+    let classpath = format!(".:{}", jars.classpath());
+    let dir = cached("application-defaults", &files, |dir| javac(dir, &classpath, "Defaults.java"))?;
+    let mut java = jars.java(384, "INFO");
+    java.arg("-cp").arg(format!("{}:{}", dir.display(), jars.classpath())).arg("Defaults");
     Ok(java)
 }
 

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Lines, PipeReader, PipeWriter, Write};
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context, Result};
 
@@ -26,7 +27,12 @@ impl Traffic {
         let mut java = release.jars()?.java(256, "WARN");
         java.arg(paths::checkout()?.join("compat-tests/applications/kafka/Traffic.java")).arg(admin_file);
         java.arg(if release == Release::Second { "classic" } else { "consumer" });
-        let (process, input, output) = Process::start_piped(java, &dir.join("traffic.log"))?;
+        Self::of(java, &dir.join("traffic.log"))
+    }
+
+    /// Starts any program that answers as `Traffic.java` does, and waits until its clients work.
+    pub fn of(command: Command, log: &Path) -> Result<Self> {
+        let (process, input, output) = Process::start_piped(command, log)?;
         let mut traffic = Self { process, input: Some(input), output: BufReader::new(output).lines() };
         traffic.answer()?;
         Ok(traffic)
