@@ -88,14 +88,14 @@ fn longest_waits(programs: &mut [Traffic]) -> Result<String> {
 fn own_timeout(failure: Failure, client: &str) -> Duration {
     match (failure, client) {
         // Its `timeout` is unlimited.
-        (Failure::Hang | Failure::Cut, "serializer") => SILENCE,
+        (Failure::Hang, "serializer") => SILENCE,
+        // Before it tries the next URL, it pauses for up to 1, 2 and 4 s (`max.retries`).
+        (Failure::Cut | Failure::Kill | Failure::EmptyDisks | Failure::Stop, "serializer") => Duration::from_secs(7),
         // `socket.timeout.ms`
         (Failure::Hang, "librdkafka transactions") => Duration::from_secs(60),
         // Its producer, its admin client and its next producer may each ask the hung node, one after another.
         (Failure::Hang, "Streams" | "Streams on other leaders") => 2 * REQUEST_TIMEOUT,
         (Failure::Hang | Failure::Cut, _) => REQUEST_TIMEOUT,
-        // Before it tries the next URL, it pauses for up to 1, 2 and 4 s (`max.retries`).
-        (Failure::Kill | Failure::EmptyDisks | Failure::Stop, "serializer") => Duration::from_secs(7),
         _ => Duration::ZERO,
     }
 }

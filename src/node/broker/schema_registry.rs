@@ -22,12 +22,12 @@ use host::troubles::Trouble;
 use kafka_protocol::messages::DescribeClusterRequest;
 use model::{InternalTopic, NodeId};
 use registry::{Code, Error};
-use replicas::ReplicaManager;
 use replicas::remote::Source;
+use replicas::{Contacts, ReplicaManager};
 use tokio::sync::Semaphore;
 use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 
-use self::copy::SchemasCopy;
+use self::copy::{SchemasCopy, View};
 pub use self::http::RegistryListener;
 use self::job::{Failure, Job, success};
 use self::lane::Lane;
@@ -60,10 +60,17 @@ fn too_large() -> Error {
     Code::TooLarge.with(format!("a request may have {MAX_BODY_BYTES} bytes"))
 }
 
+/// Returns the answer if it is a success, and changes nothing.
+async fn answer_from(job: &Arc<Job>, view: View) -> Option<RegistryAnswer> {
+    let decision = job.decide(view.state).await.ok()?;
+    decision.records.is_empty().then(|| success(decision.answer))
+}
+
 /// The schema registry of one broker.
 pub struct SchemaRegistry {
     config: RegistryConfig,
     connector: Connector,
+    contacts: Arc<Contacts>,
     security: Arc<Security>,
     copy: SchemasCopy,
     writer: Writer,
@@ -86,6 +93,7 @@ impl SchemaRegistry {
         Arc::new(Self {
             config,
             connector: connector.clone(),
+            contacts: replicas.contacts().clone(),
             security: security.clone(),
             copy: SchemasCopy::new(connector, replicas.partitions.clone()),
             writer: Writer::new(replicas.partitions.clone()),
@@ -119,21 +127,34 @@ impl SchemaRegistry {
         let stale = async {
             host::task::sleep(STALE_AFTER).await;
             let view = loop {
-                match self.copy.loaded() {
-                    Some(view) if job.may_be_stale(&view, self.copy.is_leaderless()) => break view,
+                match self.stale_view(&job) {
+                    Some(view) => break view,
                     // The controller may yet find the leader dead.
-                    _ => host::task::sleep(FOLLOW_INTERVAL).await,
+                    None => host::task::sleep(FOLLOW_INTERVAL).await,
                 }
             };
-            let decision = job.decide(view.state).await.ok()?;
-            decision.records.is_empty().then(|| success(decision.answer))
+            answer_from(&job, view).await
+        };
+        // Clients try their next URL only after an error.
+        let alone = async {
+            host::task::sleep(FOLLOW_INTERVAL).await;
+            while !self.contacts.is_alone() {
+                host::task::sleep(FOLLOW_INTERVAL).await;
+            }
+            answer_from(&job, self.stale_view(&job)?).await
         };
         tokio::select! {
             biased;
             result = retried => result,
             Some(answer) = stale => Ok(answer),
+            answer = alone => answer.ok_or_else(|| Code::Timeout.with("this broker is cut off from the others").into()),
             () = host::task::sleep(PATIENCE) => Err(Code::Timeout.with(format!("the registry is busy, or the leader of {TOPIC} does not answer")).into()),
         }
+    }
+
+    /// Returns what this broker has read, if the request may be answered from that without asking the leader.
+    fn stale_view(&self, job: &Job) -> Option<View> {
+        self.copy.loaded().filter(|view| job.may_be_stale(view, self.copy.is_leaderless()))
     }
 
     /// Answers a client of one of the broker's own listeners, with the rights that it has there.

@@ -48,6 +48,20 @@ fn among_three_brokers_the_schemas_outlive_a_lost_disk_whatever_the_offsets_topi
 }
 
 #[test]
+fn a_broker_that_is_cut_off_serves_what_it_has_and_fails_other_requests_soon() {
+    let lab = Lab::with(&[4, 5, 6], SETTINGS);
+    lab.create("t", 1, &[1, 2, 3], &[]);
+    assert_has(&register(&lab, 1, "int"), r#""id":1"#);
+    assert_has(&call(&lab, 1, "GET", "/subjects", ""), "int");
+    lab.cut(&[1], &[2, 3, 4, 5, 6]);
+    let since = lab.world.elapsed();
+    assert_has(&register(&lab, 1, "long"), "error_code");
+    assert_has(&register(&lab, 1, "long"), "is cut off");
+    assert_has(&call(&lab, 1, "GET", "/schemas/ids/1", ""), "int");
+    assert!(lab.world.elapsed() - since < 6 * SECOND);
+}
+
+#[test]
 fn an_emptied_topic_leaves_the_registry_reading_until_its_mode_is_set() {
     // After ten minutes without a leader, a broker reads the topic anew in any case.
     for (seconds, mode) in [(1, "IMPORT"), (seed::short_or_long(1, 660), "READWRITE")] {
