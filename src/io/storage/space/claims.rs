@@ -12,10 +12,10 @@ use super::{NoRoom, Volume, Work};
 const CLAIM_MS: u64 = 15_000;
 
 /// The copies that run, by the directories of their logs.
-pub(super) type Claims = BTreeMap<PathBuf, Claim>;
+pub(super) type Claims = BTreeMap<PathBuf, KeptRoom>;
 
 #[derive(Debug)]
-pub(super) struct Claim {
+pub(super) struct KeptRoom {
     bytes: u64,
     renewed: Instant,
 }
@@ -33,7 +33,7 @@ impl Volume {
         if let Err(refused) = self.check_room(Work::Copy, done, claimed) {
             return Err(NoRoom { size: done.saturating_add(left), ..refused });
         }
-        claims.insert(log_dir, Claim { bytes: left, renewed: clock::monotonic() });
+        claims.insert(log_dir, KeptRoom { bytes: left, renewed: clock::monotonic() });
         Ok(())
     }
 }
