@@ -14,8 +14,8 @@ schema! {
     /// from any replica, up to the log end offset.
     message RepairFetch versions 0-0, flexible 0+ {}
 
-    /// An empty field of a partition in a Fetch response to a follower. The leader has the diverging epoch up to the
-    /// fetch offset, but compaction has removed its records from the reported end offset on.
+    /// An empty field of a partition in a Fetch response to a follower, whose log ends in a gap that compaction has
+    /// left before a later epoch (`storage/log/divergence.rs`). Ottla 0.4.0 also orders a truncation to the gap's start.
     message CompactedTail versions 0-0, flexible 0+ {}
 
     /// Asks for [`ReplicaReports`], in a DescribeLogDirs request.
