@@ -142,9 +142,10 @@ impl Delivery {
     /// KAFKA_STORAGE_ERROR, Java's share consumer stays with the broker, whatever the metadata says.
     fn led_replica(&self, topic: TopicId, index: PartitionIndex) -> Result<Arc<Partition>, ErrorCode> {
         let metadata = &self.replicas.metadata;
-        match metadata.leader_of(topic, index) {
-            Some((leader, _)) if leader != metadata.id() => Err(ErrorCode::NotLeaderOrFollower),
-            _ => self.replicas.partitions.led(topic, index),
+        let has_moved = || metadata.leader_of(topic, index).is_some_and(|(leader, _)| leader != metadata.id());
+        match self.replicas.partitions.led(topic, index) {
+            Err(ErrorCode::KafkaStorageError) if has_moved() => Err(ErrorCode::NotLeaderOrFollower),
+            led => led,
         }
     }
 
