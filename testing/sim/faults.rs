@@ -90,6 +90,8 @@ enum Kind {
     CutLink,
     /// A cut between the node and some others, and at the end a crash, as after a slow disk.
     CutThenCrash(Crash),
+    /// No other node reaches the node's broker. Its clients do, and the links of the controllers work.
+    CutFollowers,
     /// A cut of what the node sends to some others.
     CutOutgoing,
     CutIncoming,
@@ -231,6 +233,9 @@ fn draw_kinds(dice: &mut Dice, shape: &Shape) -> Vec<Kind> {
     if dice.one_in(4) {
         kinds.extend([K::FullDisk, K::FullDisks]);
     }
+    if shape.detects_broken_links() && dice.one_in(2) {
+        kinds.push(K::CutFollowers);
+    }
     kinds.extend(shape.has_store.then_some(K::FailingStore));
     kinds.extend(dice.one_in(4).then_some(K::LateRequests));
     // Other faults would end the transactions, and close the connections, before a late marker could meet them.
@@ -268,7 +273,7 @@ fn draw_storm(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
                 (victim, lasts_ms + dice.within(5_000..=12_000))
             }
             // Long enough for the followers to complain.
-            K::CutThenCrash(_) => (victim, lasts_ms + 5_000),
+            K::CutThenCrash(_) | K::CutFollowers => (victim, lasts_ms + 5_000),
             K::SlowDisk | K::FrozenDisk | K::FullDisk | K::FullDisks if dice.one_in(2) => {
                 (victim, lasts_ms + dice.within(5_000..=20_000))
             }
@@ -379,6 +384,7 @@ impl Fault {
                     heal(cluster);
                 }));
             }
+            Kind::CutFollowers => return Some(cut_followers(machine, others)),
             Kind::CutOutgoing => return cut(&[(&one, &some)]),
             Kind::CutIncoming => return cut(&[(&some, &one)]),
             Kind::CutClients if dice.one_in(2) => return cut(&[(&one, &clients)]),
@@ -463,6 +469,13 @@ fn cut(directions: &[(&[Machine], &[Machine])]) -> Option<Repair> {
     }
     links.iter().for_each(|(from, to)| from.cut_to(to));
     Some(Box::new(move |_| links.iter().for_each(|(from, to)| from.heal_to(to))))
+}
+
+fn cut_followers(leader: Machine, others: Vec<Machine>) -> Repair {
+    for other in &others {
+        other.cut_to_port(&leader, BROKER_PORT);
+    }
+    Box::new(move |_| others.iter().for_each(|other| other.heal_to_port(&leader, BROKER_PORT)))
 }
 
 /// Crashes all nodes, each for up to `longest_ms`.

@@ -241,6 +241,11 @@ impl Shape {
         }
     }
 
+    /// Returns false if a setting leaves broken links to Kafka's times.
+    pub fn detects_broken_links(&self) -> bool {
+        self.settings.iter().all(|(key, _)| *key != "replica.lag.time.max.ms")
+    }
+
     /// Returns the ids of all nodes: 1, 2, and so on.
     pub fn nodes(&self) -> Vec<i32> {
         self.controllers.iter().chain(&self.brokers).copied().collect::<BTreeSet<_>>().into_iter().collect()

@@ -316,6 +316,16 @@ impl Machine {
         self.core().network.lock().heal(self.index(), other.index());
     }
 
+    /// Holds back everything that this machine sends to one port of `other`, as a wrong rule of a firewall does.
+    pub fn cut_to_port(&self, other: &Self, port: u16) {
+        self.core().network.lock().cut_port(self.index(), other.index(), port);
+    }
+
+    /// Ends [`Machine::cut_to_port`].
+    pub fn heal_to_port(&self, other: &Self, port: u16) {
+        self.core().network.lock().heal_port(self.index(), other.index(), port);
+    }
+
     /// Holds back what this machine sends on its present connections to a port of `other`, as a router does that has
     /// lost their flows. New connections work.
     pub fn hold_connections(&self, other: &Self, port: u16, time: Duration) {

@@ -44,6 +44,8 @@ pub(super) struct Network {
     arrivals: BTreeSet<(u64, EndId)>,
     /// Sender and receiver.
     cuts: BTreeSet<(usize, usize)>,
+    /// The host that connects, and the host and port that it cannot reach.
+    port_cuts: BTreeSet<(usize, usize, u16)>,
 }
 
 #[derive(Debug)]
@@ -149,6 +151,7 @@ impl Network {
             next_end: 0,
             arrivals: BTreeSet::new(),
             cuts: BTreeSet::new(),
+            port_cuts: BTreeSet::new(),
         }
     }
 
@@ -323,8 +326,19 @@ impl Network {
         }
     }
 
+    pub(super) fn cut_port(&mut self, from: usize, to: usize, port: u16) {
+        self.port_cuts.insert((from, to, port));
+    }
+
+    pub(super) fn heal_port(&mut self, from: usize, to: usize, port: u16) {
+        if self.port_cuts.remove(&(from, to, port)) {
+            self.retransmit();
+        }
+    }
+
     pub(super) fn heal_all(&mut self) {
         self.cuts.clear();
+        self.port_cuts.clear();
         self.retransmit();
     }
 
@@ -387,7 +401,12 @@ impl Network {
     }
 
     fn take_arrived(&mut self, id: EndId) -> Option<Packet> {
-        let (end, to) = (self.ends.get(&id)?, self.ends.get(&peer_of(id))?.host);
+        let end = self.ends.get(&id)?;
+        let peer = self.ends.get(&peer_of(id))?;
+        let to = peer.host;
+        if self.port_cuts.contains(&(end.host, to, peer.address.port())) {
+            return None;
+        }
         let (at, packet) = end.sent.front()?;
         // The peer accepts a connection only after packets have passed in both directions.
         let needs_way_back = matches!(packet, Packet::Syn);
