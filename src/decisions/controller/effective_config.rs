@@ -72,16 +72,11 @@ impl ElectionDefaults {
         }
     }
 
-    /// Returns the topic's `min.insync.replicas` and `unclean.leader.election.enable`. The minimum ISR size is capped
-    /// at the replica count of the topic's first partition.
+    /// Returns the topic's `min.insync.replicas` and `unclean.leader.election.enable`.
+    ///
+    /// The minimum may exceed a partition's replicas. Kafka caps it at those of the topic's first partition, which
+    /// leaves larger partitions without eligible leader replicas (KAFKA-21266).
     pub(crate) fn for_topic(&self, image: &Image, topic: &Topic) -> (usize, bool) {
-        let (min_isr, unclean) = self.configured(image, topic);
-        let replicas = topic.partitions.values().next().map_or(1, |partition| partition.replicas.len());
-        (min_isr.min(replicas), unclean)
-    }
-
-    /// As [`ElectionDefaults::for_topic`], without the cap.
-    pub(crate) fn configured(&self, image: &Image, topic: &Topic) -> (usize, bool) {
         let overrides = image.config(&ConfigResource::topic(&topic.name));
         let get = |key: &str| overrides.and_then(|keys| keys.get(key)).map(|value| value.trim());
         let min_isr = get("min.insync.replicas").and_then(|it| it.parse().ok()).unwrap_or(self.min_isr);

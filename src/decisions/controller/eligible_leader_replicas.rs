@@ -84,7 +84,7 @@ fn kept<'a>(image: &Image, topic: &'a Topic, defaults: &ElectionDefaults) -> imp
 
 /// Returns true if the ISR can commit records without the eligible leader replicas.
 fn commits_alone(partition: &Partition, min_isr: usize) -> bool {
-    partition.leader != NodeId::NONE && partition.isr.len() >= min_isr
+    partition.leader != NodeId::NONE && partition.isr.len() >= min_isr.min(partition.replicas.len())
 }
 
 /// Returns the record that clears the ELRs of a topic, or of all topics if `topic` is empty.

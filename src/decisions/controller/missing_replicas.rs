@@ -49,7 +49,7 @@ impl Controller {
             .filter(|it| InternalTopic::named_or_schemas(&it.name).is_none());
         for topic in internal.chain(others) {
             let wanted = self.wanted_replicas(image, topic);
-            let (min_isr, _) = self.effective_config.election_defaults(image).configured(image, topic);
+            let (min_isr, _) = self.effective_config.election_defaults(image).for_topic(image, topic);
             for (index, partition) in topic.partitions.iter().filter(|(_, it)| it.leader != NodeId::NONE) {
                 // An earlier release, as the leader, would refuse writes until the new replicas are in sync.
                 let would_stop_writes = !wanted.commits_meanwhile && partition.replicas.len() < min_isr;

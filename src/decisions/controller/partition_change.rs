@@ -65,7 +65,7 @@ impl Election {
 pub(crate) struct PartitionChange<'a> {
     pub(crate) image: &'a Image,
     pub(crate) partition: &'a Partition,
-    /// `min.insync.replicas` of the topic, capped at the replication factor.
+    /// `min.insync.replicas` of the topic, capped at this partition's replicas.
     pub(crate) min_isr: usize,
     pub(crate) broker_change: BrokerChange,
     pub(crate) election: Election,
@@ -95,7 +95,7 @@ impl<'a> PartitionChange<'a> {
         Self {
             image,
             partition,
-            min_isr,
+            min_isr: min_isr.min(partition.replicas.len()),
             broker_change: BrokerChange::None,
             election: Election::Online,
             isr: partition.isr.clone(),

@@ -201,3 +201,16 @@ fn the_last_leader_is_not_elected_with_a_new_disk() {
     }
     assert_eq!(leader(&after_crash(&[1, 2, 3], old, &[Uuid::LOST_DIR, old], false)), NodeId(1));
 }
+
+/// KAFKA-21266.
+#[test]
+fn a_partition_has_eligible_replicas_although_the_first_one_of_its_topic_has_one_replica() {
+    let mut script = cluster(3);
+    send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3]), (1, &[1, 2, 3])]));
+    reassign(&mut script, Some(&[1]));
+    assert_eq!(partition(script.shard.latest(), "t", 0).replicas, [NodeId(1)]);
+    (1..=3).for_each(|broker| fence(&mut script, broker));
+    // Broker 3 could commit nothing alone, so broker 2 has all committed records.
+    send_heartbeat(&mut script, 2);
+    assert_eq!(partition(script.shard.latest(), "t", 1).leader, NodeId(2));
+}
