@@ -64,7 +64,7 @@ impl Event {
             Self::RegisterBroker(_) => return Vec::new(),
             Self::DeleteAcls(_) => return vec!["acl".to_owned()],
             Self::UnregisterBroker(id) => return vec![format!("broker {id}")],
-            Self::UnregisterController(id) => return vec![format!("controller {id}")],
+            Self::UnregisterController { id, .. } => return vec![format!("controller {id}")],
             Self::CreateDelegationToken(_) | Self::RenewDelegationToken(_) | Self::ExpireDelegationToken(_) => {
                 return vec!["token".to_owned()];
             }

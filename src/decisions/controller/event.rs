@@ -32,7 +32,12 @@ pub enum Event {
     /// ControllerRegistration (KIP-919).
     RegisterController(RegisterController),
     /// UnregisterController (KIP-1312).
-    UnregisterController(NodeId),
+    UnregisterController {
+        /// The controller to unregister.
+        id: NodeId,
+        /// True if it is among the quorum's latest voters.
+        is_voter: bool,
+    },
     /// BrokerRegistration (KIP-631).
     RegisterBroker(RegisterBroker),
     /// BrokerHeartbeat (KIP-631).

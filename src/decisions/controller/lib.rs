@@ -184,7 +184,7 @@ impl Controller {
             Event::IncrementalAlterConfigs(request) => self.incremental_alter_configs(image, request),
             Event::AlterConfigs(request) => self.alter_configs(image, request),
             Event::RegisterController(request) => self.register_controller(image, request),
-            Event::UnregisterController(controller) => self.unregister_controller(image, controller),
+            Event::UnregisterController { id, is_voter } => self.unregister_controller(image, id, is_voter),
             Event::RegisterBroker(request) => self.register_broker(image, at, request),
             Event::BrokerHeartbeat(request) => self.broker_heartbeat(image, at, request),
             Event::BrokerUnreachable(report) => self.broker_unreachable(image, at, report),

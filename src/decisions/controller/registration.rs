@@ -28,11 +28,16 @@ impl Controller {
     }
 
     /// Removes the registration of a controller, whose supported levels would otherwise hold back every upgrade.
-    pub(crate) fn unregister_controller(&self, image: &Image, id: NodeId) -> Decision {
+    pub(crate) fn unregister_controller(&self, image: &Image, id: NodeId, is_voter: bool) -> Decision {
         let reject =
             |code, message: &str| Decision::reply(Reply::UnregisterController(Err(ApiError::new(code, message))));
         if id == self.config.node_id {
             return reject(ErrorCode::InvalidRequest, "Controller cannot unregister itself while it is active.");
+        }
+        // The quorum still counts on a voter, so its levels must hold back upgrades (KAFKA-20865).
+        if is_voter {
+            let message = format!("Controller {id} is a voter. Remove it from the quorum before you unregister it.");
+            return reject(ErrorCode::InvalidRequest, &message);
         }
         if !image.metadata_version().is_some_and(MetadataVersion::has_controller_unregistration) {
             let message = "The current MetadataVersion is too old to support controller unregistration.";

@@ -198,7 +198,8 @@ fn another_controller_is_unregistered_once_if_the_metadata_version_permits() {
         send(&mut script, "register", Event::RegisterController(request));
         script.text();
         for controller in [1, 3, 3] {
-            send(&mut script, &format!("unregister {controller}"), Event::UnregisterController(NodeId(controller)));
+            let event = Event::UnregisterController { id: NodeId(controller), is_voter: controller == 1 };
+            send(&mut script, &format!("unregister {controller}"), event);
         }
         script.text()
     };
@@ -217,4 +218,18 @@ fn another_controller_is_unregistered_once_if_the_metadata_version_permits() {
         > unregister 3
         < Reply { to: Token(7), body: UnregisterController(Err(CONTROLLER_ID_NOT_REGISTERED "Controller ID 3 is not currently registered.")) }
     "#]].assert_eq(&(attempt(32) + &attempt(33)));
+}
+
+/// KAFKA-20865.
+#[test]
+fn a_voter_is_not_unregistered() {
+    let mut script = old_cluster(1, 33);
+    let request = RegisterController { controller: NodeId(3), incarnation: id(3), endpoints: vec![], features: vec![] };
+    send(&mut script, "register", Event::RegisterController(request));
+    script.text();
+    send(&mut script, "unregister", Event::UnregisterController { id: NodeId(3), is_voter: true });
+    expect![[r#"
+        > unregister
+        < Reply { to: Token(7), body: UnregisterController(Err(INVALID_REQUEST "Controller 3 is a voter. Remove it from the quorum before you unregister it.")) }
+    "#]].assert_eq(&script.text());
 }

@@ -15,9 +15,11 @@ impl Handle<UnregisterControllerRequest> for ControllerNode {
         context: &Context,
         request: UnregisterControllerRequest,
     ) -> HandlerResponse<UnregisterControllerResponse, FileSlice> {
+        let id = request.controller_id;
+        let event = Event::UnregisterController { id, is_voter: self.voter_ids().contains(&id) };
         let result = match self.authorization(context).check_cluster(AclOperation::Alter) {
             Err(error) => Err(error),
-            Ok(()) => match self.submit_for(context, Event::UnregisterController(request.controller_id)).await {
+            Ok(()) => match self.submit_for(context, event).await {
                 Ok(Reply::UnregisterController(result)) => result,
                 other => Err(submit_error(context, &other)),
             },
