@@ -97,6 +97,8 @@ impl ClassicGroup {
         if !self.accepts_member(ctx, &request.member) {
             self.remove(ctx, &request.member, "was removed: the group has reached group.max.size");
             ctx.respond(to, JoinGroupResult::failed(ErrorCode::GroupMaxSizeReached, ""));
+            // The rebalance may have been waiting only for this member (KAFKA-21362).
+            self.complete_if_all_joined(ctx);
         } else if !self.supports(&request.protocol_type, &request.protocols) {
             let failed = JoinGroupResult::failed(ErrorCode::InconsistentGroupProtocol, &request.member);
             ctx.respond(to, failed);

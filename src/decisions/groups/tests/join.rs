@@ -183,6 +183,20 @@ fn a_full_group_rejects_new_members() {
     "#]].assert_eq(&transcript(&mut script));
 }
 
+/// KAFKA-21362.
+#[test]
+fn a_rebalance_ends_when_the_last_awaited_member_is_rejected() {
+    let mut script = take_over(&stable(&["a", "b"]), Settings { max_size: 2, ..Settings::default() });
+    script.event("loaded", Event::Loaded);
+    join(&mut script, 1, rejoining("a"));
+    join(&mut script, 3, joining("c"));
+    script.text();
+    join(&mut script, 2, rejoining("b"));
+    let text = script.text();
+    assert!(text.contains("GROUP_MAX_SIZE_REACHED"), "{text}");
+    assert_eq!(text.matches("generation: 2").count(), 2, "{text}");
+}
+
 #[test]
 fn a_follower_that_rejoins_with_the_same_metadata_receives_the_current_generation() {
     let mut script = stable(&["a", "b"]);

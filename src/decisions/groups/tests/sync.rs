@@ -247,6 +247,8 @@ fn a_group_above_the_maximum_size_rebalances_when_it_is_loaded() {
         > b joins
         > c joins
         < Response { to: Token(3), body: JoinGroup(JoinGroupResult { error: GROUP_MAX_SIZE_REACHED, member: "", .. }) }
+        < Response { to: Token(1), body: JoinGroup(JoinGroupResult { error: NONE, member: "a", generation: 2, protocol_type: "consumer", protocol_name: "range", leader: "a", skip_assignment: false, members: [JoinedMember { member: "a", instance: None, metadata: t }, JoinedMember { member: "b", instance: None, metadata: t }] }) }
+        < Response { to: Token(2), body: JoinGroup(JoinGroupResult { error: NONE, member: "b", generation: 2, protocol_type: "consumer", protocol_name: "range", leader: "a", skip_assignment: false, members: [] }) }
     "#]]
     .assert_eq(&transcript(&mut successor));
 }
