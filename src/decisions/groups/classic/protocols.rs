@@ -55,7 +55,7 @@ impl ClassicGroup {
 
     /// Returns the total size of the members' metadata for the selected protocol. Check the size before decoding the
     /// subscriptions: once decoded, they can take twenty times as much memory.
-    pub(crate) fn metadata_bytes(&self) -> usize {
+    pub(super) fn metadata_bytes(&self) -> usize {
         self.members.values().map(|member| member.metadata(self.protocol.as_deref()).len()).sum()
     }
 

@@ -30,7 +30,9 @@ impl Groups {
         draft.records.push(Record::GroupMetadata(key, None));
         let Some(group) = self.classic_group(id).filter(|it| !it.members.is_empty()) else { return Ok(draft) };
         self.check_upgrade(group)?;
-        if group.metadata_bytes() > self.settings.max_batch_bytes {
+        let protocols = group.members.values().flat_map(|member| &member.protocols);
+        let metadata_bytes: usize = protocols.map(|protocol| protocol.metadata.len()).sum();
+        if metadata_bytes > self.settings.max_batch_bytes {
             return Err(ApiError::code(ErrorCode::UnknownServerError)); // The members' records would not fit in a batch.
         }
         let members = group.members.values().map(|member| self.to_consumer_member(group, member));
@@ -65,9 +67,6 @@ impl Groups {
         group: &ClassicGroup,
         member: &crate::classic::Member,
     ) -> Result<(Member, Partitions), ApiError> {
-        // Before its first generation, a group has not selected a protocol (an assignor) and cannot be converted. Kafka
-        // has no specific error code for that, so return UNKNOWN_SERVER_ERROR.
-        let Some(protocol) = &group.protocol else { return Err(ApiError::code(ErrorCode::UnknownServerError)) };
         let cannot = |why| cannot_upgrade(&group.id, why);
         let malformed = || cannot("the embedded consumer protocol is malformed");
         let assigned = embedded::assignment(&member.assignment, &self.cluster).map_err(|why| match why {
@@ -77,8 +76,9 @@ impl Groups {
                  assignor before re-attempting the upgrade",
             ),
         })?;
-        let subscription =
-            embedded::subscription(&member.metadata(Some(protocol)), &self.cluster).ok_or_else(malformed)?;
+        // In a rebalance, the group may have selected no protocol yet, or one that a new member lacks (KAFKA-21467).
+        let preferred = member.protocols.first().ok_or_else(malformed)?;
+        let subscription = embedded::subscription(&preferred.metadata, &self.cluster).ok_or_else(malformed)?;
         let protocols = member.protocols.iter().map(|it| ClassicProtocol {
             name: it.name.clone(),
             metadata: it.metadata.clone(),

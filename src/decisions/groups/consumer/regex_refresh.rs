@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::TopicName;
 
-use super::group::ResolvedRegex;
+use super::group::{ConsumerGroup, ResolvedRegex};
 use super::pattern;
 use super::records::Draft;
 use crate::history::NO_MEMBER;
@@ -73,10 +73,29 @@ impl Groups {
             };
             draft.write_regex(&regex, &ResolvedRegex { topics, version: resolved.version, at: out.wall });
         }
+        changed |= has_unsubscribed_target(&draft.group, &self.cluster);
         if changed {
             draft.explain(NO_MEMBER, "the topics that match the members' regular expressions have changed");
         }
         self.bump_group_epoch(&mut draft, changed);
         self.write_draft(draft, out);
     }
+}
+
+/// Returns true if the target assignment of the group epoch gives a member a topic that only its previous regular
+/// expression matched. Nobody reads those partitions until the epoch is bumped (KAFKA-21409).
+fn has_unsubscribed_target(group: &ConsumerGroup, cluster: &ClusterView) -> bool {
+    if group.assignment_epoch < group.epoch {
+        return false;
+    }
+    for member in group.members() {
+        let Some(regex) = &member.regex else { continue };
+        let Some(matched) = group.resolved_regex(regex) else { continue };
+        let target = group.target(&member.id);
+        let mut names = target.keys().filter_map(|topic| cluster.name(*topic));
+        if names.any(|name| !member.topics.contains(name) && !matched.topics.contains(name)) {
+            return true;
+        }
+    }
+    false
 }

@@ -86,6 +86,13 @@ impl Groups {
 
     /// Starts the member timers that are not running yet.
     pub(crate) fn load_consumer_group(&mut self, now: Timestamp, id: &GroupId, group: &ConsumerGroup) {
+        // A classic member has its own session timeout (KAFKA-21303).
+        for member in group.members() {
+            if let Some(classic) = &member.classic {
+                let deadline = now.plus_ms(classic.session_timeout_ms.into());
+                self.timers.set_if_absent(id, Timer::Session(member.id.clone()), deadline);
+            }
+        }
         self.load_members(now, id, group, self.session_timeout_ms(id));
     }
 }

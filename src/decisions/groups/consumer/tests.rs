@@ -74,6 +74,13 @@ impl Kit {
         }
     }
 
+    /// Moves the group to another coordinator.
+    fn move_coordinator(&mut self, settings: Settings) {
+        self.shard = Shard::resume(Groups::new(settings), self.shard.latest().clone(), self.shard.next_offset());
+        self.event(Event::ClusterView(self.cluster.clone()));
+        self.event(Event::Loaded);
+    }
+
     fn group(&self) -> Option<super::ConsumerGroup> {
         match self.shard.latest().group("g") {
             Some(Group::Consumer(group)) => Some(group.clone()),
@@ -156,6 +163,21 @@ fn a_regex_is_resolved_after_the_heartbeat_that_contains_it() {
     let joined = kit.beat(join_with_regex("a|b")).unwrap();
     assert_eq!((joined.epoch, count(&joined)), (1, 0));
     assert_eq!(count(&kit.beat(beat("m1", 1, None)).unwrap()), 6);
+}
+
+/// KAFKA-21409.
+#[test]
+fn the_partitions_of_a_member_whose_new_regex_matches_nothing_go_to_the_others() {
+    let mut kit = Kit::new();
+    let with_regex = |regex: &str, beat| ConsumerGroupHeartbeat { regex: Some(regex.into()), ..beat };
+    kit.beat(with_regex("a", join("m1", &[]))).unwrap();
+    let second = kit.beat(join("m2", &["a"])).unwrap();
+    assert_eq!(count(&second), 2);
+    let epoch = kit.beat(beat("m1", 1, None)).unwrap().epoch;
+    kit.now += 11_000;
+    kit.beat(with_regex("nothing", beat("m1", epoch, None))).unwrap();
+    kit.beat(beat("m1", epoch, Some(Partitions::new()))).unwrap();
+    assert_eq!(count(&kit.beat(beat("m2", second.epoch, None)).unwrap()), 4);
 }
 
 #[test]

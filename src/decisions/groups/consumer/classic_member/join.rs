@@ -88,7 +88,7 @@ impl Groups {
             return Err(ApiError::code(ErrorCode::UnknownServerError));
         }
         let subscription = request.protocols.first().and_then(|it| embedded::subscription(&it.metadata, &self.cluster));
-        let subscription = subscription.ok_or(ApiError::code(ErrorCode::UnknownServerError))?;
+        let subscription = subscription.ok_or(ApiError::code(ErrorCode::InconsistentGroupProtocol))?;
         let mut updated = member.clone();
         update_member(&mut updated, request, &subscription);
         if updated != member {

@@ -1,6 +1,7 @@
 //! Groups with members of both protocols, under each `group.consumer.migration.policy`. In these tests, a "consumer" is
 //! a member that uses the consumer protocol (KIP-848), as opposed to a classic member.
 
+mod joins;
 mod rejected;
 
 use bytes::Bytes;

@@ -116,15 +116,6 @@ impl Members {
         }
     }
 
-    /// Moves the group to another coordinator.
-    fn move_coordinator(&mut self) {
-        let (state, next) = (self.kit.shard.latest().clone(), self.kit.shard.next_offset());
-        let cluster = self.kit.cluster.clone();
-        self.kit.shard = Shard::resume(Groups::new(Settings::default()), state, next);
-        self.kit.event(Event::ClusterView(cluster));
-        self.kit.event(Event::Loaded);
-    }
-
     fn on_response(&mut self, slot: u8, id: &str, response: Result<ConsumerGroupHeartbeatResult, ApiError>) {
         match response {
             Ok(result) if result.epoch < 0 => drop(self.known.remove(&slot)),
@@ -210,7 +201,7 @@ proptest! {
             match fault {
                 Fault::None => {}
                 Fault::RejectedAppend => members.kit.rejects = true,
-                Fault::Moved => members.move_coordinator(),
+                Fault::Moved => members.kit.move_coordinator(Settings::default()),
                 Fault::Clock(ms) => members.kit.wall += ms,
             }
             members.kit.event(Event::Tick);
@@ -233,6 +224,12 @@ proptest! {
         if let Some(group) = members.kit.group() {
             prop_assert!(group.members().all(|it| it.is_reconciled_to(group.assignment_epoch)), "{group:?}");
             prop_assert_eq!(group.len(), members.known.len());
+            for name in group.topics().keys() {
+                let topic = members.kit.cluster.topic(name).unwrap();
+                for partition in 0..topic.partitions() {
+                    prop_assert!(group.is_owned(topic.id, PartitionIndex(partition)), "{name}-{partition}: {group:?}");
+                }
+            }
         }
     }
 }
