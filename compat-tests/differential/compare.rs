@@ -12,7 +12,7 @@ use crate::kit::Kind;
 /// A script is a fixed sequence of requests, called steps. These prefixes of step labels identify scripts that run
 /// separately from the main script. The `three:` and `trouble:` scripts use a three-node cluster, and the `controller:`
 /// script uses the controller listener.
-const OWN_SCRIPTS: [&str; 3] = ["three:", "trouble:", "controller:"];
+const OWN_SCRIPTS: [&str; 4] = ["three:", "trouble:", "controller:", "streams:"];
 
 /// Maximum number of distinct differences that are printed.
 const PRINTED: usize = 400;

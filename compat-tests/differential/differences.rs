@@ -1,5 +1,5 @@
 //! Differences between the responses of Ottla and Apache Kafka, each with its reason. Add an entry only for a bug
-//! that a later release of Apache Kafka has fixed.
+//! of Apache Kafka's, with its ticket.
 
 /// A line that may appear in only one broker's response. Responses are compared as text, line by line.
 pub struct Difference {
@@ -24,6 +24,12 @@ pub const LISTED: &[Difference] = &[
         line: r"^error_code",
         reason: "The abort may have been a timeout, so Ottla returns PRODUCER_FENCED, as Apache Kafka 4.3.2 does; 4.4.0 \
                  returns INVALID_TXN_STATE, which is fatal for Kafka Streams (KAFKA-20785).",
+    },
+    Difference {
+        step: r"^streams: StreamsGroupHeartbeat v1 (another|a newer) topology$",
+        line: r"^errorcode: (42|131)$",
+        reason: "Ottla returns STREAMS_INVALID_TOPOLOGY_EPOCH for a topology that does not match the group's; Apache \
+                 Kafka 4.4.0 returns INVALID_REQUEST (KAFKA-21370).",
     },
     Difference {
         step: r"^headers: Metadata 1 with a list of length -2$",

@@ -44,6 +44,9 @@ impl Groups {
         // 1. Update the member, the topology and the group epoch.
         let before = draft.sender(&request)?;
         let mut member = Member { metadata: request.apply_to(&before.metadata)?, ..before.clone() };
+        if joins && member.metadata.process != before.metadata.process {
+            draft.drop_doubled_tasks(&mut member);
+        }
         let member_changed = draft.update_metadata(&before, &member, request.instance.is_some());
         let topology = draft.adopt_topology(request.topology.as_ref())?;
         let checked = self.check_topology(&id, &topology)?;
@@ -84,7 +87,7 @@ impl Groups {
         if has_moved {
             self.set_revocation_timer(now, &id, &member);
         }
-        let tasks_changed = has_moved && member.assigned != before.assigned;
+        let tasks_changed = member.assigned != before.assigned;
         let transient = self.streams.entry(&id);
         if transient.checked.is_none() {
             // An earlier coordinator may have put off repeating an assignment until the member's next epoch.
@@ -119,7 +122,7 @@ impl Groups {
 
         let status = [
             stale_topology(&member, &topology),
-            assignment_delayed(&group, delayed_until.is_some()),
+            assignment_delayed(&group, &member, delayed_until.is_some()),
             configured.problem.clone(),
             shutdown_by.as_deref().map(shutdown_application),
             missing_tags(&member, &settings).filter(|_| request.knows_missing_tags),
@@ -152,6 +155,20 @@ impl Groups {
 }
 
 impl Draft<StreamsGroup> {
+    /// Takes from a member that rejoins in another process the tasks which that process already has (KAFKA-21306). A
+    /// joining member runs no task, so it need not be asked to give them up.
+    fn drop_doubled_tasks(&mut self, member: &mut Member) {
+        let doubled: Vec<_> = member.held().filter(|task| self.group.is_unreleased(member, task)).cloned().collect();
+        if doubled.is_empty() {
+            return;
+        }
+        for task in &doubled {
+            Arc::make_mut(&mut member.assigned).remove(task);
+            Arc::make_mut(&mut member.revoking).remove(task);
+        }
+        self.write_assignment(member);
+    }
+
     /// Writes a member's metadata if it has changed. Returns true if the change needs a rebalance. A static member that
     /// restarts as it was causes none.
     fn update_metadata(&mut self, before: &Member, after: &Member, is_static: bool) -> bool {
@@ -173,7 +190,8 @@ impl Draft<StreamsGroup> {
         match (&self.group.topology, brought) {
             (None, Some(brought)) => self.write_topology(brought),
             (Some(own), Some(brought)) if brought.epoch >= own.epoch && !own.is_same(brought) => {
-                return Err(ApiError::new(ErrorCode::InvalidRequest, "Topology updates are not supported yet."));
+                let message = "Topology updates are not supported yet.";
+                return Err(ApiError::new(ErrorCode::StreamsInvalidTopologyEpoch, message));
             }
             _ => {}
         }
@@ -204,7 +222,11 @@ fn stale_topology(member: &Member, topology: &Topology) -> Option<Status> {
     (own < current).then(|| StatusCode::StaleTopology.with(detail()))
 }
 
-fn assignment_delayed(group: &StreamsGroup, is_initial: bool) -> Option<Status> {
+fn assignment_delayed(group: &StreamsGroup, member: &Member, is_initial: bool) -> Option<Status> {
+    // Kafka Streams stops processing its tasks while it gets this status (KAFKA-21389).
+    if !member.assigned.is_empty() {
+        return None;
+    }
     let cause = if is_initial { "initial rebalance delay" } else { "assignment interval" };
     let detail = || format!("Assignment delayed due to the configured {cause}.");
     (is_initial || group.assignment_epoch < group.epoch).then(|| StatusCode::AssignmentDelayed.with(detail()))

@@ -13,7 +13,7 @@ pub enum StatusCode {
     MissingInternalTopics = 3,
     /// A member has asked all members to shut down.
     ShutdownApplication = 4,
-    /// The next target assignment waits for the initial rebalance delay or the assignment interval.
+    /// The member has no tasks, and the next assignment waits for the initial delay or the assignment interval.
     AssignmentDelayed = 5,
     /// The member lacks tags of `streams.rack.aware.assignment.tags`.
     MissingClientTags = 6,

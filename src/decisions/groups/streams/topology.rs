@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{ApiError, ErrorCode, TopicName};
-use sorting::Collect as _;
+use sorting::{Collect as _, Order as _};
 
 use super::tasks::SubtopologyId;
 
@@ -86,6 +86,21 @@ impl Subtopology {
         sources.chain(group.repartition_sources.iter().map(internal))
     }
 
+    /// Returns true if the subtopologies differ at most in the order of their lists. Clients make those from sets
+    /// (KAFKA-21302).
+    fn is_same(&self, other: &Self) -> bool {
+        self.sources.iter().collect_set() == other.sources.iter().collect_set()
+            && self.source_patterns.iter().collect_set() == other.source_patterns.iter().collect_set()
+            && self.repartition_sinks.iter().collect_set() == other.repartition_sinks.iter().collect_set()
+            && sorted(&self.changelogs) == sorted(&other.changelogs)
+            && sorted(&self.repartition_sources) == sorted(&other.repartition_sources)
+            && self.copartitioned_sets() == other.copartitioned_sets()
+    }
+
+    fn copartitioned_sets(&self) -> BTreeSet<BTreeSet<&TopicName>> {
+        self.copartition_groups.iter().map(|group| self.copartitioned(group).flatten().collect_set()).collect_set()
+    }
+
     fn check(&self) -> Result<(), ApiError> {
         let id = &self.id;
         if id.len() > MAX_ID_BYTES {
@@ -128,9 +143,13 @@ impl Topology {
         self.subtopologies.iter().flat_map(|it| it.inputs().map(|topic| (topic.clone(), it.id.clone()))).collect_map()
     }
 
-    /// Returns true if the topologies differ at most in the order of their subtopologies.
+    /// Returns true if the topologies differ at most in the order of their lists.
     pub(super) fn is_same(&self, other: &Self) -> bool {
-        self.epoch == other.epoch && self.by_id() == other.by_id()
+        let own = self.by_id();
+        let others = other.by_id();
+        self.epoch == other.epoch
+            && own.keys().eq(others.keys())
+            && own.values().zip(others.values()).all(|(own, other)| own.is_same(other))
     }
 
     pub(super) fn by_id(&self) -> BTreeMap<&SubtopologyId, &Subtopology> {
@@ -177,6 +196,16 @@ impl Topology {
             None => Ok(()),
         }
     }
+}
+
+/// Returns the topics in the order of their names, each with its configuration in the order of the keys.
+fn sorted(topics: &[InternalTopic]) -> Vec<InternalTopic> {
+    let mut topics = topics.to_vec();
+    topics.order_by(|a, b| a.name.cmp(&b.name));
+    for topic in &mut topics {
+        topic.configs.order_by(|a, b| a.0.cmp(&b.0));
+    }
+    topics
 }
 
 pub(super) fn invalid(message: impl Into<String>) -> ApiError {

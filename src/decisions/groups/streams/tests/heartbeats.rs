@@ -66,7 +66,7 @@ fn the_first_assignment_after_a_change_of_the_settings_follows_them() {
         kit.send(owning("x", 2, "A0_0"));
         assert_eq!(kit.send(beat("y", 3)), "3 [A0_1]");
         kit.change(|it| it.streams = StreamsSettings { standbys, rack_aware_tags: tags, ..Default::default() });
-        assert_eq!(kit.send(owning("y", 3, "")), "3 AssignmentDelayed");
+        assert_eq!(kit.send(owning("y", 3, "")), "3");
         kit.pass(1_000);
         assert_eq!(kit.send(beat("y", 3)), expected);
         assert_eq!(kit.send(beat("y", 4)), "4");
@@ -118,9 +118,42 @@ fn assignments_wait_for_the_initial_delay_and_the_interval() {
     assert_eq!(kit.send(beat("x", 1)), "3 [A0_0]");
     kit.send(beat("y", -1));
     kit.pass(999);
-    assert_eq!(kit.send(beat("x", 3)), "3 AssignmentDelayed");
+    assert_eq!(kit.send(beat("x", 3)), "3");
     kit.pass(1);
     assert_eq!(kit.send(beat("x", 3)), "4 [A0_0 A0_1]");
+}
+
+/// KAFKA-21389.
+#[test]
+fn only_a_member_without_tasks_is_told_that_the_assignment_is_delayed() {
+    let mut kit = Kit::new();
+    kit.change(|cluster| cluster.streams.assignment_interval_ms = 1_000);
+    assert_eq!(kit.send(join("x")), "2 [A0_0 A0_1]");
+    assert_eq!(kit.send(join("y")), "2 [] AssignmentDelayed");
+    assert_eq!(kit.send(beat("x", 2)), "2");
+}
+
+/// KAFKA-21306.
+#[test]
+fn a_static_member_that_returns_in_another_process_brings_no_task_that_is_there() {
+    let fixed = |request| StreamsGroupHeartbeat { instance: Some("i".into()), ..request };
+    let mut kit = Kit::new();
+    kit.change(|cluster| cluster.streams.standbys = 1);
+    kit.send(join("x"));
+    kit.send(fixed(join("y")));
+    assert_eq!(kit.send(owning("x", 2, "A0_0")), "3 [A0_0 S0_1]");
+    assert_eq!(kit.send(fixed(beat("y", 3))), "3 [A0_1 S0_0]");
+    kit.send(fixed(beat("y", -2)));
+
+    kit.change(|cluster| cluster.streams.assignment_interval_ms = 1_000);
+    let beside_x = StreamsGroupHeartbeat { process: join("x").process, ..join("z") };
+    assert_eq!(kit.send(fixed(beside_x)), "3 [] AssignmentDelayed");
+    kit.reload(true);
+    kit.pass(1_000);
+    assert_eq!(kit.send(beat("x", 3)), "3 [A0_0]");
+    assert_eq!(kit.send(fixed(beat("z", 3))), "4 []");
+    kit.send(owning("x", 3, "A0_0"));
+    assert_eq!(kit.send(fixed(beat("z", 4))), "4 [A0_1]");
 }
 
 #[test]
@@ -155,9 +188,30 @@ fn only_an_older_topology_may_differ_from_the_groups() {
     };
     let mut kit = Kit::new();
     kit.send(with("x", 1, "a > c"));
-    assert_eq!(kit.send(with("y", 1, "a >")), "INVALID_REQUEST");
-    assert_eq!(kit.send(with("y", 2, "a > c")), "INVALID_REQUEST");
+    assert_eq!(kit.send(with("y", 1, "a >")), "STREAMS_INVALID_TOPOLOGY_EPOCH");
+    assert_eq!(kit.send(with("y", 2, "a > c")), "STREAMS_INVALID_TOPOLOGY_EPOCH");
     assert_eq!(kit.send(with("y", 0, "a >")), "3 [] StaleTopology");
+}
+
+/// KAFKA-21302.
+#[test]
+fn the_order_of_a_topologys_lists_does_not_matter() {
+    let mut kit = Kit::new();
+    let mut is_accepted = |text, groups: [[i16; 2]; 2], keys: [&str; 2]| {
+        let mut only = subtopology("0", text);
+        for sources in groups {
+            only.copartition_groups.push(CopartitionGroup { sources: sources.into(), ..Default::default() });
+        }
+        for changelog in &mut only.changelogs {
+            changelog.configs = keys.map(|key| (key.to_owned(), "1".to_owned())).into();
+        }
+        kit.try_send(StreamsGroupHeartbeat { topology: Some(topology(vec![only])), ..join("x") }).unwrap().is_ok()
+    };
+    assert!(is_accepted("a b e f > c d", [[0, 1], [2, 3]], ["k", "l"]));
+    assert!(is_accepted("a b e f > c d", [[3, 2], [1, 0]], ["k", "l"]));
+    assert!(is_accepted("a e b f > d c", [[0, 2], [1, 3]], ["l", "k"]));
+    assert!(!is_accepted("a e b f > c d", [[0, 1], [2, 3]], ["k", "l"]), "other topics are joined");
+    assert!(!is_accepted("a b e f > c d", [[0, 1], [2, 3]], ["k", "m"]), "a setting differs");
 }
 
 #[test]

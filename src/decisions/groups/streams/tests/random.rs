@@ -10,12 +10,14 @@ use super::kit::*;
 use crate::streams::tasks::{Role, Tasks};
 use crate::streams::*;
 
-/// Each slot is a stream thread, and two slots share a process. The last process has static members.
+/// Each slot is a stream thread, and two slots share a process. The last two have static members, which may start in
+/// another process.
 const SLOTS: u8 = 6;
 
 #[derive(Clone, Debug, Default)]
 struct Client {
     id: String,
+    process: u32,
     epoch: i32,
     /// The tasks that it runs.
     running: Tasks,
@@ -59,9 +61,14 @@ struct World {
     clients: BTreeMap<u8, Client>,
     started: u32,
     standbys: usize,
+    moves_static_members: bool,
 }
 
 impl World {
+    fn new() -> Self {
+        Self { kit: Kit::new(), clients: BTreeMap::new(), started: 0, standbys: 0, moves_static_members: false }
+    }
+
     fn run(&mut self, step: &Step) {
         match *step {
             Step::Heartbeat(slot, copies, arrives) => self.heartbeat(slot, copies, arrives),
@@ -88,12 +95,13 @@ impl World {
 
     fn heartbeat(&mut self, slot: u8, copies: u8, arrives: bool) {
         self.started += 1;
-        let client =
-            self.clients.entry(slot).or_insert(Client { id: format!("m{}", self.started), ..Client::default() });
+        let process = if slot >= 4 && self.moves_static_members { self.started % 3 } else { u32::from(slot / 2) };
+        let new = Client { id: format!("m{}", self.started), process, ..Client::default() };
+        let client = self.clients.entry(slot).or_insert(new);
         let topology = Some(topology(vec![subtopology("0", "a >"), subtopology("1", "b > d")]));
         let owned = Some(client.running.clone()).filter(|running| client.reported.as_ref() != Some(running));
         let request = match client.epoch {
-            0 => StreamsGroupHeartbeat { topology, ..join(&client.id) },
+            0 => StreamsGroupHeartbeat { topology, process: Some(format!("p{}", client.process)), ..join(&client.id) },
             epoch => StreamsGroupHeartbeat { owned, ..beat(&client.id, epoch) },
         };
         // A client that misses a response sends all its fields again.
@@ -114,7 +122,7 @@ impl World {
                 use ErrorCode::*;
                 let expected = [FencedMemberEpoch, UnknownMemberId, UnreleasedInstanceId, FencedInstanceId];
                 assert!(expected.contains(&error.code), "{error:?}");
-                *client = Client { id: client.id.clone(), ..Client::default() };
+                *client = Client { id: client.id.clone(), process: client.process, ..Client::default() };
             }
         }
     }
@@ -155,13 +163,13 @@ impl World {
 
 fn of_slot(slot: u8, request: StreamsGroupHeartbeat) -> StreamsGroupHeartbeat {
     let instance = (slot >= 4).then(|| format!("i{slot}"));
-    StreamsGroupHeartbeat { instance, process: Some(format!("p{}", slot / 2)), ..request }
+    StreamsGroupHeartbeat { instance, ..request }
 }
 
 #[test]
 fn a_new_coordinator_repeats_an_assignment_that_the_old_one_has_put_off() {
     use Step::{Crash, Follow, Heartbeat, Leave, Pass, RejectAppend, Reload};
-    let mut world = World { kit: Kit::new(), clients: BTreeMap::new(), started: 0, standbys: 0 };
+    let mut world = World::new();
     world.kit.create(&[("b", 3), ("d", 3)]);
     world.kit.change(|cluster| cluster.streams.assignment_interval_ms = 1_000);
     let steps = [
@@ -221,8 +229,9 @@ proptest! {
 
     #[test]
     fn a_task_is_active_on_one_member_and_all_tasks_run_in_the_end(steps in prop::collection::vec(step(), 1..150)) {
-        let mut world = World { kit: Kit::new(), clients: BTreeMap::new(), started: 0, standbys: 0 };
+        let mut world = World::new();
         world.kit.create(&[("b", 3), ("d", 3)]);
+        world.moves_static_members = steps.len() % 2 == 0;
         let interval_ms = if steps.len() % 3 == 0 { 1_000 } else { 0 };
         world.kit.change(|cluster| cluster.streams.assignment_interval_ms = interval_ms);
         steps.iter().for_each(|step| world.run(step));
@@ -232,7 +241,7 @@ proptest! {
         let group = world.kit.described();
         prop_assert_eq!((group.state, group.members.len()), ("Stable", world.clients.len()));
         let count = |role| world.clients.values().flat_map(|it| &it.running).filter(|task| task.0 == role).count();
-        let processes = world.clients.keys().map(|slot| slot / 2).collect::<BTreeSet<_>>().len();
+        let processes = world.clients.values().map(|client| client.process).collect::<BTreeSet<_>>().len();
         prop_assert_eq!((count(Role::Active), count(Role::Standby)), (5, 3 * world.standbys.min(processes - 1)));
     }
 }
