@@ -1,14 +1,16 @@
 //! The records of a dead letter queue (KIP-1191, `ShareGroupDLQStateManager`). Each has headers that say which record
-//! was given up and why, and, if the group asks for it, that record's key and value.
+//! was given up and why, and, if the group asks for it, that record's key, value and headers.
 
 use std::ops::Range;
 
 use bytes::Bytes;
-use model::batch::{self, BatchBuilder, BatchError, BatchSettings, Batches, Header};
+use model::batch::{self, BatchBuilder, BatchError, BatchSettings, Batches, Header, Record};
 use model::{Offset, Timestamp, TopicPartition};
 
 /// An upper bound for a record's lengths, deltas and attributes, and for the lengths of its six headers.
 const RECORD_OVERHEAD: usize = 64;
+/// An upper bound for the two lengths of a copied header.
+const HEADER_OVERHEAD: usize = 10;
 /// The records of a compressed batch are copied up to this size.
 const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
 
@@ -60,7 +62,8 @@ impl Originals {
 }
 
 /// Returns a batch with the first of `letters`, and the letters that it covers. It covers at least one record if the
-/// first is below `originals.end`. A record that is damaged, or too large for the queue, gets only its headers.
+/// first is below `originals.end`. A copy that is too large for the queue loses the headers of its original, and then
+/// the key and the value. Nothing is copied of a damaged record.
 ///
 /// # Errors
 /// The batch cannot be encoded.
@@ -81,7 +84,7 @@ pub fn build(
             let offset = batch.base_offset().plus(record.offset_delta.into());
             writer.add_missing(offset);
             if writer.due().is_some_and(|(due, _)| due == offset) {
-                writer.add(record.key, record.value);
+                writer.add(Some(record));
             }
             Ok(())
         });
@@ -111,14 +114,14 @@ impl<'a> Writer<'a> {
         self.letters.first().filter(|_| !self.is_full).map(|letter| (letter.offsets.start.max(self.next), letter))
     }
 
-    /// Adds the records below `end`, without keys and values.
+    /// Adds the records below `end`, without copying them.
     fn add_missing(&mut self, end: Offset) {
         while self.due().is_some_and(|(offset, _)| offset < end) {
-            self.add(None, None);
+            self.add(None);
         }
     }
 
-    fn add(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
+    fn add(&mut self, original: Option<Record<'_>>) {
         let Some((offset, letter)) = self.due() else { return };
         let Envelope { group, source, max_bytes, now, .. } = self.envelope;
         let numbers = [source.partition.to_string(), offset.to_string(), letter.deliveries.to_string()];
@@ -126,7 +129,7 @@ impl<'a> Writer<'a> {
             Cause::Rejected => "Offset rejected by client.",
             Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
         };
-        let headers = [
+        let own = [
             ("__dlq.errors.topic", source.topic.as_str()),
             ("__dlq.errors.partition", &numbers[0]),
             ("__dlq.errors.offset", &numbers[1]),
@@ -134,18 +137,36 @@ impl<'a> Writer<'a> {
             ("__dlq.errors.delivery.count", &numbers[2]),
             ("__dlq.errors.message", message),
         ];
-        let bare = RECORD_OVERHEAD + headers.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
-        let content = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
-        let fits = self.batch.uncompressed_len() + bare + content <= max_bytes;
-        if !fits && !self.batch.is_empty() {
+        let own = own.map(|(key, value)| Header { key: key.as_bytes(), value: Some(value.as_bytes()) });
+        let key = original.and_then(|record| record.key);
+        let value = original.and_then(|record| record.value);
+        // The original may be a dead letter too. The new headers replace those of the same name (KAFKA-21197).
+        let is_kept = |header: &Header<'_>| own.iter().all(|own| own.key != header.key);
+        let copied = || original.iter().flat_map(|record| record.headers.iter()).filter(is_kept);
+
+        let bare = RECORD_OVERHEAD + own.into_iter().map(header_len).sum::<usize>();
+        let with_content = bare + key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
+        let whole = with_content + copied().map(|header| HEADER_OVERHEAD + header_len(header)).sum::<usize>();
+        let room = max_bytes.saturating_sub(self.batch.uncompressed_len());
+        if whole <= room {
+            // The broker's headers come first, so that they have the same positions in every letter.
+            let headers: Vec<_> = own.into_iter().chain(copied()).collect();
+            self.batch.append(key, value, &headers, now);
+        } else if !self.batch.is_empty() {
             self.is_full = true;
             return;
+        } else if with_content <= room {
+            self.batch.append(key, value, &own, now);
+        } else {
+            self.batch.append(None, None, &own, now);
         }
-        let headers = headers.map(|(key, value)| Header { key: key.as_bytes(), value: Some(value.as_bytes()) });
-        self.batch.append(key.filter(|_| fits), value.filter(|_| fits), &headers, now);
         self.next = offset.plus(1);
         if self.next == letter.offsets.end {
             self.letters = &self.letters[1..];
         }
     }
+}
+
+fn header_len(header: Header<'_>) -> usize {
+    header.key.len() + header.value.map_or(0, <[u8]>::len)
 }

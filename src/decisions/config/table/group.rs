@@ -58,5 +58,5 @@ keys! {
     "errors.deadletterqueue.topic.name" String "" any(), Medium Resource,
         "The share group's dead letter queue; empty for none.";
     "errors.deadletterqueue.copy.record.enable" Boolean "false" any(), Medium Resource,
-        "Copies the key and the value of a record to the dead letter queue.";
+        "Copies the key, value and headers of a record to the dead letter queue.";
 }

@@ -1,7 +1,7 @@
 //! Tests of the batches for dead letter queues.
 
 use bytes::Bytes;
-use model::batch::{Batch, BatchBuilder, BatchSettings, Compression, payload};
+use model::batch::{Batch, BatchBuilder, BatchSettings, Compression, Header, payload};
 use model::{Offset, PartitionIndex, Timestamp, TopicPartition};
 
 use super::offsets;
@@ -55,4 +55,36 @@ fn a_batch_keeps_to_the_size_limit_of_the_queue() {
     assert_eq!((records.len(), covered), (1, vec![letter(11..12, Cause::Rejected)]));
     let (records, _) = built(1000, &[letter(12..14, Cause::Rejected)], &originals());
     assert!(records[0].starts_with("- jobs 7 12 ") && records[1].starts_with("thirteen "), "{records:?}");
+}
+
+/// Returns the original 0, with these headers.
+fn with_headers(headers: &[Header<'_>]) -> Originals {
+    let mut batch = BatchBuilder::new(BatchSettings::default());
+    batch.append(None, Some("v".repeat(100).as_bytes()), headers, Timestamp(1));
+    Originals { batches: batch.build().unwrap(), end: Offset(1) }
+}
+
+/// KAFKA-21197.
+#[test]
+fn a_copy_has_the_headers_of_its_original_that_the_broker_does_not_set() {
+    let originals = with_headers(&[
+        Header { key: b"trace", value: Some(b"first") },
+        Header { key: b"__dlq.errors.offset", value: Some(b"77") },
+        Header { key: b"\xff", value: None },
+        Header { key: b"trace", value: Some(b"second") },
+    ]);
+    let (records, _) = built(9000, &[letter(0..1, Cause::Rejected)], &originals);
+    assert!(records[0].ends_with("v jobs 7 0 workers 3 Offset rejected by client. first - second"), "{records:?}");
+}
+
+#[test]
+fn a_copy_that_is_too_large_loses_its_headers_before_its_value() {
+    let originals = with_headers(&[Header { key: b"", value: Some(b"h") }; 100]);
+    let mut copied = Vec::new();
+    for max_bytes in 300..2000 {
+        let (records, _) = built(max_bytes, &[letter(0..1, Cause::Rejected)], &originals);
+        copied.push((records[0].starts_with('v'), records[0].matches(" h").count()));
+    }
+    copied.dedup();
+    assert_eq!(copied, [(false, 0), (true, 0), (true, 100)]);
 }
