@@ -100,8 +100,9 @@ impl Machine for ShareStates {
 
 fn snapshot_cold(decision: &mut Decision<'_>) {
     let (state, wall) = (decision.state, decision.at.wall);
-    // A cold snapshot keeps the time of creation. If all are cold ones, new ones would only move the same records.
-    if state.partitions.values().all(|it| it.created_at != it.written_at) {
+    // A cold snapshot keeps the time of creation. If all are cold ones without updates, new ones would only move the
+    // same records.
+    if state.partitions.values().all(|it| it.created_at != it.written_at && it.updates == 0) {
         return;
     }
     for (key, partition) in &state.partitions {

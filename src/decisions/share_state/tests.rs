@@ -106,6 +106,23 @@ fn a_cold_snapshot_lets_the_log_be_pruned_past_an_idle_partition() {
 }
 
 #[test]
+fn an_update_after_cold_snapshots_can_be_pruned_too() {
+    let mut kit = Kit::new();
+    for partition in [0, 1] {
+        assert_eq!(kit.on(partition, Initialize { state_epoch: 2, start_offset: Offset(0) }), Ok(()));
+    }
+    kit.now = Timestamp(6_000);
+    kit.event(Event::SnapshotCold);
+    assert_eq!(kit.on(1, update(2, 0, 1, &[])), Ok(()));
+    let after_update = kit.shard.next_offset();
+    for now in [7_000, 8_000] {
+        kit.now = Timestamp(now);
+        kit.event(Event::SnapshotCold);
+        assert_eq!(kit.call(TakeInventory).first_needed, after_update);
+    }
+}
+
+#[test]
 fn the_higher_delivery_count_wins_and_then_the_higher_state() {
     let batches = [batch(0, 9, 0, 1), batch(3, 4, 2, 1), batch(4, 12, 0, 2), batch(13, 13, 0, 2), batch(20, 19, 4, 9)];
     assert_eq!(combine(batches, Offset(2)), [batch(2, 2, 0, 1), batch(3, 3, 2, 1), batch(4, 13, 0, 2)]);
