@@ -22,6 +22,7 @@ use std::time::Duration;
 use host::clock::{Instant, monotonic};
 use host::task::compiled_once;
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
+use model::ErrorCode;
 use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use crate::error::{ClientError, Failure};
@@ -209,6 +210,10 @@ impl Cluster {
             let (started, timeout) = (monotonic(), self.patience.for_response());
             let reason = match call_any(&mut self.bootstrap.1, request, timeout).await {
                 Err(ClientError::Connection(reason)) => format!("{}: {reason}", self.bootstrap.0),
+                Err(error) if error.is(ErrorCode::UnsupportedVersion) && self.is_bootstrap_a_controller() => {
+                    let message = format!("{} is a controller's listener: use a broker's address", self.bootstrap.0);
+                    return Err(ClientError::kafka(ErrorCode::UnsupportedVersion, message));
+                }
                 response => return response,
             };
             let has_timed_out = monotonic() >= started.plus(timeout);
@@ -224,6 +229,10 @@ impl Cluster {
             let hint = if has_timed_out { None } else { self.dialer.login_hint(&self.bootstrap.0, timeout).await };
             return Err(ClientError::Connection(hint.unwrap_or(reason)));
         }
+    }
+
+    fn is_bootstrap_a_controller(&self) -> bool {
+        self.supports(wire::ApiKey::BrokerHeartbeat as i16, 0)
     }
 
     async fn reconnect(&mut self) -> Result<(), ClientError> {

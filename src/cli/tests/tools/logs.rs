@@ -184,3 +184,13 @@ async fn an_offsets_topic_that_the_cluster_has_outgrown_announces_itself() {
     node.log_until("__consumer_offsets has enough replicas");
     assert_eq!(node.missing_offsets_replicas(), "0");
 }
+
+#[test]
+fn a_controller_that_is_taken_for_a_broker_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+    let output = command.args(["topic", "list", "-b", &node.controller]).env_clear().output().unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.contains(&format!("{} is a controller's listener", node.controller)), "{stderr}");
+}

@@ -292,6 +292,23 @@ fn users_log_in_over_tls_with_the_rights_of_the_applied_file() {
 }
 
 #[test]
+fn a_producer_is_denied_only_the_right_that_it_needs() {
+    for right in ["Write", "Read"] {
+        let place = Place::new();
+        let mut run = place.spawn("--user a:a --acls --apply -", Some(r#"echo one | "$0" produce t"#));
+        let file = format!("topics: [{{name: t}}]\nacls: [{{principal: 'User:a', topic: t, allow: [{right}]}}]");
+        writeln!(run.stdin.take().unwrap(), "{file}").unwrap();
+        let output = run.wait_with_output().unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        if right == "Write" {
+            assert!(output.status.success() && !stderr.contains("Denied"), "{stderr}");
+        } else {
+            assert!(!output.status.success() && stderr.contains("User:a is Denied operation = WRITE"), "{stderr}");
+        }
+    }
+}
+
+#[test]
 fn the_printed_variables_connect_to_a_cluster_with_only_tls_or_only_users() {
     for options in ["--tls", "--user a:it's$x"] {
         let place = Place::new();

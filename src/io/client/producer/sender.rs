@@ -14,6 +14,7 @@ use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
     DescribeConfigsRequest, InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceResponse,
 };
+use model::acl::AclOperation;
 use model::{ErrorCode, ProducerEpoch, ProducerId};
 use sorting::{Collect as _, Order as _};
 
@@ -148,14 +149,17 @@ impl<I: Input> Sender<I> {
         acks: i16,
         mut accumulator: Accumulator,
     ) -> Result<Self, ClientError> {
-        let leaders = leaders(&find_topic(&mut cluster, topic).await?);
+        let found = find_topic(&mut cluster, topic).await?;
+        let leaders = leaders(&found);
         if let Some(partition) = accumulator.fixed().filter(|fixed| !leaders.contains_key(fixed)) {
             return Err(ClientError::Invalid(format!("topic {topic} has no partition {partition}")));
         }
         let producer = if acks == -1 { Some(producer_id(&mut cluster).await?) } else { None };
         let first_partition = usize::try_from(host::random::below(leaders.len() as u64)).unwrap_or_default();
         accumulator.start(leaders.len(), first_partition, producer);
-        if let Some(limit) = max_message_bytes(&mut cluster, topic).await {
+        if may_describe_configs(&found)
+            && let Some(limit) = max_message_bytes(&mut cluster, topic).await
+        {
             accumulator.set_limit(limit);
         }
         Ok(Self {
@@ -425,6 +429,13 @@ fn base_offset(result: &PartitionProduceResponse) -> Result<i64, ClientError> {
     Ok(result.base_offset)
 }
 
+/// Returns false if DescribeConfigs would be denied. The broker would log that, although a producer needs no such right.
+fn may_describe_configs(topic: &MetadataResponseTopic) -> bool {
+    const NOT_REPORTED: i32 = i32::MIN;
+    let operations = topic.topic_authorized_operations;
+    operations == NOT_REPORTED || operations & (1 << AclOperation::DescribeConfigs.code()) != 0
+}
+
 /// Returns the topic's limit, if the client may see it.
 async fn max_message_bytes(cluster: &mut Cluster, topic: &str) -> Option<usize> {
     const TOPIC_RESOURCE: i8 = 2;
@@ -460,6 +471,8 @@ fn leaders(topic: &MetadataResponseTopic) -> BTreeMap<i32, i32> {
 async fn find_topic(cluster: &mut Cluster, name: &str) -> Result<MetadataResponseTopic, ClientError> {
     let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true);
+    let reports_rights = cluster.supports(wire::ApiKey::Metadata as i16, 8);
+    let request = request.with_include_topic_authorized_operations(reports_rights);
     let since = monotonic();
     loop {
         let topic = cluster.metadata(&request).await?.topics.into_iter().next().unwrap_or_default();
