@@ -71,7 +71,7 @@ async fn source(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Source, Failu
         return Ok(Source::at_home(place, record, schemas, html! { "A copy of the record below is written." }));
     };
     let mut explanation = html! { "The dead letter is written without the headers that describe its failure." };
-    // A share group's letter lacks the headers of its record, and by default also the key and the value.
+    // A share group's letter has no copy of its record by default, and a copy may lack the headers.
     if let Some(first) = dead_letter::original(&record) {
         let lacks_copy = dead_letter::lacks_copy(&record);
         match original(visit, first).await? {
@@ -84,9 +84,7 @@ async fn source(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Source, Failu
                     "the dead letter has no copy of its record, and the original in {home} is gone or closed to you"
                 )));
             }
-            _ => {
-                explanation = html! { "The original cannot be read, so the letter's copy is written, without headers." }
-            }
+            _ => explanation = html! { "The original cannot be read, so the letter's copy is written." },
         }
     }
     let home_partition = dead_letter::partition(&record);
