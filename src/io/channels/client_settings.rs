@@ -17,11 +17,15 @@ const LISTENER: &str = "CLIENT";
 /// A property is missing or invalid. The message names it.
 pub fn channel_of_client(client: Settings) -> Result<ChannelBuilder, String> {
     let prefix = listener_prefix(&client);
+    let missing_login = missing_login(&client);
     let node = NodeConfig::from_settings(node_settings(client)?).map_err(|error| error.to_string());
     let channel = node.and_then(|node| {
         crate::outbound::client_channel(&Arc::new(ArcSwap::from_pointee(node))).map_err(|error| error.to_string())
     });
     channel.map_err(|message| {
+        if let Some(cause) = missing_login {
+            return cause;
+        }
         let own_names = [format!("{prefix}."), "listener.name.client.".to_owned(), format!("listener {LISTENER}: ")];
         let message = own_names.iter().fold(message, |message, name| message.replace(name, ""));
         let message = message.replace("sasl.mechanism.inter.broker.protocol", "sasl.mechanism");
@@ -70,6 +74,25 @@ pub fn unused_oauth_settings(client: &Settings) -> Vec<String> {
         }
     }
     warnings
+}
+
+/// Explains SASL settings that fail because they are librdkafka's, or leave the mechanism at its default by mistake.
+fn missing_login(client: &Settings) -> Option<String> {
+    if !client.get("security.protocol")?.to_uppercase().starts_with("SASL_") {
+        return None;
+    }
+    for (theirs, ours) in [("sasl.mechanisms", "sasl.mechanism"), ("sasl.username", "sasl.jaas.config")] {
+        if client.contains_key(theirs) && !client.contains_key(ours) {
+            return Some(format!(
+                "{theirs} is a key of librdkafka: use those of the Java client, sasl.mechanism and sasl.jaas.config"
+            ));
+        }
+    }
+    let names_kerberos = client.get("sasl.jaas.config").is_some_and(|module| module.contains("Krb5LoginModule"));
+    if !client.contains_key("sasl.mechanism") && !names_kerberos {
+        return Some("sasl.mechanism is not set: a login needs it, and sasl.jaas.config".to_owned());
+    }
+    None
 }
 
 fn mechanism(client: &Settings) -> String {

@@ -197,10 +197,14 @@ impl Authorization {
     /// Returns true if the client may perform `operation` on at least one topic. An idempotent producer is authorized
     /// if it may WRITE to some topic.
     pub fn any_topic(&self, operation: AclOperation) -> bool {
-        self.0.as_ref().is_none_or(|rights| {
-            rights.is_loaded
-                && rights.authorizer.authorize_any(&rights.acls, &rights.client, operation, ResourceType::Topic)
-        })
+        let Some(rights) = &self.0 else { return true };
+        let is_allowed = rights.is_loaded
+            && rights.authorizer.authorize_any(&rights.acls, &rights.client, operation, ResourceType::Topic);
+        if !is_allowed {
+            // Log the missing right. No topic can have this name.
+            self.decide(operation, ResourceType::Topic, "<any>", Audit::Attempt);
+        }
+        is_allowed
     }
 
     /// Returns the operations that the client may perform on a resource, as a bit field (KIP-430).

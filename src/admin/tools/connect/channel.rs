@@ -61,6 +61,18 @@ mod tests {
     }
 
     #[test]
+    fn a_login_without_the_keys_of_the_java_client_is_not_taken_for_kerberos() {
+        for (settings, expected) in [
+            ("sasl.mechanisms=PLAIN\nsasl.username=a", "sasl.mechanisms is a key of librdkafka"),
+            ("sasl.mechanism=PLAIN\nsasl.username=a", "sasl.username is a key of librdkafka"),
+            ("", "sasl.mechanism is not set"),
+        ] {
+            let error = read(&format!("security.protocol=sasl_plaintext\n{settings}")).unwrap_err();
+            assert!(error.starts_with(expected), "{error}");
+        }
+    }
+
+    #[test]
     fn errors_have_no_keys_of_a_broker() {
         for settings in [
             "SASL_PLAINTEXT\nsasl.mechanism=PLAIN",

@@ -11,7 +11,9 @@ pub fn of(code: E, is_bare: bool) -> Option<&'static str> {
         E::TopicAuthorizationFailed
         | E::GroupAuthorizationFailed
         | E::ClusterAuthorizationFailed
-        | E::TransactionalIdAuthorizationFailed => "this login lacks a right, which `ottla acl add` can grant",
+        | E::TransactionalIdAuthorizationFailed => {
+            "this login lacks a right, which `ottla acl add` can grant; a node that denies a request logs the right"
+        }
         E::SecurityDisabled => {
             "start the nodes with authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
         }
