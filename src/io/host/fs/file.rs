@@ -327,8 +327,15 @@ impl File {
 
     /// Reads from the page cache at a position. Returns the number of bytes read, or `None` if the read would block on
     /// the disk. Where the file system does not support non-blocking reads, falls back to [`File::read_at`].
+    ///
+    /// The end of the file gives `None` too, so only a blocking read finds it: on Linux 5.9 and 5.10, a read that must
+    /// not block can return 0 in the middle of a file (readv(2), BUGS).
     pub fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
-        retried(|| self.read_cached_once(buffer, position)).map_err(|error| self.read_failed(position, error))
+        match retried(|| self.read_cached_once(buffer, position)) {
+            Ok(Some(0)) if !buffer.is_empty() => Ok(None),
+            Ok(read) => Ok(read),
+            Err(error) => Err(self.read_failed(position, error)),
+        }
     }
 
     fn read_cached_once(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
@@ -439,6 +446,17 @@ mod tests {
         rustix::fs::fadvise(file.real().unwrap(), 0, None, rustix::fs::Advice::DontNeed).unwrap();
         file.load(0, 10_000);
         assert!(file.is_cached(0, 10_000));
+    }
+
+    #[test]
+    fn only_a_blocking_read_finds_the_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = File::create_new(dir.path().join("log")).unwrap();
+        file.write_all_at(b"abc", 0).unwrap();
+        let read = || file.read_exact_at(&mut [0; 4], 0).unwrap_err().kind();
+        assert_eq!(only_cached(read), ErrorKind::WouldBlock);
+        assert_eq!(read(), ErrorKind::UnexpectedEof);
+        assert!(!file.is_cached(3, 1));
     }
 
     #[test]
