@@ -75,14 +75,16 @@ impl LogManager {
         });
         for directory in &self.dirs {
             let dir = &directory.dir;
+            let is_loaded = directory.loaded.load(Ordering::Acquire);
             // The marker makes the next startup skip recovery, so it is written only if all logs and checkpoints are
             // flushed.
             let marked_clean = dir.is_online()
-                && directory.loaded.load(Ordering::Acquire)
+                && is_loaded
                 && self.write_checkpoints(dir)
                 && !self.needs_recovery(directory)
                 && dir.watch(dirs::mark_clean_shutdown(dir.path(), epoch)).is_ok();
-            if !marked_clean {
+            // A node that is only a controller loads no logs, so it leaves none to recover.
+            if is_loaded && !marked_clean {
                 tracing::warn!(dir = %dir.path().display(), "unclean shutdown: the next startup will recover logs");
             }
             self.store_intact(dir);
