@@ -28,7 +28,7 @@ use tokio::sync::Semaphore;
 use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 
 use self::copy::{SchemasCopy, View};
-pub use self::http::RegistryListener;
+pub use self::http::BoundRegistry;
 use self::job::{Failure, Job, success};
 use self::lane::Lane;
 use self::memory::Budgets;
@@ -161,10 +161,9 @@ impl SchemaRegistry {
     pub fn answer_tool(&self, call: RegistryCall, context: &wire::Context) -> BoxFuture<'_, RegistryAnswer> {
         let call = RegistryCall {
             user: context.session().principal.name.clone(),
-            groups: context.session().groups.iter().cloned().collect(),
             address: context.session().peer.to_string(),
             client_id: context.client_id().to_owned(),
-            ..call
+            ..call.with_groups(&context.session().groups)
         };
         Box::pin(async move {
             let bytes = call.target.len() + call.body.len();

@@ -223,6 +223,43 @@ fn client_properties_may_use_config_providers() {
     assert!(setup.connects(&node, &login));
 }
 
+#[test]
+fn the_clean_stop_of_a_controller_is_not_called_unclean() {
+    let setup = Setup::new("process.roles=controller\nlisteners=CONTROLLER://127.0.0.1:0\nmetadata.log.dir=metadata\n");
+    let format = ["format", "-t", "random", "-c", "server.properties", "--standalone"];
+    assert!(setup.command(&format).output().unwrap().status.success());
+    let mut node = setup.start().unwrap();
+    kill_process(Pid::from_child(&node.process), Signal::TERM).unwrap();
+    assert!(node.process.wait().unwrap().success());
+    assert!(!setup.log().contains("unclean"), "{}", setup.log());
+}
+
+/// The broker never finishes its start, because its controller is absent.
+#[test]
+fn the_registry_binds_early_and_listens_late() {
+    let controller = host::net::ReservedPort::new().unwrap();
+    let tier = tempfile::tempdir().unwrap();
+    let registry = format!("127.0.0.1:{}", super::test_port::free_port());
+    let setup = Setup::new(&format!(
+        "process.roles=broker\nlisteners=PLAINTEXT://127.0.0.1:0\ncontroller.quorum.bootstrap.servers={}\n\
+         ottla.schema.registry.listener={registry}\nremote.log.storage.system.enable=true\n{}=file://{}\n",
+        controller.address(),
+        config::REMOTE_STORAGE_URL,
+        tier.path().display(),
+    ));
+    assert!(setup.command(&["format", "-t", "random", "-c", "server.properties"]).output().unwrap().status.success());
+    let node = Node { process: setup.serve(Stdio::null()), address: String::new() };
+    // The broker logs this right after it has bound the port.
+    setup.wait_for_log("tiered storage is on");
+    let error = std::net::TcpStream::connect(&registry).unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::ConnectionRefused);
+    drop(node);
+
+    let _other_program = std::net::TcpListener::bind(&registry).unwrap();
+    let log = setup.start().err().unwrap();
+    assert!(log.contains(config::REGISTRY_LISTENER) && log.contains("in use"), "{log}");
+}
+
 fn full_disk() -> Stdio {
     File::options().write(true).open("/dev/full").unwrap().into()
 }

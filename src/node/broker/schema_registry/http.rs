@@ -9,11 +9,11 @@ use anyhow::Context;
 use bytes::Bytes;
 use channels::principal_of_certificate;
 use host::clock::{Instant, monotonic};
-use host::net::{Listener, SocketOptions, Stream};
+use host::net::{BoundSocket, Listener, SocketOptions, Stream};
 use host::sync::Mutex;
 use host::task::{BoxFuture, Worker};
 use registry::{Code, Error};
-use security::AuthenticatedUser;
+use security::{AuthenticatedUser, SaslError};
 use tls::ServerTls;
 use web::api::{Api, BodyError, Io, Request, Slot};
 use web::{Credentials, Page, StatusCode};
@@ -30,7 +30,15 @@ const SHORT_ANSWER_BYTES: usize = 4 << 10;
 /// The time for which a connection's password is not checked again. SCRAM takes milliseconds.
 const LOGIN_MS: u64 = 5_000;
 
-pub struct RegistryListener {
+/// The registry's port, which refuses connections until the broker has started: clients try their next URL only after
+/// an error.
+pub struct BoundRegistry {
+    registry: Arc<SchemaRegistry>,
+    socket: BoundSocket,
+    tls: Option<ServerTls>,
+}
+
+struct RegistryListener {
     registry: Arc<SchemaRegistry>,
     socket: Listener,
     tls: Option<ServerTls>,
@@ -48,21 +56,30 @@ impl AsRef<[u8]> for Unsent {
     }
 }
 
-impl RegistryListener {
+impl BoundRegistry {
     pub async fn bind(registry: Arc<SchemaRegistry>) -> anyhow::Result<Self> {
         let config::RegistryConfig { address, listener, protocol } = &registry.config;
         let bound = async {
             let addresses = host::net::resolve(&address.host, address.port).await?;
-            Listener::bind(*addresses.first().ok_or(io::ErrorKind::NotFound)?, SocketOptions::default())
+            BoundSocket::bind(*addresses.first().ok_or(io::ErrorKind::NotFound)?, SocketOptions::default())
         };
         let socket = bound.await.with_context(|| format!("{}: {address}", config::REGISTRY_LISTENER))?;
         let shared = registry.connector.metadata.shared_config();
         let tls = protocol.has_tls().then(|| ServerTls::new(shared, listener)).transpose()?;
-        let scheme = if tls.is_some() { "https" } else { "http" };
-        tracing::info!("the schema registry is served on {scheme}://{}", socket.local_addr()?);
         Ok(Self { registry, socket, tls })
     }
 
+    pub fn serve(self) -> anyhow::Result<Worker> {
+        let Self { registry, socket, tls } = self;
+        let socket = socket.listen().context(config::REGISTRY_LISTENER)?;
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        tracing::info!("the schema registry is served on {scheme}://{}", socket.local_addr()?);
+        let listener = Arc::new(RegistryListener { registry, socket, tls });
+        Ok(Worker::restarted("schema registry", move |_| listener.clone().run()))
+    }
+}
+
+impl RegistryListener {
     fn charged(&self, answer: RegistryAnswer) -> RegistryAnswer {
         if answer.body.len() <= SHORT_ANSWER_BYTES {
             return answer;
@@ -72,11 +89,6 @@ impl RegistryListener {
             return Failure::from(Error::busy()).0;
         }
         RegistryAnswer { body: Bytes::from_owner(Unsent { body: answer.body, _share: share }), ..answer }
-    }
-
-    pub fn start(self) -> Worker {
-        let listener = Arc::new(self);
-        Worker::restarted("schema registry", move |_| listener.clone().run())
     }
 
     async fn run(self: Arc<Self>) {
@@ -137,11 +149,8 @@ impl Connection {
                 BodyError::NoRoom => Error::busy(),
                 BodyError::Incomplete => Code::BadRequest.with("the body has not arrived in time"),
             })?;
-        let groups = user.groups.iter().cloned().collect();
-        self.listener
-            .registry
-            .answer(RegistryCall { method, target, body, user: user.name, groups, address, ..RegistryCall::default() })
-            .await
+        let call = RegistryCall { method, target, body, user: user.name, address, ..RegistryCall::default() };
+        self.listener.registry.answer(call.with_groups(&user.groups)).await
     }
 
     /// Returns who the client would be on the broker's listener.
@@ -167,15 +176,17 @@ impl Connection {
         let Some(credentials) = credentials else {
             let token =
                 token.ok_or_else(|| Code::Unauthenticated.with("log in with Basic or Bearer authentication"))?;
-            return requests::http_login(sasl, security.clone(), None, token)
-                .await
-                .ok_or_else(|| refuse("the token is invalid"));
+            return requests::http_login(sasl, security.clone(), None, token).await.map_err(|error| match error {
+                SaslError::NoKeys => Code::Timeout.with(format!("{error}; try again")),
+                _ => refuse("the token is invalid"),
+            });
         };
         if self.login.lock().as_ref().is_some_and(|(known, at)| *known == credentials && at.elapsed_ms() < LOGIN_MS) {
             return Ok(AuthenticatedUser::new(credentials.user));
         }
         let user = requests::http_login(sasl, security.clone(), Some(&credentials.user), &credentials.password).await;
         let user = user
+            .ok()
             .filter(|user| user.name == credentials.user)
             .ok_or_else(|| refuse("the user or the password is wrong"))?;
         *self.login.lock() = Some((credentials, monotonic()));

@@ -27,7 +27,7 @@ use crate::metrics::BrokerSources;
 use crate::node::Node;
 use crate::peers::Connector;
 use crate::remote_log_metadata::TierLink;
-use crate::schema_registry::RegistryListener;
+use crate::schema_registry::BoundRegistry;
 use crate::security::Security;
 
 /// What a broker is made from.
@@ -74,7 +74,7 @@ impl RunningBroker {
         let connector = Connector { metadata: metadata.clone(), controllers: controllers.clone(), channel };
         let node = Node::new(replicas.clone(), Security::new(metadata.clone(), listener_tls), &connector);
         let registry = match &node.registry {
-            Some(registry) => Some(RegistryListener::bind(registry.clone()).await?),
+            Some(registry) => Some(BoundRegistry::bind(registry.clone()).await?),
             None => None,
         };
         if let Some(store) = RemoteStore::open(&metadata.config())? {
@@ -86,6 +86,7 @@ impl RunningBroker {
             groups: node.groups.clone(),
             transactions: node.transactions.clone(),
             share: node.share.clone(),
+            security: node.security.clone(),
             quotas: node.quotas.clone(),
             metrics: node.metrics.clone(),
             controllers: controllers.clone(),
@@ -138,6 +139,7 @@ impl RunningBroker {
         // Refuse connections until now, so that a TCP probe does not take the broker for ready (KAFKA-14658).
         let listening = bound.listen()?;
         lifecycle.unfence().await;
+        let registry = registry.map(BoundRegistry::serve).transpose()?;
         let server = listening.serve(Arc::new(Service(node.clone())));
         node.watch_response_memory(&server.response_memory());
         Ok(Self {
@@ -154,7 +156,7 @@ impl RunningBroker {
             cleaner,
             isr_changes,
             tiering: replicas.remote.start(),
-            registry: registry.map(RegistryListener::start),
+            registry,
         })
     }
 
