@@ -34,7 +34,7 @@ pub fn clippy() -> Result<Tally> {
     Ok(tally)
 }
 
-/// Lints the files that are not Rust.
+/// Lints the files that are not Rust, and tests the alerts.
 pub fn scripts() -> Result<Tally> {
     need::install(&[Need::Linters].into())?;
     let python = [&PYTHON[..], &PYTHON_TESTS].concat();
@@ -47,6 +47,7 @@ pub fn scripts() -> Result<Tally> {
         LINTERS.command("shellcheck", &shell_scripts.lines().collect::<Vec<_>>())?,
         LINTERS.command("helm", &["lint", "--strict", "--quiet", "--set", "image=ottla", "docker/chart"])?,
         LINTERS.command("actionlint", &[])?,
+        shell::program("promtool", &["test", "rules", "compat-tests/alerts.yml"])?,
     ];
     let mut tally = Tally::default();
     for command in commands {

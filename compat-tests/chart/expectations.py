@@ -118,6 +118,8 @@ def is_scraped(release: Release) -> None:
     [(name, service)] = release.objects("services", f"--selector={selector}").items()
     expect("the job of the alerts", service["metadata"]["labels"][monitor["jobLabel"]], "ottla")
     [scrape] = monitor["endpoints"]
+    labels = {rule["targetLabel"]: rule["replacement"] for rule in scrape["relabelings"]}
+    expect("the labels of the targets", labels, {"cluster": "orders"})
     [targets] = release.objects("endpointslices", f"--selector=kubernetes.io/service-name={name}").values()
     [port] = [port["port"] for port in targets["ports"] if port["name"] == scrape["port"]]
     expect("targets", len(targets["endpoints"]), len(release.nodes()))

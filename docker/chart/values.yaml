@@ -45,7 +45,7 @@ controllers:
 
 # More settings for every node's server.properties, such as `log.retention.hours: 72`.
 config: {}
-# Variables from Secrets, such as `AWS_SECRET_ACCESS_KEY: { secret: store, key: secret }`. In `config`: ${env:NAME}.
+# Variables from Secrets, each as `NAME: { secret: SECRET, key: KEY }`. In `config`: ${env:NAME}.
 secretEnv: {}
 # Names of Secrets, each mounted at /etc/secrets/NAME. In `config`: ${dir:/etc/secrets/NAME:KEY}.
 secretFiles: []
@@ -108,6 +108,8 @@ serviceMonitor:
   # Needs the Prometheus Operator.
   enabled: false
   interval: 30s
+  # The label `cluster` of all series, by which the alerts tell the clusters of one namespace apart. Empty sets none.
+  cluster: ""
   labels: {}
 
 # If true, two pods of one StatefulSet never share a Kubernetes node. If false, the scheduler only avoids it.

@@ -1,4 +1,5 @@
 # Alerts for Prometheus. Load this file with `rule_files`.
+# The labels `cluster` and `namespace` of the targets tell clusters apart. A single cluster needs neither.
 groups:
   - name: data at risk
     rules:
@@ -9,8 +10,40 @@ groups:
         annotations:
           runbook: docs/monitoring/runbooks.md#nodedown
           summary: "{{ $labels.instance }} does not respond"
+      # A pod without an address is no target, so NodeDown misses it. The range of two minutes spans a change of the
+      # active controller, and leaves ten to unregister a node.
+      - alert: BrokerMissing
+        expr: max by (cluster, namespace, broker) (last_over_time(ottla_broker_missing[2m])) > 0
+        for: 12m
+        labels: {severity: page}
+        annotations:
+          runbook: docs/monitoring/runbooks.md#brokermissing
+          summary: "Broker {{ $labels.broker }} is registered, but does not serve"
+      - alert: VoterMissing
+        expr: max by (cluster, namespace, voter) (last_over_time(ottla_voter_missing[2m])) > 0
+        for: 12m
+        labels: {severity: page}
+        annotations:
+          runbook: docs/monitoring/runbooks.md#votermissing
+          summary: "Controller {{ $labels.voter }} does not respond to the active controller"
+      # The last two lines keep a cluster that is given its labels from counting as gone.
+      - alert: ClusterMissing
+        expr: >
+          group by (cluster, namespace) (last_over_time(ottla_build_info[1d]))
+          unless group by (cluster, namespace) (ottla_build_info)
+          unless group by (namespace) (ottla_build_info)
+          unless group(ottla_build_info)
+        for: 3m
+        labels: {severity: page}
+        annotations:
+          runbook: docs/monitoring/runbooks.md#clustermissing
+          summary: No node of the cluster reports metrics
+          description: This alert ends after 24 hours, even if no node has returned.
+      # If all controllers are gone, so is their count. The brokers then report the leader -1.
       - alert: NoActiveController
-        expr: sum(kafka_controller_kafkacontroller_activecontrollercount) != 1
+        expr: >
+          sum by (cluster, namespace) (kafka_controller_kafkacontroller_activecontrollercount) != 1
+          or (max by (cluster, namespace) (kafka_server_raftmetrics_current_leader) == -1) + 1
         for: 1m
         labels: {severity: page}
         annotations:
@@ -18,7 +51,7 @@ groups:
           summary: "The cluster has {{ $value }} active controllers instead of one"
           description: Nothing can be created or changed, and no leader elected. Are most of the controllers running?
       - alert: OfflinePartitions
-        expr: sum(kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+        expr: sum by (cluster, namespace) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
         for: 1m
         labels: {severity: page}
         annotations:
@@ -26,7 +59,7 @@ groups:
           summary: "{{ $value }} partitions have no leader"
           description: Their in-sync replicas are all down. Start one of those brokers.
       - alert: PartitionsBelowMinIsr
-        expr: sum(kafka_server_replicamanager_underminisrpartitioncount) > 0
+        expr: sum by (cluster, namespace) (kafka_server_replicamanager_underminisrpartitioncount) > 0
         for: 1m
         labels: {severity: page}
         annotations:
@@ -65,7 +98,7 @@ groups:
       - alert: TopicFillsDisk
         expr: >
           (ottla_log_directory_full_in_seconds < 4 * 3600)
-          * on (instance, directory) group_right
+          * on (cluster, namespace, instance, directory) group_right
           ceil(ottla_log_directory_topic_growth_ratio > 0.2)
         for: 2m
         labels: {severity: page}
@@ -77,14 +110,14 @@ groups:
   - name: needs attention
     rules:
       - alert: UnderReplicatedPartitions
-        expr: sum by (instance) (kafka_server_replicamanager_underreplicatedpartitions) > 0
+        expr: sum by (cluster, namespace, instance) (kafka_server_replicamanager_underreplicatedpartitions) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           runbook: docs/monitoring/runbooks.md#underreplicatedpartitions
           summary: "{{ $value }} partitions led by {{ $labels.instance }} have replicas that are not in sync"
       - alert: InternalTopicLacksReplicas
-        expr: max by (topic) (ottla_internal_topic_missing_replicas) > 0
+        expr: max by (cluster, namespace, topic) (ottla_internal_topic_missing_replicas) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -102,7 +135,7 @@ groups:
           summary: "{{ $labels.instance }} cannot repair {{ $value }} replicas"
           description: Consumers may be stuck. `ottla cluster health` names the partitions and the remedy.
       - alert: CommittedRecordsDropped
-        expr: max by (topic, partition, offsets) (ottla_records_dropped_timestamp_seconds) > 0
+        expr: max by (cluster, namespace, topic, partition, offsets) (ottla_records_dropped_timestamp_seconds) > 0
         labels: {severity: critical}
         annotations:
           runbook: docs/monitoring/runbooks.md#committedrecordsdropped
@@ -207,7 +240,9 @@ groups:
           summary: "{{ $labels.consumergroup }} loses members or keeps rebalancing {{ $labels.host }}"
           description: "`ottla group describe --events` gives the reasons."
       - alert: UnreadRecordsExpireSoon
-        expr: max by (consumergroup, topic) (ottla_consumergroup_warning{kind="retention", abandoned!="true"}) > 0
+        expr: >
+          max by (cluster, namespace, consumergroup, topic)
+          (ottla_consumergroup_warning{kind="retention", abandoned!="true"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -215,21 +250,25 @@ groups:
           summary: "{{ $labels.consumergroup }} is about to lose unread records of {{ $labels.topic }} to retention"
           description: Raise the retention, and start or speed up the consumers.
       - alert: UnreadRecordsLost
-        expr: max by (consumergroup, topic, partition) (ottla_consumergroup_warning{kind="lost", abandoned!="true"}) > 0
+        expr: >
+          max by (cluster, namespace, consumergroup, topic, partition)
+          (ottla_consumergroup_warning{kind="lost", abandoned!="true"}) > 0
         labels: {severity: critical}
         annotations:
           runbook: docs/monitoring/runbooks.md#unreadrecordslost
           summary: "{{ $labels.consumergroup }} has lost unread records of {{ $labels.topic }}-{{ $labels.partition }}"
           description: "`ottla cluster health` gives the offsets."
       - alert: IdleGroupsLoseRecords
-        expr: count(max by (consumergroup) (ottla_consumergroup_warning{abandoned="true"})) > 0
+        expr: >
+          count by (cluster, namespace)
+          (max by (cluster, namespace, consumergroup) (ottla_consumergroup_warning{abandoned="true"})) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           runbook: docs/monitoring/runbooks.md#idlegroupsloserecords
           summary: "{{ $value }} groups that look abandoned lose unread records to retention"
       - alert: ClientsAreRefused
-        expr: sum by (instance, listener, kind) (rate(ottla_refusals_total[5m])) > 0
+        expr: sum by (cluster, namespace, instance, listener, kind) (rate(ottla_refusals_total[5m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -36,7 +36,7 @@ pub enum Need {
     /// A KDC, and what the feature `gssapi` is built with
     Kerberos,
     CargoDeny,
-    /// The linters for Python, shell scripts, the chart and the workflows; needs micromamba
+    /// The linters for Python, shell scripts, the chart, the alerts and the workflows; needs micromamba
     Linters,
     /// What `cargo x dist` builds with
     Packaging,
@@ -97,7 +97,7 @@ impl Need {
                 ("/usr/sbin/krb5kdc", "krb5-kdc"),
             ],
             Self::CargoDeny | Self::Compose | Self::Keycloak | Self::Seaweedfs => &[],
-            Self::Linters => &[("python3", "python3-venv")],
+            Self::Linters => &[("promtool", "prometheus"), ("python3", "python3-venv")],
             Self::Packaging => &[("dpkg-deb", "dpkg"), ("musl-gcc", "musl-tools"), ("python3", "python3-venv")],
             Self::Debootstrap => &[("/usr/sbin/debootstrap", "debootstrap")],
             Self::Kubernetes => {

@@ -6,4 +6,4 @@ scram:
     - { name: alice, secret: alice }
     - { name: bob, secret: bob, key: other }
 acls: { enabled: true, superUsers: [alice] }
-serviceMonitor: { enabled: true, labels: { release: prometheus } }
+serviceMonitor: { enabled: true, cluster: orders, labels: { release: prometheus } }

@@ -18,4 +18,8 @@ spec:
     - port: http-metrics
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
+      {{- with .Values.serviceMonitor.cluster }}
+      relabelings:
+        - { action: replace, targetLabel: cluster, replacement: {{ quote . }} }
+      {{- end }}
 {{- end }}

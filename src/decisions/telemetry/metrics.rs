@@ -444,6 +444,10 @@ metrics! {
         "Failures of this node that have lasted for ten seconds, by kind. `ottla cluster health` gives their causes.";
     Gauge WARNINGS "ottla_warnings"
         "What will fail on this node unless someone acts, by kind. `ottla cluster health` gives the details.";
+    Gauge BROKER_MISSING "ottla_broker_missing"
+        "For each registered broker: 1 if it is fenced, else 0. Only the active controller reports it.";
+    Gauge VOTER_MISSING "ottla_voter_missing"
+        "For each voter: 0 if it has responded in the last 30 seconds, else 1. Only the active controller reports it.";
     Gauge NON_VOTING_CONTROLLERS "ottla_non_voting_controllers"
         "Controllers that follow the active one as observers. Only the active controller reports it.";
     Gauge MIRROR_LAG_RECORDS "ottla_mirror_lag_records" "Offsets of the source that the mirrored partitions which this broker leads still lack.";

@@ -86,6 +86,16 @@ fn the_bundled_dashboard_and_alerts_use_existing_metrics() {
 }
 
 #[test]
+fn no_query_mixes_clusters() {
+    for line in ALERTS.lines().chain(DASHBOARD.lines()) {
+        let rest = line.replace("(cluster, namespace", "").replace("unless group by (namespace)", "");
+        for mixing in ["sum(", "min(", "max(", "avg(", "count(", " by (", " on ("] {
+            assert!(!rest.contains(mixing), "this should keep the labels `cluster` and `namespace`: {line}");
+        }
+    }
+}
+
+#[test]
 fn each_alert_links_its_runbook() {
     let runbooks = include_str!("../../../docs/monitoring/runbooks.md");
     let titles: Vec<&str> = runbooks.lines().filter_map(|line| line.strip_prefix("## ")).collect();

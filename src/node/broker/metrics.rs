@@ -7,6 +7,7 @@
 pub mod activity;
 mod clients;
 pub mod connections;
+pub mod console;
 mod errors;
 mod followers;
 mod groups;
@@ -23,10 +24,11 @@ mod streams_groups;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
+pub mod traffic;
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
 
 use ::metadata::Image;
 use ::replicas::ReplicaManager;
@@ -36,6 +38,7 @@ use config::{METRICS_NAMING, NodeConfig};
 use host::clock::{Instant, monotonic};
 use host::net::{Listener, SocketOptions};
 use host::task::{JoinSet, Worker, on_control_plane, on_data_plane};
+use host::troubles::Trouble;
 use model::NodeId;
 use net::ConnectionCounts;
 use parking_lot::Mutex;
@@ -56,6 +59,7 @@ use crate::peers::Connector;
 use crate::schema_registry::SchemaRegistry;
 use crate::share::Share;
 use crate::storms::Storms;
+use console::ConsolePages;
 use groups::Groups;
 pub use groups::end_offsets;
 use metadata::UncleanElections;
@@ -131,13 +135,11 @@ pub struct Sources {
     pub quorum: Option<Arc<Quorum>>,
 }
 
-/// The web console of a node; unset until the node has started.
-pub type Console = Arc<OnceLock<Arc<dyn web::Pages>>>;
-
 /// The HTTP endpoints of a node: metrics, health checks and the console.
 struct NodePages {
     sources: Sources,
-    console: Console,
+    /// `None` if the console has an address of its own.
+    console: Option<ConsolePages>,
     rates: Rates,
     unclean_elections: Option<UncleanElections>,
     /// The start of the current window of the request time quantiles.
@@ -166,10 +168,9 @@ pub fn naming(config: &NodeConfig) -> anyhow::Result<Naming> {
 pub async fn serve(
     address: &config::HostPort,
     sources: Sources,
-    console: Console,
+    console: Option<ConsolePages>,
 ) -> std::io::Result<(Worker, SocketAddr)> {
-    let addresses = host::net::resolve(&address.host, address.port).await?;
-    let first = addresses.first().copied().ok_or(std::io::ErrorKind::NotFound)?;
+    let first = first_address(address).await?;
     let listener = on_control_plane(async { Listener::bind(first, SocketOptions::default()) }).await?;
     let bound = listener.local_addr()?;
     tracing::info!("metrics are served on http://{bound}/metrics");
@@ -181,6 +182,11 @@ pub async fn serve(
     let pages = Arc::new(ProbesFirst(Arc::new(NodePages::new(sources, console))));
     let serve = move |_| web::serve(listener.clone(), pages.clone());
     Ok((on_control_plane(async { Worker::restarted("metrics", serve) }).await, bound))
+}
+
+async fn first_address(address: &config::HostPort) -> std::io::Result<SocketAddr> {
+    let addresses = host::net::resolve(&address.host, address.port).await?;
+    Ok(addresses.first().copied().ok_or(std::io::ErrorKind::NotFound)?)
 }
 
 /// Answers probes on the control plane, so that no orchestrator restarts a busy node. The other pages are work for
@@ -211,6 +217,12 @@ impl web::Pages for NodePages {
     fn page(&self, request: web::Request) -> PageFuture<'_> {
         Box::pin(async move {
             match request.path.as_str() {
+                // ACLs do not apply to the metrics.
+                "/metrics"
+                    if request.is_from_login_proxy && self.console.as_ref().is_some_and(|it| it.takes_tokens) =>
+                {
+                    Some(web::Page::text(StatusCode::FORBIDDEN, "the metrics are not served through the login proxy"))
+                }
                 "/metrics" => {
                     let content_type = "text/plain; version=0.0.4; charset=utf-8";
                     Some(web::Page::new(StatusCode::OK, content_type, self.collect().await))
@@ -225,27 +237,24 @@ impl web::Pages for NodePages {
                     None if request.parameter("reached") == Some("true") && !self.sources.is_reached() => {
                         web::Page::text(StatusCode::SERVICE_UNAVAILABLE, "other brokers cannot reach this one yet")
                     }
+                    None if request.parameter("reached") == Some("true") && Trouble::OAuthKeys.is_held() => {
+                        web::Page::text(StatusCode::SERVICE_UNAVAILABLE, "a listener has no OAuth keys yet")
+                    }
                     None => web::Page::text(StatusCode::OK, "ready"),
                     Some(missing) => web::Page::text(StatusCode::SERVICE_UNAVAILABLE, missing),
                 }),
-                // Disable the console if any ACL names a host. The console's requests come from this node's address,
-                // not from the user's, so they would bypass such an ACL.
-                _ if self.sources.has_acls_with_hosts() => {
-                    let message = "the console is disabled because an ACL has a host other than *";
-                    Some(web::Page::text(StatusCode::FORBIDDEN, message))
-                }
-                _ => self.console.get()?.page(request).await,
+                _ => self.console.as_ref()?.page(request).await,
             }
         })
     }
 
     fn takes_forms(&self, path: &str) -> bool {
-        self.console.get().is_some_and(|console| console.takes_forms(path))
+        self.console.as_ref().is_some_and(|console| console.takes_forms(path))
     }
 }
 
 impl NodePages {
-    fn new(sources: Sources, console: Console) -> Self {
+    fn new(sources: Sources, console: Option<ConsolePages>) -> Self {
         let unclean_elections =
             sources.quorum.as_ref().map(|_| UncleanElections::count(sources.images.clone(), sources.status.clone()));
         let pool = sources.broker.as_ref().map(|(broker, _)| Arc::new(broker.connector.pool("metrics")));
@@ -274,7 +283,9 @@ impl NodePages {
         let status = status.borrow().clone();
         metadata::write_quorum(&mut page, (*node_id, quorum.as_deref()), &status, &applied, &self.rates);
         metadata::write_internal_topics(&mut page, &applied.image);
-        metadata::write_non_voters(&mut page, quorum.as_deref());
+        if let Some(described) = quorum.as_deref().and_then(Quorum::describe) {
+            metadata::write_nodes(&mut page, &described, &applied.image, host::clock::now());
+        }
         metadata::write_raft_channel(&mut page, raft_channel);
         if let Some(unclean_elections) = &self.unclean_elections {
             metadata::write_cluster(&mut page, &applied.image, status.active, unclean_elections);
@@ -320,10 +331,6 @@ impl NodePages {
 }
 
 impl Sources {
-    fn has_acls_with_hosts(&self) -> bool {
-        self.images.borrow().image.acls.iter().any(|(acl, _)| acl.host != model::acl::WILDCARD)
-    }
-
     fn is_reached(&self) -> bool {
         self.broker.as_ref().is_none_or(|(broker, _)| broker.lifecycle.is_reached())
     }

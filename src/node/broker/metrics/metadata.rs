@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use host::task::Worker;
 use metadata::{Delta, Image};
-use model::NodeId;
-use quorum::{AppliedImage, Quorum, Status};
+use model::{NodeId, Timestamp};
+use quorum::{AppliedImage, Description, Quorum, Status};
 use telemetry::{ChannelMetrics, Counter, Page, metrics};
 use tokio::sync::watch;
 
 use super::rates::Rates;
 use crate::internal_topics::Replicas;
+
+/// The time without a response after which a voter counts as missing.
+const VOTER_SILENCE_MS: i64 = 30_000;
 
 /// Counts the unclean elections while this node is the active controller. Stops counting when dropped.
 pub struct UncleanElections {
@@ -106,10 +109,17 @@ pub fn write_raft_channel(page: &mut Page, channel: &ChannelMetrics) {
     page.value(&metrics::RAFT_INCOMING_BYTES, channel.incoming_bytes.get() as f64);
 }
 
-/// Writes the number of controllers without a vote, if this one is active.
-pub fn write_non_voters(page: &mut Page, quorum: Option<&Quorum>) {
-    if let Some(described) = quorum.and_then(Quorum::describe) {
-        page.family(&metrics::NON_VOTING_CONTROLLERS).add(&[], described.observers.len() as f64);
+/// Writes what the active controller knows of the nodes: which are missing, and how many controllers have no vote.
+pub fn write_nodes(page: &mut Page, quorum: &Description, image: &Image, now: Timestamp) {
+    page.value(&metrics::NON_VOTING_CONTROLLERS, quorum.observers.len() as f64);
+    let mut voters = page.family(&metrics::VOTER_MISSING);
+    for voter in &quorum.voters {
+        let is_missing = voter.last_fetch.plus_ms(VOTER_SILENCE_MS) < now;
+        voters.add(&[("voter", &voter.id.to_string())], f64::from(is_missing));
+    }
+    let mut brokers = page.family(&metrics::BROKER_MISSING);
+    for (id, broker) in &image.brokers {
+        brokers.add(&[("broker", &id.to_string())], f64::from(broker.fenced));
     }
 }
 

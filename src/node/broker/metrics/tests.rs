@@ -10,7 +10,7 @@ use model::Timestamp;
 use model::batch::{BatchBuilder, BatchSettings};
 use telemetry::{Kind, Naming, metrics};
 
-use super::{Console, NodePages};
+use super::NodePages;
 use crate::node_tests::{share_fetches, start};
 use crate::test_client::TestClient;
 
@@ -70,6 +70,26 @@ async fn meet_quotas_and_an_error(client: &mut TestClient, pages: &NodePages, pr
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_fenced_broker_and_a_silent_voter_are_missing() {
+    let missing = |page: &str| {
+        [r#"ottla_broker_missing{broker="1"}"#, r#"ottla_voter_missing{voter="1"}"#].map(|series| value(page, series))
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, &[("ottla.metrics.listener", "127.0.0.1:0")]).await;
+    let pages = NodePages::new(running.metrics_sources().unwrap(), None);
+    assert_eq!(missing(&pages.collect().await), [0.0, 0.0]);
+
+    let quorum = pages.sources.quorum.as_ref().unwrap().describe().unwrap();
+    running.stop().await.unwrap();
+    let image = pages.sources.images.borrow().image.clone();
+    for (silence_ms, expected) in [(30_000, [1.0, 0.0]), (30_001, [1.0, 1.0])] {
+        let mut page = telemetry::Page::new(Naming::Strimzi);
+        super::metadata::write_nodes(&mut page, &quorum, &image, quorum.voters[0].last_fetch.plus_ms(silence_ms));
+        assert_eq!(missing(&page.into_text()), expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn share_groups_are_counted_by_state() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[("ottla.metrics.listener", "127.0.0.1:0")]).await;
@@ -83,7 +103,7 @@ async fn share_groups_are_counted_by_state() {
     };
     while client.send(1, 1, &join).await.error_code != 0 {}
 
-    let page = NodePages::new(running.metrics_sources().unwrap(), Console::default()).collect().await;
+    let page = NodePages::new(running.metrics_sources().unwrap(), None).collect().await;
     let share = |rest: &str| value(&page, &format!("kafka_server_group_coordinator_metrics_share_group_{rest}"));
     assert_eq!((share("count{state=\"Stable\"}"), share("count{state=\"Empty\"}")), (1.0, 0.0));
     assert_eq!(share("rebalance_count"), 1.0);
@@ -106,7 +126,7 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
     assert_eq!(client.send(12, 12, &request).await.responses[0].partition_responses[0].error_code, 0);
     commit(&mut client, "billing", 0, 2).await;
 
-    let pages = NodePages::new(running.metrics_sources().unwrap(), Console::default());
+    let pages = NodePages::new(running.metrics_sources().unwrap(), None);
     let log = pages.sources.logs.get(&model::TopicPartition::new("orders", 1)).unwrap();
     log.note_dropped(model::Offset(0)..model::Offset(7), host::clock::now());
     let page = pages.collect().await;
@@ -188,7 +208,7 @@ async fn streams_groups_are_counted_by_state() {
     };
     assert_eq!(client.send(1, 1, &join).await.error_code, 0);
 
-    let page = NodePages::new(running.metrics_sources().unwrap(), Console::default()).collect().await;
+    let page = NodePages::new(running.metrics_sources().unwrap(), None).collect().await;
     let streams = |rest: &str| value(&page, &format!("kafka_server_group_coordinator_metrics_streams_group_{rest}"));
     assert_eq!((streams("count{state=\"NotReady\"}"), streams("count{state=\"Stable\"}")), (1.0, 0.0));
     assert_eq!(streams("rebalance_count"), 1.0);
@@ -212,7 +232,7 @@ async fn the_traffic_for_the_metadata_log_is_counted() {
     };
     let (controller, _dir) = node(1, "controller", &format!("CONTROLLER://127.0.0.1:{port}")).await;
     let (broker, _dir) = node(2, "broker", "PLAINTEXT://127.0.0.1:0").await;
-    let page = NodePages::new(broker.metrics_sources().unwrap(), Console::default()).collect().await;
+    let page = NodePages::new(broker.metrics_sources().unwrap(), None).collect().await;
     let [requests, responses, sent, received] = ["request", "response", "outgoing_byte", "incoming_byte"]
         .map(|name| value(&page, &format!("kafka_server_raftchannelmetrics_{name}_total")));
     assert!(responses > 0.0 && (requests - responses).abs() <= 1.0, "{requests} requests, {responses} responses");
@@ -233,7 +253,7 @@ async fn groups_with_long_names_are_omitted_to_limit_the_scrape_size() {
         commit(&mut client, &format!("{number:030000}"), 0, 0).await;
     }
     commit(&mut client, "billing", 0, 0).await;
-    let page = NodePages::new(running.metrics_sources().unwrap(), Console::default()).collect().await;
+    let page = NodePages::new(running.metrics_sources().unwrap(), None).collect().await;
     assert!(page.len() < 64 << 20, "the page should be under 64 MiB, but has {} bytes", page.len());
     assert_eq!(value(&page, "ottla_consumergroups_omitted"), 10.0);
     assert_eq!(value(&page, "kafka_consumergroup_lag_sum{consumergroup=\"billing\",topic=\"orders\"}"), 0.0);
@@ -249,7 +269,7 @@ async fn extreme_offsets_do_not_overflow() {
     for (index, offset) in (0..).zip([i64::MAX, i64::MAX, i64::MIN]) {
         commit(&mut client, "billing", index, offset).await;
     }
-    let page = NodePages::new(running.metrics_sources().unwrap(), Console::default()).collect().await;
+    let page = NodePages::new(running.metrics_sources().unwrap(), None).collect().await;
     let sum = value(&page, "kafka_consumergroup_current_offset_sum{consumergroup=\"billing\",topic=\"orders\"}");
     assert_eq!(sum, i64::MAX as f64);
     running.stop().await.unwrap();
