@@ -60,6 +60,10 @@ COPY --from=base /usr/share/doc/ca-certificates/copyright /licenses/ca-certifica
 COPY docker/server.properties /
 # Not USER, with which a volume that root has written could not be opened. A node becomes this user if it owns the data.
 ENV OTTLA_USER=10001
+# For `docker run IMAGE --console`, whose arguments replace CMD.
+ENV OTTLA_IMAGE_CONFIG=/server.properties
+# The usual directories, and / for `docker exec NAME ottla`.
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/
 VOLUME /data
 EXPOSE 9092
 # SIGTERM, which is what `docker stop` sends, stops it cleanly.

@@ -47,6 +47,11 @@ images_serve() { # TAG
         kafka-server-start -daemon second.properties
         zookeeper-server-start > /dev/null 2>&1 &
         timeout 60 sh -c "until nc -z 127.0.0.1 8092 && nc -z 127.0.0.1 2181; do sleep 0.1; done"'
+    id=$(podman run --detach --network none "ottla:$1" --console)
+    container_serves "$id"
+    podman exec "$id" ottla topic describe greetings
+    podman cp "$id:/data/greetings-0" - > /dev/null
+    podman logs "$id" 2>&1 | grep -F 'http://0.0.0.0:9404'
     podman run --rm --network none "ottla:$1" --version | grep -E '\([0-9a-f]{8}\)$'
     id=$(podman run --detach --network none --env KAFKA_CFG_NODE_ID=0 --env KAFKA_CFG_PROCESS_ROLES=controller,broker \
         --env KAFKA_CFG_LISTENERS=PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093 \
@@ -91,6 +96,9 @@ way_deb() {
     # The command returns when the node has reported that it is ready.
     inside 'timeout 120 systemctl enable --now ottla && ottla topic list'
     container_serves "$id"
+    node=$(inside 'systemctl show --property MainPID ottla')
+    inside 'dpkg --install /packages/ottla_*.deb && perl -c /etc/needrestart/conf.d/ottla.conf'
+    [ "$(inside 'systemctl show --property MainPID ottla')" = "$node" ]
     inside 'systemd-analyze security --threshold 20 ottla.service | tail -1'
     inside 'systemctl kill --signal KILL ottla && until ottla topic list 2> /dev/null | grep greetings; do sleep 0.2; done'
     inside 'source /usr/share/bash-completion/completions/ottla && complete -p ottla && test -s /usr/share/man/man1/ottla.1.gz'

@@ -106,6 +106,9 @@ pub struct Serve {
     /// Serves a schema registry on this address; `--registry` alone means 127.0.0.1:8081.
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "8081")]
     pub registry: Option<String>,
+    /// Internal: prints Kafka's startup messages too, for `kafka-server-start`.
+    #[arg(long, hide = true)]
+    pub announce_as_kafka: bool,
 }
 
 /// Formats the log directories of a node.

@@ -3,6 +3,7 @@
 
 mod apply;
 mod bitnami;
+pub mod default_config;
 mod mounts;
 mod user;
 mod variables;
@@ -95,7 +96,7 @@ fn add_key_stores(settings: &mut config::Settings) -> anyhow::Result<()> {
 }
 
 /// Prints Kafka's startup messages regardless of the log level, because Testcontainers and scripts wait for them.
-fn announce(id: NodeId) {
+pub fn announce(id: NodeId) {
     serve::print_ready(&format!("[BrokerLifecycleManager id={id}] Transitioning from RECOVERY to RUNNING"));
     serve::print_ready(&format!("[KafkaServer id={id}] started"));
     serve::print_ready(&format!("[KafkaRaftServer nodeId={id}] Kafka Server started"));

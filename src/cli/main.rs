@@ -64,13 +64,14 @@ fn main() -> ExitCode {
     );
     logging::start(args.log_format, is_under_run);
     let outcome = match args.command {
-        None => serve::serve(None, &with_pages(args.overrides, args.metrics, args.console, args.registry)),
+        None => serve::serve(None, &with_pages(args.overrides, args.metrics, args.console, args.registry), false),
         Some(Command::Serve(serve)) => {
             let overrides = args.overrides.into_iter().chain(serve.overrides).collect();
             let (metrics, console) = (serve.metrics.or(args.metrics), serve.console || args.console);
             serve::serve(
                 serve.config.as_deref(),
                 &with_pages(overrides, metrics, console, serve.registry.or(args.registry)),
+                serve.announce_as_kafka,
             )
         }
         Some(Command::Run(_)) if args.registry.as_deref().is_some_and(|address| address != "8081") => Err(
@@ -92,7 +93,9 @@ fn main() -> ExitCode {
         Some(Command::Container(container)) => {
             container::container(&container, &with_pages(args.overrides, args.metrics, args.console, args.registry))
         }
-        Some(Command::Tool(tool)) => return tool.run(serve::check, quorum::recovery::verify),
+        Some(Command::Tool(tool)) => {
+            return tool.run(serve::check, |file| serve::read(Some(file), &[]).ok(), quorum::recovery::verify);
+        }
         Some(Command::KafkaScript { words }) => kafka_tools::script(&words),
         Some(Command::KafkaTopics(topics)) => kafka_tools::topics(&topics),
         Some(Command::KafkaBrokerApiVersions(bootstrap)) => kafka_tools::api_versions(&bootstrap),

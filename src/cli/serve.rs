@@ -21,11 +21,19 @@ use tools::SystemProperties;
 const STARTUP_GRACE: Duration = Duration::from_secs(2);
 
 /// Reads the configuration and runs the node.
-pub fn serve(file: Option<&Path>, overrides: &[String]) -> Result<(), Failure> {
-    let config = read(file, overrides)?;
+pub fn serve(file: Option<&Path>, overrides: &[String], announce_as_kafka: bool) -> Result<(), Failure> {
+    let config = match file {
+        Some(_) => read(file, overrides)?,
+        None => container::default_config::read(overrides)?,
+    };
     container::leave_root(&config).map_err(Failure::InvalidUsage)?;
     let apply = Apply::requested(&config).map_err(Failure::InvalidUsage)?;
-    run(config, apply, || {})
+    let id = config.node_id;
+    run(config, apply, || {
+        if announce_as_kafka {
+            container::announce(id);
+        }
+    })
 }
 
 /// Runs the node until SIGTERM or Ctrl-C, then stops it cleanly. `on_ready` is called when the node is ready for
@@ -110,6 +118,11 @@ async fn start(config: NodeConfig) -> anyhow::Result<broker::Running> {
 
 /// Reads the configuration from `file`, or uses the single-node defaults if there is none, and applies `overrides`.
 pub fn read(file: Option<&Path>, overrides: &[String]) -> Result<NodeConfig, Failure> {
+    resolve(read_settings(file, overrides)?)
+}
+
+/// As [`read`], without the step [`resolve`].
+pub fn read_settings(file: Option<&Path>, overrides: &[String]) -> Result<Settings, Failure> {
     let mut settings = match file {
         None => preset::single_node(),
         Some(file) => {
@@ -123,7 +136,7 @@ pub fn read(file: Option<&Path>, overrides: &[String]) -> Result<NodeConfig, Fai
     for text in overrides {
         settings.extend([config::parse_override(text)?]);
     }
-    resolve(settings)
+    Ok(settings)
 }
 
 /// Builds the configuration from `settings` and the JAAS file, with variables such as `${env:NAME}` replaced.

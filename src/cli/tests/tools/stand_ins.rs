@@ -20,6 +20,23 @@ fn shell(setup: &Setup, script: &str) -> Result<String, String> {
 }
 
 #[test]
+fn format_stores_no_empty_cluster_id_or_password() {
+    let setup = Setup::new("");
+    let format = |options: &str| shell(&setup, &format!("ottla format -c server.properties --standalone {options}"));
+    for options in [
+        "-t ''",
+        "-t ' '",
+        "-t id -S 'SCRAM-SHA-256=[name=a,password=]'",
+        "-t id -S 'SCRAM-SHA-256=[name=a,salt=eA==,saltedpassword=]'",
+        "-t id -S 'SCRAM-SHA-256=[name=,password=a]'",
+    ] {
+        assert!(format(options).unwrap_err().contains("is empty"), "{options}");
+    }
+    format("-t id").unwrap();
+    format("-t id --ignore-formatted -S 'SCRAM-SHA-256=[name=a,password=]'").unwrap();
+}
+
+#[test]
 fn format_takes_a_release_and_no_initial_controllers() {
     let format = |options: &str| {
         let setup = Setup::new("controller.quorum.voters=1@127.0.0.1:9093\n");
@@ -55,7 +72,8 @@ fn a_daemon_serves_after_its_start_script_has_returned() {
         printf '#!/bin/sh\n[ "$1" != serve ] || echo $$ > pid\nexec "$REAL" "$@"' > ottla && chmod +x ottla
         trap 'kill -9 $(cat pid)' EXIT
         kafka-server-start.sh -daemon server.properties --override num.partitions=2
-        for _ in $(seq 600); do grep -qs 'is ready on' logs/kafkaServer.out && break; sleep 0.1; done
+        for _ in $(seq 600); do grep -qs 'Server started' logs/kafkaServer.out && break; sleep 0.1; done
+        grep -q 'Kafka Server started' logs/kafkaServer.out
         address=$(sed -n 's/^ottla is ready on \([^ ]*\) .*/\1/p' logs/kafkaServer.out)
         topics() { kafka-topics --bootstrap-server "PLAINTEXT://$address" "$@"; }
         topics --create --topic t
