@@ -60,6 +60,7 @@ const COMMANDS: &[(&str, &str, [Expected; 2])] = &[
     ("cluster health --max-disk-usage 100", "broker BAD", [Entries, Failure]),
     ("cluster id", "", [Complete; 2]),
     ("cluster quorum", "leader", [Complete; 2]),
+    ("cluster traffic", "SHARE", [Entries, Complete]),
     ("config diff --topic spread", "retention.ms", [Complete; 2]),
     ("config get --broker GOOD --broker BAD node.id", "broker GOOD", [Entries; 2]),
     ("config list", "retention.ms", [Entries, Details]),

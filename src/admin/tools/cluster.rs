@@ -3,6 +3,7 @@
 pub mod features;
 pub mod health;
 pub mod quorum;
+pub mod traffic;
 mod unregister;
 
 use client::cluster::Cluster;
@@ -19,7 +20,9 @@ use crate::report::Report;
 pub enum Command {
     /// Lists problems in the cluster and suggests a fix for each. Exits with code 1 if it finds a problem.
     Health(health::HealthArgs),
-    /// Evens out replicas, disk use and leaders between the brokers, for example after one was added.
+    /// Shows the busiest brokers, partitions and producers, by the bytes of the last three minutes.
+    Traffic(traffic::TrafficArgs),
+    /// Evens out replicas, disk use and leaders between the brokers, for example after one was added; or their traffic.
     Balance(balance::BalanceArgs),
     /// Describes the metadata quorum: the active controller, the voters, and the replication lag of each node.
     Quorum {
@@ -39,6 +42,7 @@ impl ClusterCommand for Command {
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         match self {
             Self::Health(args) => health::health(cluster, &args).await,
+            Self::Traffic(args) => traffic::run(cluster, &args).await,
             Self::Balance(args) => balance::run(cluster, &args).await,
             Self::Quorum { change: None } => quorum::describe(cluster).await,
             Self::Quorum { change: Some(change) } => Ok(change.run(cluster).await),

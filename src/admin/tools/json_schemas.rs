@@ -57,6 +57,7 @@ const COMMANDS: &[(&str, Generate)] = &[
     ("cluster quorum", schema::<cluster::quorum::Quorum>),
     ("cluster quorum add-controller", schema::<Changes>),
     ("cluster quorum remove-controller", schema::<Changes>),
+    ("cluster traffic", schema::<cluster::traffic::ClusterTraffic>),
     ("cluster unregister", schema::<Changes>),
     ("config diff", schema::<configs::diff::ConfigDiff>),
     ("config get", schema::<configs::ConfigList>),
@@ -129,6 +130,7 @@ const COMMANDS: &[(&str, Generate)] = &[
 const PARTIAL: &[&str] = &[
     "BlockingTransactions",
     "BrokerList",
+    "ClusterTraffic",
     "ConfigList",
     "DescribedGroups",
     "DescribedTopics",

@@ -52,6 +52,7 @@ mod tests;
 mod time;
 mod token;
 mod topic;
+mod traffic;
 mod txn;
 mod units;
 mod user;
@@ -68,6 +69,7 @@ pub use error::print_usage_error;
 pub use escapes::shell_word;
 pub use input::{server_properties, without_mark};
 pub use log::verify::MetadataCheck;
+pub use migrate::ReadConfig;
 pub use printable::{has_login, printable};
 pub use system_properties::SystemProperties;
 
@@ -124,7 +126,7 @@ pub enum Tool {
 
 impl Tool {
     /// Runs the tool, prints its output, and returns the exit code.
-    pub fn run(self, startup_check: StartupCheck, metadata_check: MetadataCheck) -> ExitCode {
+    pub fn run(self, startup_check: StartupCheck, read_config: ReadConfig, metadata_check: MetadataCheck) -> ExitCode {
         match self {
             Self::Topic(topic) => topic.run(),
             Self::Group(group) => group.run(),
@@ -145,7 +147,7 @@ impl Tool {
             Self::Audit(audit) => audit.run(),
             Self::Rule(rule) => rule.run(),
             Self::Token(token) => token.run(),
-            Self::Migrate(migrate) => migrate.run_as(|command| migrate::Migrate(command, startup_check)),
+            Self::Migrate(migrate) => migrate.run_as(|command| migrate::Migrate(command, startup_check, read_config)),
             Self::Mirror(mirror) => mirror.run(),
             Self::Log(log) => log.run(|args, as_json| args.run(as_json, metadata_check)),
             Self::CheckConfig(check) => check.run(|args, _| args.run(startup_check)),

@@ -29,9 +29,8 @@ pub use crate::input::properties as read_properties;
 pub use crate::inventory::{Extent, Rights, TopicOutline, cluster_rights, extents, group_rights, topic_outline};
 pub use crate::mirror::status::{DescribedMirror, MirroredPartition, MirroredTopic, mirrors};
 pub use crate::options::Options;
-pub use crate::partition::Move;
-pub use crate::partition::balance::{BalancePlan, BalancedBroker, BrokerLoad, balance_plan};
-pub use crate::partition::progress::percent_copied;
+pub use crate::partition::low_throttle::{LowThrottle, low_throttle};
+pub use crate::partition::progress::{Copied, Pace, bytes_copied};
 pub use crate::partition::state::{
     PartitionState, read_for_display as partitions, read_metadata as partition_states, reassignments,
 };
@@ -46,6 +45,7 @@ pub use crate::topic::describe::{DescribedPartition, DescribedTopic, topic};
 pub use crate::topic::producers::{TopicProducer, producers as topic_producers};
 pub use crate::topic::retention::{TopicRetention, retentions};
 pub use crate::topic::{ListedTopic, is_internal, topics};
+pub use crate::traffic::{BusyProducer, PartitionTraffic, Rates, Traffic, TrafficScope, read as traffic};
 pub use crate::txn::blocking::{BlockingTransaction, BlockingTransactions, blocking};
 pub use crate::txn::list::{ListedTransaction, all as transactions};
 pub use crate::txn::producers::Producer;

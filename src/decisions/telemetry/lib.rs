@@ -3,6 +3,7 @@
 //! - [`metrics`] declares every metric once. Each metric is named after the corresponding MBean in Apache Kafka.
 //! - Requests update [`RequestMetrics`], [`TopicMetrics`], [`ChannelMetrics`] or a [`Counter`], at the cost of a few
 //!   atomic operations. Everything else is read from the node's state at scrape time.
+//! - [`ReplicaTraffic`] measures what clients write to a replica and read from it.
 //! - [`clients`] stores the metrics that clients push.
 //! - [`creations`] counts what each client creates.
 //! - [`activity`] keeps the last hour of the cluster's traffic, for the console.
@@ -22,6 +23,7 @@ mod requests;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod traffic;
 
 pub use channel::ChannelMetrics;
 pub use counter::Counter;
@@ -32,3 +34,4 @@ pub use producers::{Produced, ProducerClient, TopicProducer, TopicProducers};
 pub use remote::RemoteMetrics;
 pub use requests::{RequestMetrics, RequestTimes};
 pub use topics::{BrokerTopicMetrics, TopicMetrics};
+pub use traffic::{Counted, MeasuredTraffic, ReplicaTraffic};

@@ -5,7 +5,9 @@ use std::net::IpAddr;
 use model::{KafkaPrincipal, Timestamp, cut};
 use parking_lot::{Mutex, RwLock};
 
-/// The maximum number of clients tracked per topic. At the limit, a new client replaces the least recently seen one.
+use crate::traffic::{Counted, Window};
+
+/// The maximum number of clients tracked per topic. At the limit, a new client replaces the one of least weight.
 const MAX_PRODUCERS: usize = 50;
 /// The maximum length of a stored client id or principal, in bytes.
 const MAX_TEXT: usize = 200;
@@ -36,6 +38,11 @@ struct Writes {
     present: Produced,
     /// The amount written in the previous window.
     before: Produced,
+    /// The bytes of the last minutes. All clients of a topic have one origin, so that their rates add up to the topic's.
+    traffic: Window,
+    /// The bytes written, halved with each interval. A client inherits the weight of the one that it replaces, so any
+    /// client with over a fiftieth of the bytes stays in the list (the Space-Saving algorithm).
+    weight: u64,
 }
 
 /// The identity of a client.
@@ -85,13 +92,13 @@ impl TopicProducers {
             known.writes.get_mut().add(produced, now);
             return;
         }
+        let origin = all.first_mut().map_or(now, |tracked| tracked.writes.get_mut().traffic.origin);
+        let mut writes = Writes::new(origin, now);
         if all.len() >= MAX_PRODUCERS {
-            let last_writes = all.iter_mut().map(|tracked| tracked.writes.get_mut().last);
-            if let Some((least_recent, _)) = last_writes.enumerate().min_by_key(|(_, last)| *last) {
-                all.swap_remove(least_recent);
-            }
+            writes.weight = remove_lightest(&mut all, now);
         }
-        all.push(Tracked::new(client, produced, now));
+        writes.add(produced, now);
+        all.push(Tracked::new(client, writes));
     }
 
     /// Returns the clients, in no particular order.
@@ -100,11 +107,37 @@ impl TopicProducers {
     }
 }
 
+/// Removes the client of least weight, or the least recent of several, and returns its weight.
+fn remove_lightest(all: &mut Vec<Tracked>, now: Timestamp) -> u64 {
+    let ranks = all.iter_mut().enumerate().map(|(index, tracked)| {
+        let writes = tracked.writes.get_mut();
+        writes.advance(now);
+        (writes.weight, writes.last, index)
+    });
+    let Some((weight, _, index)) = ranks.min() else { return 0 };
+    all.swap_remove(index);
+    weight
+}
+
 impl Writes {
+    fn new(origin: Timestamp, now: Timestamp) -> Self {
+        Self {
+            first: now,
+            last: now,
+            interval: now.0.div_euclid(INTERVAL_MS),
+            present: Produced::default(),
+            before: Produced::default(),
+            traffic: Window::new(origin),
+            weight: 0,
+        }
+    }
+
     fn add(&mut self, produced: Produced, now: Timestamp) {
         self.advance(now);
         self.last = now;
         self.present.add(produced);
+        self.traffic.add(produced.bytes, now);
+        self.weight += produced.bytes;
     }
 
     fn advance(&mut self, now: Timestamp) {
@@ -115,16 +148,15 @@ impl Writes {
         }
         let present = std::mem::take(&mut self.present);
         self.before = if interval == self.interval + 1 { present } else { Produced::default() };
+        self.weight >>= (interval - self.interval).min(63);
         self.interval = interval;
     }
 }
 
 impl Tracked {
-    fn new(client: ProducerClient<'_>, produced: Produced, now: Timestamp) -> Self {
+    fn new(client: ProducerClient<'_>, writes: Writes) -> Self {
         let text = |text| cut(text, MAX_TEXT).to_owned();
         let KafkaPrincipal { principal_type, name } = client.principal;
-        let interval = now.0.div_euclid(INTERVAL_MS);
-        let writes = Writes { first: now, last: now, interval, present: produced, before: Produced::default() };
         Self {
             client_id: text(client.client_id),
             address: client.address,
@@ -154,6 +186,11 @@ impl Tracked {
 }
 
 impl TopicProducer {
+    /// Returns the bytes that the client wrote in the last three minutes, or since the first write to the topic.
+    pub fn traffic(&self, now: Timestamp) -> Counted {
+        self.writes.traffic.all(now)
+    }
+
     /// Returns the amount that the client wrote in the current and the previous window, and the length of that period
     /// in milliseconds. The period is 30 to 60 seconds long, or shorter for a new client.
     pub fn recent(&self, now: Timestamp) -> (Produced, i64) {
@@ -205,6 +242,22 @@ mod tests {
         write(&producers, "b", 0, 149);
         assert_eq!(recent(&producers, 155), [line("a", 7, 35), line("b", 0, 35)]);
         assert_eq!(recent(&producers, 500), [line("a", 0, 50), line("b", 0, 50)]);
+    }
+
+    #[test]
+    fn a_busy_client_is_counted_among_hundreds_of_others() {
+        let producers = TopicProducers::default();
+        for second in 0..60 {
+            for client in 0..200 {
+                write(&producers, &client.to_string(), 1, second);
+            }
+            if second >= 20 {
+                write(&producers, "busy", 20, second);
+            }
+        }
+        let now = Timestamp(60_000);
+        let busy = producers.list(now).into_iter().find(|it| it.client_id == "busy").unwrap();
+        assert_eq!(busy.traffic(now), Counted { bytes: 40 * 200, measured_ms: 60_000 });
     }
 
     #[test]

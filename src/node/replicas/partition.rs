@@ -30,7 +30,7 @@ use replication::leader::{
 };
 use replication::validate::Rules;
 use storage::log::{Log, StorageError};
-use telemetry::TopicMetrics;
+use telemetry::{ReplicaTraffic, TopicMetrics};
 
 use crate::brokers::Brokers;
 use crate::purgatory::{Alarms, DelayedFetches, Watchers};
@@ -81,6 +81,8 @@ pub struct Partition {
     pub delayed_deletes: Watchers,
     /// The topic's traffic counters, shared by its partitions.
     pub metrics: Arc<TopicMetrics>,
+    /// The rates at which clients write to this replica and read from it.
+    pub traffic: ReplicaTraffic,
     /// Validation rules for record batches, from the topic's configuration.
     pub rules: ArcSwap<Rules>,
     /// True if no other replica has led the partition since this one did.
@@ -146,6 +148,7 @@ impl Partition {
             delayed_produces: Watchers::default(),
             delayed_deletes: Watchers::default(),
             metrics: Arc::default(),
+            traffic: ReplicaTraffic::new(host::clock::uptime()),
             rules: ArcSwap::from_pointee(rules),
             was_last_leader: AtomicBool::new(false),
             health: Mutex::default(),
@@ -174,6 +177,12 @@ impl Partition {
     /// Returns the current log. Call this again after waiting: a move to another log directory replaces the log.
     pub fn log(&self) -> Arc<Log> {
         self.log.load_full()
+    }
+
+    /// Counts record bytes that are sent to a consumer.
+    pub fn count_consumed(&self, bytes: u64) {
+        self.metrics.bytes_out.add(bytes);
+        self.traffic.add_out(bytes, host::clock::uptime());
     }
 
     /// Makes this broker the leader of the partition, or updates the ISR and replicas if it already leads
@@ -226,6 +235,7 @@ impl Partition {
                 // The log may have records that an earlier leader has acknowledged early.
                 let acknowledged_early = AtomicI64::new(end.0);
                 *role = Role::Leader { leader: Mutex::new(leader), leader_term: *last_term + 1, acknowledged_early };
+                self.traffic.restart(now);
                 effects
             }
         };
@@ -255,6 +265,7 @@ impl Partition {
         }
         if let Role::Leader { leader_term, .. } = *role {
             *role = Role::Follower { last_term: leader_term };
+            self.traffic.restart(host::clock::uptime());
             self.log().set_leading(false, host::clock::now());
         }
         self.leader_epoch.store(epoch.0, Ordering::Release);

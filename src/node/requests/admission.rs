@@ -79,8 +79,8 @@ pub fn may_abandon(request: &[u8]) -> bool {
     api.is_some_and(|api| is_listing(api) || api == ApiKey::OffsetFetch)
 }
 
-/// Returns true if any request of this API may have a long response. The handlers of Metadata and OffsetFetch judge each
-/// request instead ([`wire::Handle::has_long_response`]).
+/// Returns true if any request of this API may have a long response. The handlers of Metadata, OffsetFetch and
+/// DescribeCluster judge each request instead ([`wire::Handle::has_long_response`]).
 fn is_listing(api: ApiKey) -> bool {
     matches!(
         api,

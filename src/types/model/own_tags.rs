@@ -18,6 +18,8 @@ own_tags! {
     UNREAD_REPORT = 0x4f41, "DescribeCluster response: the answer to that.";
     GROUP_WARNINGS = 0x4f42, "DescribeCluster: the groups that need attention.";
     BUSIEST_CLIENTS = 0x4f43, "DescribeCluster: the clients that create the most.";
+    TRAFFIC_QUERY = 0x4f44, "DescribeCluster request: the bytes that clients write and read.";
+    TRAFFIC_REPORT = 0x4f45, "DescribeCluster response: the answer to that.";
     APPLIED_OFFSET = 0x4f74, "Envelope response: the last metadata offset that the controller has applied.";
     GROUP_HISTORY = 0x4f75, "The APIs that describe groups: why a group has rebalanced.";
     TOPIC_PRODUCERS = 0x4f76, "DescribeProducers: the clients that write to a topic.";
@@ -51,6 +53,7 @@ own_tags! {
     AWAITS_PEERS = 0x4fea, "BrokerHeartbeat response: another broker has yet to reach this one.";
     PING = 0x4feb, "ApiVersions request: a broker tells a controller that it runs.";
     PONG = 0x4fec, "ApiVersions response: the answer to a ping.";
+    INTER_BROKER_LOGIN = 0x4ff2, "DescribeCluster: the SCRAM user as which a broker logs in to the others.";
     RECENT_REFUSALS = 0x4ff4, "DescribeCluster: the clients that a broker has refused last.";
     RECENT_AUDIT = 0x4ff5, "DescribeCluster and DescribeQuorum: the latest lines of a node's audit log.";
     CONTROLLERS_AUDIT = 0x4ff6, "DescribeCluster: the same for the controllers that are no brokers.";

@@ -9,6 +9,7 @@ mod peers;
 mod recent;
 mod registry;
 mod space;
+mod traffic;
 mod troubles;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ pub use self::peers::*;
 pub use self::recent::*;
 pub use self::registry::*;
 pub use self::space::*;
+pub use self::traffic::*;
 pub use self::troubles::*;
 use crate::schema;
 use crate::schema::{Message, Tags};

@@ -61,6 +61,7 @@ cluster quorum
 cluster quorum add-controller 2
 cluster quorum remove-controller 1 --dry-run
 cluster health
+cluster traffic
 cluster features list
 cluster features upgrade --feature transaction.version=2 --dry-run
 cluster features downgrade --feature transaction.version=1 --dry-run

@@ -257,3 +257,22 @@ async fn a_new_leader_withholds_the_latest_offset_while_its_high_watermark_lags(
     assert_eq!(offset(5, 2, -1).await, (ErrorCode::None, 2), "a replica should get the log end offset");
     pair.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn traffic_counts_where_clients_are_served_and_ends_with_the_role() {
+    let pair = pair().await;
+    assert_eq!(pair.produce_to(0, &[0; 10_000], -1, 10_000).await, (ErrorCode::None, 0));
+    let follower = pair.replica(&pair.follower);
+    until("the follower's high watermark is 1", || follower.log().high_watermark() == Offset(1)).await;
+    assert!(has_records(&pair.fetch(&pair.follower, FETCH).await));
+    let has_in_and_out = |replica: &Partition| {
+        let rates = replica.traffic.rates(host::clock::uptime());
+        (rates.bytes_in > 0, rates.bytes_out > 0)
+    };
+    let leader = pair.replica(&pair.leader);
+    assert_eq!(has_in_and_out(&leader), (true, false));
+    assert_eq!(has_in_and_out(&follower), (false, true));
+    leader.become_follower(model::LeaderEpoch(pair.epoch() + 1));
+    assert_eq!(has_in_and_out(&leader), (false, false));
+    pair.stop().await;
+}

@@ -61,6 +61,7 @@ impl ReplicaManager {
             .and_then(|validated| self.append_valid(turn, partition, validated, params))
             .inspect_err(|failed| metrics.failed_produce_requests.add(u64::from(is_unexpected(failed.error))))?;
         metrics.bytes_in.add(validation.sent_bytes as u64);
+        partition.traffic.add_in(validation.sent_bytes as u64, host::clock::uptime());
         metrics.messages_in.add(append.appended.record_count());
         Ok(append)
     }

@@ -8,10 +8,11 @@ use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use requests::{BROKERS, CONTROLLERS};
 use share_state::in_flight::InFlightQuery;
-use wire::own_fields::{BusiestClients, GroupWarnings, TaggedFields, UnreadQuery};
+use wire::own_fields::{BusiestClients, GroupWarnings, TaggedFields, TrafficQuery, UnreadQuery};
 use wire::{Context, Handle, HandlerResponse, own_fields};
 
 use crate::metrics::activity::BrokerReport;
+use crate::metrics::traffic;
 use crate::node::Node;
 
 impl Handle<DescribeClusterRequest> for Node {
@@ -65,6 +66,12 @@ impl Handle<DescribeClusterRequest> for Node {
                 &Box::pin(BrokerReport::of(&self.replicas, &self.groups, &self.metrics)).await,
             );
         }
+        if own_fields::is_requested::<own_fields::InterBrokerLogin>(&request.unknown_tagged_fields)
+            && let Some(login) = &self.scram_login
+            && self.authorization(context).cluster(AclOperation::Alter)
+        {
+            own_fields::insert(&mut response.unknown_tagged_fields, login);
+        }
         self.add_client_reports(context, &request.unknown_tagged_fields, &mut response.unknown_tagged_fields).await;
         if let Some(query) = own_fields::get::<InFlightQuery>(&request.unknown_tagged_fields) {
             let rights = self.authorization(context);
@@ -92,13 +99,20 @@ impl Handle<DescribeClusterRequest> for Node {
         }
         response.into()
     }
+
+    fn has_long_response(&self, _context: &Context, request: &DescribeClusterRequest) -> bool {
+        own_fields::is_requested::<TrafficQuery>(&request.unknown_tagged_fields)
+    }
 }
 
 impl Node {
-    /// Adds what the request asks for about groups and storms.
+    /// Adds what the request asks for about groups, storms and traffic.
     async fn add_client_reports(&self, context: &Context, request: &TaggedFields, response: &mut TaggedFields) {
         if own_fields::is_requested::<GroupWarnings>(request) {
             own_fields::insert(response, &self.group_watch.visible_warnings(&self.authorization(context)));
+        }
+        if let Some(query) = own_fields::get::<TrafficQuery>(request) {
+            own_fields::insert(response, &traffic::report(&self.replicas, &query, &self.authorization(context)));
         }
         if own_fields::is_requested::<BusiestClients>(request)
             && self.authorization(context).cluster(AclOperation::Describe)

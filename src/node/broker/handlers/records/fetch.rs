@@ -359,7 +359,7 @@ impl Node {
         if to_follower {
             self.replicas.metrics.topics.replication_bytes_out.add(bytes);
         } else if let Some(hosted) = self.replicas.partitions.get(topic, partition.index) {
-            hosted.metrics.bytes_out.add(bytes);
+            hosted.count_consumed(bytes);
         }
     }
 

@@ -242,7 +242,7 @@ impl ShareFetch {
             let acquisition = led.acquire(&self.member, &self.limits.demand, &located.read, &self.settings.rules)?;
             if acquisition.count > 0 {
                 let batches = located.part(acquisition.batches);
-                led.replica.metrics.bytes_out.add(batches.size() as u64);
+                led.replica.count_consumed(batches.size() as u64);
                 self.limits.demand.max_records -= acquisition.count;
                 self.limits.max_bytes = self.limits.max_bytes.saturating_sub(batches.size());
                 self.has_records = true;

@@ -1,0 +1,70 @@
+//! Reports the traffic of this broker's clients, for `ottla cluster traffic`, balancing and the console.
+
+use model::Timestamp;
+use model::acl::{AclOperation, ResourceType};
+use replicas::ReplicaManager;
+use requests::Authorization;
+use wire::own_fields::{ProducerBytes, ReplicaRates, TopicRates, TrafficQuery, TrafficReport};
+
+/// Far more than a tool shows, because it adds up the reports of all brokers.
+const MAX_PRODUCERS: usize = 100;
+
+/// Answers a query, as far as the client's rights allow.
+pub fn report(replicas: &ReplicaManager, query: &TrafficQuery, rights: &Authorization) -> TrafficReport {
+    let now = host::clock::uptime();
+    let has_totals = rights.cluster_or_resource(AclOperation::Describe);
+    let mut report = TrafficReport { has_totals, ..TrafficReport::default() };
+    let mut writes = Vec::new();
+    for partitions in replicas.partitions.all().chunk_by(|a, b| a.topic_id == b.topic_id) {
+        let mut topic = TopicRates { name: partitions[0].id.topic.to_string(), ..TopicRates::default() };
+        let is_wanted = query.has_all_topics || query.topic == topic.name;
+        let is_listed = is_wanted && rights.lists(AclOperation::Describe, ResourceType::Topic, &topic.name);
+        for partition in partitions {
+            let rates = partition.traffic.rates(now);
+            if has_totals {
+                report.bytes_in += rates.bytes_in;
+                report.bytes_out += rates.bytes_out;
+            }
+            let is_leader = partition.is_leader();
+            if is_listed && (is_leader || rates.bytes_out > 0) {
+                topic.replicas.push(ReplicaRates {
+                    partition: partition.id.partition.0,
+                    is_leader,
+                    bytes_in: rates.bytes_in,
+                    bytes_out: rates.bytes_out,
+                    measured_ms: rates.measured_ms,
+                    recent_bytes_in: rates.recent_bytes_in,
+                    ..ReplicaRates::default()
+                });
+            }
+        }
+        // A hidden topic counts towards its producers' sums, but a query for its name must not tell that it exists.
+        if has_totals && (query.has_all_topics || is_listed) {
+            let name = is_listed.then_some(topic.name.as_str());
+            let producers = partitions[0].metrics.producers.list(now);
+            writes.extend(producers.into_iter().filter_map(|producer| written_by(producer, name, now)));
+        }
+        if !topic.replicas.is_empty() {
+            report.topics.push(topic);
+        }
+    }
+    report.producers = ProducerBytes::busiest(writes, MAX_PRODUCERS);
+    report
+}
+
+/// Returns what a client has written to one topic in the last minutes, if anything.
+fn written_by(producer: telemetry::TopicProducer, topic: Option<&str>, now: Timestamp) -> Option<ProducerBytes> {
+    let counted = producer.traffic(now);
+    if counted.bytes == 0 {
+        return None;
+    }
+    Some(ProducerBytes {
+        principal: producer.principal.to_string(),
+        client_id: producer.client_id,
+        host: wire::java_address(producer.address),
+        bytes: counted.bytes,
+        measured_ms: counted.measured_ms,
+        topics: Vec::from_iter(topic.map(str::to_owned)),
+        ..ProducerBytes::default()
+    })
+}
