@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use decoding::Decoder;
 use maud::{Markup, html};
-use tools::queries::{Decoders, Filter, ToolError};
+use tools::queries::{Decoders, Filter, ToolError, is_internal};
 use web::Request;
 
 use crate::layout::forms;
@@ -48,8 +48,16 @@ pub fn filter(request: &Request) -> Result<Filter, ToolError> {
 }
 
 pub fn decoders(request: &Request) -> Result<Decoders, ToolError> {
-    let (key, value) = (parsed(request, "key-as")?, parsed(request, "value-as")?);
-    Ok(Decoders { key: key.unwrap_or_default(), value: value.unwrap_or_default() })
+    Ok(Decoders { key: decoder(request, "key-as")?, value: decoder(request, "value-as")? })
+}
+
+fn decoder(request: &Request, name: &str) -> Result<Decoder, ToolError> {
+    let is_internal = request.parameter("topic").is_some_and(is_internal);
+    match parsed(request, name)?.unwrap_or_default() {
+        // A broker's own records begin with a version number, which looks like the start of a schema id.
+        Decoder::Auto | Decoder::Raw if is_internal => Ok(Decoder::Text),
+        decoder => Ok(decoder),
+    }
 }
 
 /// Returns the parameters for the decoders that are not the default.

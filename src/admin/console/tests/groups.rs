@@ -104,3 +104,17 @@ async fn a_warning_is_shown_only_to_those_who_may_see_its_group_and_topic() {
     assert_eq!(tools::queries::group_warnings(&mut alice, &[1]).await.len(), 1);
     running.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn committed_offsets_are_not_taken_for_records_with_a_schema() {
+    let (_dir, running, console) = start(&[("offsets.topic.num.partitions", "1")]).await;
+    let mut cluster = connect(&console).await;
+    write(&mut cluster, "orders", &[("key", "value")]).await;
+    commit(&mut cluster, 1).await;
+    let place = [("topic", "__consumer_offsets"), ("partition", "0"), ("offset", "0"), ("text", "billing")];
+    for path in ["/records", "/record"] {
+        let (_, page) = get(&console, request(path, &place, None)).await;
+        assert!(page.contains(r"billing\x00\x06orders") && !page.to_lowercase().contains("schema "), "{page}");
+    }
+    running.stop().await.unwrap();
+}

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::consumer::ConsumedRecord;
-use decoding::{Decoded, Detail, Lookup, MAX_DECODED_BYTES, SchemaError, SchemaId, SchemaRegistry, Undecoded};
+use decoding::{Decoded, Decoder, Detail, Lookup, MAX_DECODED_BYTES, SchemaError, SchemaId, SchemaRegistry, Undecoded};
 
 use super::filter::Filter;
 use super::sides::{Decoders, Side};
@@ -55,6 +55,10 @@ impl RecordDecoder {
     }
 
     fn decode(&mut self, record: &ConsumedRecord<'_>, side: Side, detail: Detail, is_search: bool) -> Option<Decoded> {
+        // A broker's own records begin with a version number, which looks like the start of a schema id.
+        if self.decoders.of(side) == Decoder::Auto && crate::topic::is_internal(record.topic) {
+            return None;
+        }
         let (decoders, mut warning) = (self.decoders, None);
         let decoded = decoders.decode(side, side.stored(&record.record)?, MAX_DECODED_BYTES, detail, |id| {
             let schema = self.load(record.topic, side, id)?;
