@@ -31,7 +31,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let may_alter = visit.may(AclOperation::Alter);
     let (decision, status) = match decision(visit, may_alter).await {
         Ok(decision) => (decision, web::StatusCode::OK),
-        Err(error) => (layout::notice(Tone::Bad, html! { (error) }), failure::status(&error)),
+        Err(error) => (layout::notice(Tone::Bad, layout::advice(&error)), failure::status(&error)),
     };
     let content = html! {
         (layout::card("Why is it denied?", html! { form.inline { (fields(request)) button { "Explain" } } (decision) }))

@@ -126,7 +126,7 @@ async fn show(visit: &Visit<'_>, action: Action) -> Result<View, Failure> {
             div.narrow {
                 @match result {
                     None => {}
-                    Some(Err(error)) => (layout::notice(Tone::Bad, html! { (error) })),
+                    Some(Err(error)) => (layout::notice(Tone::Bad, layout::advice(error))),
                     Some(Ok(report)) => (result_card(visit, &action, &report)),
                 }
             }

@@ -59,7 +59,7 @@ fn refusals(refused: &[(i32, queries::RecentRefusal)]) -> Markup {
     let table = Table::<(i32, queries::RecentRefusal)>::new("No broker has refused a client since its start.")
         .text("Last time", |(_, it)| format::time(it.timestamp.0))
         .text("Client", |(_, it)| html! { (it.client_id) div.quiet { (it.principal) " " (it.address) } })
-        .text("Likely cause", |(_, it)| html! { (it.reason) })
+        .text("Likely cause", |(_, it)| layout::advice(&it.reason))
         .number("Broker", |(broker, _)| Some((*broker).into()), |id| id.to_string())
         .wide()
         .number("Times", |(_, it)| Some(it.count), format::number)

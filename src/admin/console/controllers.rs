@@ -28,7 +28,7 @@ fn content(quorum: &Quorum) -> Markup {
                     "Leader epoch " (quorum.leader_epoch) ". Metadata is committed up to offset "
                     (format::number(quorum.high_watermark)) "."
                 }
-                @for problem in &problems { p { strong { (problem.subject) } " " (problem.message) } }
+                @for problem in &problems { p { strong { (problem.subject) } " " (layout::advice(&problem.message)) } }
             }))
         }
         (layout::card("Voters", table(&voters)))

@@ -40,7 +40,10 @@ impl Failure {
             StatusCode::BAD_REQUEST => "Not possible",
             _ => "Not available",
         };
-        let text = html! { @if status == StatusCode::FORBIDDEN { "Your ACLs do not allow this: " } (message) };
+        let text = html! {
+            @if status == StatusCode::FORBIDDEN { "Your ACLs do not allow this: " }
+            (layout::advice(message))
+        };
         View { status, ..View::new(title, "", layout::notice(Tone::Bad, text)) }
     }
 }
@@ -76,6 +79,6 @@ pub fn or_missing<T>(result: Result<T, ToolError>, render: impl FnOnce(T) -> Mar
         Err(error) if status(&error) == StatusCode::FORBIDDEN => {
             layout::empty(html! { "Your ACLs do not allow you to see this: " (error) })
         }
-        Err(error) => layout::notice(Tone::Warn, html! { strong { "Not available: " } (error) }),
+        Err(error) => layout::notice(Tone::Warn, html! { strong { "Not available: " } (layout::advice(error)) }),
     }
 }

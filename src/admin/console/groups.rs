@@ -103,8 +103,10 @@ fn warning_badge(kind: &str) -> Markup {
 
 fn warning_notice(warning: &GroupWarning) -> Markup {
     let tone = if warning.kind == "lost" { Tone::Bad } else { Tone::Warn };
-    let text =
-        html! { strong { "The group " (warning.message) } " " (record_link(warning)) p.quiet { (warning.advice) } };
+    let text = html! {
+        strong { "The group " (warning.message) } " " (record_link(warning))
+        p.quiet { (layout::advice(&warning.advice)) }
+    };
     layout::notice(tone, text)
 }
 

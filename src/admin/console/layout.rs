@@ -1,5 +1,6 @@
 //! The parts that pages are built from.
 
+mod advice;
 pub mod chart;
 pub mod format;
 pub mod forms;
@@ -8,6 +9,8 @@ pub mod table;
 
 use maud::{Markup, Render, html};
 use web::{Request, StatusCode};
+
+pub use advice::advice;
 
 /// A page without its frame.
 pub struct View {

@@ -42,7 +42,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let content = html! {
         @if !problems.is_empty() {
             (layout::notice(Tone::Bad, html! { ul {
-                @for problem in problems.iter().take(MAX_PROBLEMS) { li { (problem) } }
+                @for problem in problems.iter().take(MAX_PROBLEMS) { li { (layout::advice(problem)) } }
                 @if problems.len() > MAX_PROBLEMS { li { "and " (problems.len() - MAX_PROBLEMS) " more" } }
             } }))
         }

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use model::acl::AclOperation;
 use telemetry::activity::Activity;
-use tools::queries::{self, ListedBroker, PartitionState, Problem, Severity};
+use tools::queries::{self, ListedBroker, PartitionState, Problem, Severity, Traffic, TrafficScope};
 
 use crate::failure::{Failure, or_missing};
 use crate::layout::table::Table;
@@ -38,15 +38,16 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
         ("Partitions", format::count(topics.iter().map(|topic| topic.partitions).sum())),
         ("On disk", format::known(size.filter(|_| is_known), format::bytes)),
     ]);
+    let traffic = visit.traffic(TrafficScope::Totals).await;
     let defaults = html! { a href=(link("/configs", &[("type", "broker")])) { "Defaults of all brokers" } };
-    let brokers = layout::card_with("Brokers", defaults, table(brokers, visit.may(AclOperation::Alter)));
+    let brokers = layout::card_with("Brokers", defaults, table(brokers, &traffic, visit.may(AclOperation::Alter)));
     let activity = visit.console.activity.lock();
     let busiest = busiest(&activity, topics.iter().map(|topic| topic.name.as_str()));
     Ok(html! {
         (or_missing(health, |health| html! {
             @if !health.problems.is_empty() || health.warnings.is_empty() { (verdict(visit, &health.problems)) }
             @if !health.warnings.is_empty() { (warnings(visit, &health.warnings)) }
-            @for repairs in &health.repairs { p.quiet { (repairs) } }
+            @for repairs in &health.repairs { p.quiet { (layout::advice(repairs)) } }
         }))
         (figures)
         (charts::of_cluster(&activity, busiest))
@@ -104,7 +105,10 @@ fn findings(visit: &Visit<'_>, tone: Tone, heading: &str, problems: &[&Problem])
         html! {
             ul.problems {
                 @for problem in problems {
-                    li { strong { (subject(problem)) } ": " (problem.message) p.quiet { (problem.advice) } }
+                    li {
+                        strong { (subject(problem)) } ": " (layout::advice(&problem.message))
+                        p.quiet { (layout::advice(&problem.advice)) }
+                    }
                 }
             }
         }
@@ -161,7 +165,7 @@ fn busiest<'a>(activity: &Activity, topics: impl Iterator<Item = &'a str>) -> Ma
     layout::card("Busiest topics", list)
 }
 
-fn table(brokers: &[ListedBroker], may_drain: bool) -> Markup {
+fn table(brokers: &[ListedBroker], traffic: &Traffic, may_drain: bool) -> Markup {
     let state = |broker: &ListedBroker| match (broker.is_fenced, broker.is_unreachable) {
         (true, _) => layout::badge(Tone::Bad, "fenced"),
         (false, true) => layout::badge(Tone::Warn, "silent"),
@@ -181,6 +185,10 @@ fn table(brokers: &[ListedBroker], may_drain: bool) -> Markup {
         .number("Replicas", |it| Some(it.replicas as i64), format::number)
         .wide()
         .number("Size", |it| it.log_bytes, format::bytes)
+        .number("In", |it| Some(traffic.brokers.get(&it.id)?.bytes_in), format::bytes_per_second)
+        .wide()
+        .number("Out", |it| Some(traffic.brokers.get(&it.id)?.bytes_out), format::bytes_per_second)
+        .wide()
         .right("", |it| html! { @if may_drain && it.replicas > 0 { a href=(drain(it.id)) { "Drain…" } } })
         .all(brokers)
 }

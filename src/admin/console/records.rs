@@ -120,7 +120,7 @@ fn is_mistake(error: &ToolError) -> bool {
 
 /// Returns the page with the form, and what is wrong in it.
 fn refusal(visit: &Visit<'_>, outline: &TopicOutline, tab: &str, form: &Markup, error: &ToolError) -> View {
-    let content = html! { section.card.records { (form) (layout::notice(Tone::Bad, html! { (error) })) } };
+    let content = html! { section.card.records { (form) (layout::notice(Tone::Bad, layout::advice(error))) } };
     View { status: failure::status(error), ..topic::view(visit, outline, tab, content) }
 }
 

@@ -11,6 +11,7 @@ mod schemas;
 mod search;
 #[path = "../../node/broker/test_port.rs"]
 mod test_port;
+mod traffic;
 mod users;
 
 use std::io::{Read, Write};

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use maud::{Markup, html};
 use model::TopicPartition;
 use model::acl::AclOperation;
-use tools::queries::{self, DescribedPartition, Extent, TopicOutline};
+use tools::queries::{self, DescribedPartition, Extent, TopicOutline, TrafficScope};
 
 use crate::failure::{Failure, or_missing};
 use crate::layout::table::Table;
@@ -77,6 +77,8 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
             .insert(1, ("Size of one replica", format::known(extents.iter().map(|it| it.bytes).sum(), format::bytes)));
     }
     let retention = queries::retentions(&mut visit.cluster, &[name]).await.pop().flatten();
+    let traffic = visit.traffic(TrafficScope::Topic(name)).await;
+    let rates = |partition: i32| Some(traffic.partitions.get(&(name.to_owned(), partition))?.rates());
     let mut partitions = partitions(name, outline.rights.allow(AclOperation::Read), shows_sizes);
     if extents.iter().any(|extent| extent.remote.is_some()) {
         let remote_bytes = extents.iter().map(Extent::remote_bytes).sum();
@@ -87,7 +89,12 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
             .number("To copy", |(_, extent)| Some(extent.remote?.copy_lag_bytes), format::bytes)
             .wide();
     }
-    let partitions = partitions.paged(visit.request, topic.partitions.iter().zip(extents).collect());
+    let partitions = partitions
+        .number("In", |(it, _)| Some(rates(it.partition)?.bytes_in), format::bytes_per_second)
+        .wide()
+        .number("Out", |(it, _)| Some(rates(it.partition)?.bytes_out), format::bytes_per_second)
+        .wide()
+        .paged(visit.request, topic.partitions.iter().zip(extents).collect());
     let retention = retention
         .map(|it| [("Retention", it.limits()), ("Protected", it.protection()), ("Cleanup policy", it.cleanup_policy)]);
     let content = html! {

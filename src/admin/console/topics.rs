@@ -89,7 +89,6 @@ pub async fn measure(visit: &mut Visit<'_>, rows: &mut [Row]) {
 }
 
 pub fn table(shows_sizes: bool) -> Table<'static, Row> {
-    let byte_rate = |rate| format::byte_rate(rate as f64);
     let name = |row: &Row| {
         html! {
             (layout::topic_link(&row.name)) @if is_internal(&row.name) { " " span.tag { "internal" } }
@@ -109,9 +108,9 @@ pub fn table(shows_sizes: bool) -> Table<'static, Row> {
     table
         .right("", |row| chart::sparkline(&row.trend))
         .wide()
-        .number("In", |row| Some(row.traffic?.bytes_in.ceil() as i64), byte_rate)
+        .number("In", |row| Some(row.traffic?.bytes_in.ceil() as i64), format::bytes_per_second)
         .wide()
-        .number("Out", |row| Some(row.traffic?.bytes_out.ceil() as i64), byte_rate)
+        .number("Out", |row| Some(row.traffic?.bytes_out.ceil() as i64), format::bytes_per_second)
         .wide()
 }
 

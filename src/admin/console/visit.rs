@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use model::acl::AclOperation;
 use model::{ErrorCode, TopicPartition};
-use tools::queries::{self, Address, Cluster, Dialer, Extent, RegistryClient, Report, Rights, ToolError};
+use tools::queries::{
+    self, Address, Cluster, Dialer, Extent, RegistryClient, Report, Rights, ToolError, Traffic, TrafficScope,
+};
 use web::{Credentials, Request};
 
 use crate::failure::Failure;
@@ -88,6 +90,14 @@ impl<'a> Visit<'a> {
         queries::extents(&mut self.cluster, partitions, with_sizes).await.unwrap_or_else(|error| {
             self.cluster.missing().add_detail("the offsets and sizes", &error);
             vec![Extent::default(); partitions.len()]
+        })
+    }
+
+    /// Returns the rates of the brokers that report them.
+    pub async fn traffic(&mut self, scope: TrafficScope<'_>) -> Traffic {
+        queries::traffic(&mut self.cluster, scope).await.unwrap_or_else(|error| {
+            self.cluster.missing().add_detail("the traffic", &error);
+            Traffic::default()
         })
     }
 

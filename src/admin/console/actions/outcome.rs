@@ -38,7 +38,7 @@ pub fn changes(changes: &[(String, Markup, Markup)]) -> Markup {
 pub fn warnings(report: &Report) -> Markup {
     let warnings = report.warnings();
     html! {
-        @for warning in warnings.iter().take(MAX_ROWS) { (layout::notice(Tone::Warn, html! { (warning) })) }
+        @for warning in warnings.iter().take(MAX_ROWS) { (layout::notice(Tone::Warn, layout::advice(warning))) }
         @if warnings.len() > MAX_ROWS {
             (layout::empty(format!("And {} more.", format::count(warnings.len() - MAX_ROWS))))
         }
@@ -72,7 +72,7 @@ fn partitions(entries: &[Value], columns: [(&'static str, &str); 2], text: fn(&V
         .right(new_title, |row| {
             html! {
                 @match row["error"]["message"].as_str() {
-                    Some(error) => span.alarm { (error) }, None => strong { (text(&row[new])) }
+                    Some(error) => span.alarm { (layout::advice(error)) }, None => strong { (text(&row[new])) }
                 }
             }
         });

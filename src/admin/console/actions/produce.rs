@@ -20,7 +20,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
         div.narrow {
             @match written {
                 None => {}
-                Some(Err(error)) => (layout::notice(Tone::Bad, html! { (error) })),
+                Some(Err(error)) => (layout::notice(Tone::Bad, layout::advice(error))),
                 Some(Ok((partition, offset))) => {
                     @let place = Place { topic, partition, offset };
                     (layout::notice(Tone::Good, html! { "Written to " (place) "." }))

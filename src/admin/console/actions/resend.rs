@@ -55,7 +55,7 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
             @match &written {
                 Ok(None) => (form),
                 Ok(Some(copy)) => (layout::notice(Tone::Good, html! { "Written to " (copy) "." })),
-                Err(error) => { (layout::notice(Tone::Bad, html! { (error) })) (form) }
+                Err(error) => { (layout::notice(Tone::Bad, layout::advice(error))) (form) }
             }
             (one::cards(&source.topic, record, decoders, &source.schemas))
         }

@@ -65,7 +65,12 @@ pub fn size(bytes: f64) -> String {
     scaled(bytes, 1024.0, &[" B", " KiB", " MiB", " GiB", " TiB", " PiB"])
 }
 
-/// Formats bytes per second.
+/// Formats a rate, such as `1.5 MiB/s`.
+pub fn bytes_per_second(bytes: i64) -> String {
+    byte_rate(bytes as f64)
+}
+
+/// Formats a rate that need not be whole.
 pub fn byte_rate(bytes: f64) -> String {
     size(bytes) + "/s"
 }
