@@ -93,6 +93,9 @@ impl ClusterCommand for Command {
             Self::Set { entity, quotas, dry_run } => {
                 let quota = |(key, value): (String, String)| {
                     let number = units::quota_value(&key, &value)?;
+                    if !number.is_finite() {
+                        return Err(ToolError::Usage(format!("the value of {key} is not a finite number: {value}")));
+                    }
                     Ok((key, Some(number)))
                 };
                 let quotas = quotas.into_iter().map(quota).collect::<Result<_, ToolError>>()?;

@@ -67,8 +67,13 @@ fn alter(
         if let Some(value) = value {
             check(known_keys, key, *value)?;
         }
-        if current == value.as_ref() {
+        // Compare the bits, so that a stored NaN equals itself.
+        if current.copied().map(f64::to_bits) == value.map(f64::to_bits) {
             continue;
+        }
+        // Apache Kafka stores such a value, which limits nothing.
+        if value.is_some_and(|value| !value.is_finite()) {
+            return Err(invalid(format!("Quota {key} must be a finite number")));
         }
         let entity = entity.iter().map(|(kind, name)| EntityData {
             entity_type: kind.clone(),

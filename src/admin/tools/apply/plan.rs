@@ -189,7 +189,9 @@ async fn quotas(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<Vec
         let mut changes = Vec::new();
         for key in wanted.keys().chain(limits.keys()).collect_set() {
             let change = Difference { key: key.clone(), old: limits.get(key).copied(), new: wanted.get(key).copied() };
-            if change.old != change.new && (change.new.is_some() || prune.covers_quota(entity)) {
+            // Compare the bits, so that a stored NaN equals itself.
+            let is_changed = change.old.map(f64::to_bits) != change.new.map(f64::to_bits);
+            if is_changed && (change.new.is_some() || prune.covers_quota(entity)) {
                 changes.push(change);
             }
         }

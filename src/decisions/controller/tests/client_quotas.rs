@@ -97,6 +97,16 @@ fn invalid_quotas_are_rejected() {
 }
 
 #[test]
+fn a_quota_that_is_not_finite_is_rejected() {
+    for (key, value) in [("producer_byte_rate", f64::NAN), ("request_percentage", f64::INFINITY)] {
+        let mut script = old_cluster(1, 29);
+        alter(&mut script, "set", &[(&[("user", Some("alice"))], &[(key, Some(value))])]);
+        let text = script.text();
+        assert!(text.contains("must be a finite number") && !text.contains("ClientQuotaRecord"), "{text}");
+    }
+}
+
+#[test]
 fn the_mutation_quota_throttles_partition_creation_and_deletion() {
     let mut script = old_cluster(1, 29);
     alter(&mut script, "set", &[(&[("user", Some("alice"))], &[("controller_mutation_rate", Some(1.0))])]);
