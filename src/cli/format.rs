@@ -1,9 +1,12 @@
 //! `ottla format`: formats the log directories of a node, as `kafka-storage format` does.
 
-use anyhow::{Context, anyhow};
+use std::path::Path;
+
+use anyhow::{Context, anyhow, ensure};
 use broker::FormatOptions;
+use config::NodeConfig;
 use metadata::MetadataVersion;
-use security::add_scram;
+use security::add_scram::{self, NewUser};
 
 use crate::args::Format;
 use crate::{Failure, container, serve};
@@ -37,12 +40,29 @@ pub fn format(args: Format) -> Result<(), Failure> {
         let user = add_scram::parse(argument, salt.into());
         users.push(user.map_err(|reason| Failure::InvalidUsage(anyhow!("--add-scram: {reason}")))?);
     }
+    check_not_empty(&config, &cluster_id, &users).map_err(Failure::InvalidUsage)?;
     let (standalone, ignore_formatted) = (args.standalone, args.ignore_formatted);
     let options =
         FormatOptions { standalone, initial_controllers: args.initial_controllers, ignore_formatted, features, users };
     let messages = broker::format(&config, &cluster_id, options).context("formatting failed")?;
     for line in messages {
         serve::print_ready(&line);
+    }
+    Ok(())
+}
+
+/// Refuses what a failed `$(...)` leaves behind. A script may go on passing it at each start of a formatted node.
+fn check_not_empty(config: &NodeConfig, cluster_id: &str, users: &[NewUser]) -> anyhow::Result<()> {
+    let is_formatted = |dir: &String| host::fs::exists(Path::new(dir).join("meta.properties"));
+    if is_formatted(&config.metadata_log_dir) {
+        return Ok(());
+    }
+    // The id must equal that of a formatted directory.
+    let is_new_id = !config.log_dirs.iter().any(is_formatted);
+    ensure!(!is_new_id || !cluster_id.trim().is_empty(), "--cluster-id is empty");
+    for user in users {
+        ensure!(!user.name.is_empty(), "--add-scram: the name is empty");
+        ensure!(!user.has_empty_password(), "--add-scram: the password of {} is empty", user.name);
     }
     Ok(())
 }

@@ -86,7 +86,8 @@ pub fn container_settings(
 pub fn container_cluster_id(variables: impl IntoIterator<Item = (String, String)>) -> Option<String> {
     let variables: Variables = variables.into_iter().filter(|(_, value)| !value.is_empty()).collect_map();
     let of_bitnami = bitnami::cluster_id(&variables).filter(|_| bitnami::is_meant(&variables, &Settings::new()));
-    variables.get("CLUSTER_ID").cloned().or(of_bitnami)
+    // An empty variable counts as unset.
+    variables.get("CLUSTER_ID").filter(|id| !id.trim().is_empty()).cloned().or(of_bitnami)
 }
 
 /// Sets `log.dirs`, unless the settings name a directory.

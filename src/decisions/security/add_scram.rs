@@ -20,6 +20,15 @@ pub struct NewUser {
     pub credential: ScramCredential,
 }
 
+impl NewUser {
+    /// Returns true if the password, or the salted password, is empty.
+    pub fn has_empty_password(&self) -> bool {
+        let ScramCredential { salt, iterations, .. } = &self.credential;
+        let empty = [self.mechanism.salted_password("", salt, *iterations), SaltedPassword(Bytes::new())];
+        empty.iter().any(|salted| self.mechanism.credential(salt.clone(), salted, *iterations) == self.credential)
+    }
+}
+
 /// Parses an argument such as `SCRAM-SHA-256=[name=alice,password=secret]`. The salt defaults to `random_salt`.
 ///
 /// # Errors
