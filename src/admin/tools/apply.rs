@@ -76,15 +76,16 @@ impl Run for ApplyArgs {
         check_cluster_id(&mut cluster, &file).await?;
         let mut store = None;
         if let Some(path) = &self.state {
-            let read = Store::read(&mut cluster, &file, path, self.shared_state).await?;
+            let mut read = Store::read(&mut cluster, &file, path, self.shared_state).await?;
             summary.warnings.extend(read.keep_only_edits(&mut cluster, &mut file).await?);
             store = Some(read);
         }
         let outcomes = self.apply(&mut cluster, &file, &mut summary).await?;
-        if !self.dry_run && outcomes.iter().all(Outcome::is_done) {
-            if let Some(store) = store {
-                store.write(&mut cluster).await;
-            }
+        if self.dry_run {
+            return Ok(summary.report(&outcomes));
+        }
+        state::store::record(&mut cluster, store, &file, &outcomes).await;
+        if outcomes.iter().all(Outcome::is_done) {
             let limit = SETTLE_TIMEOUT.min(cluster.patience.timeout());
             if !outcomes.is_empty() && host::task::timeout(limit, self.settle(&mut cluster, &file)).await.is_err() {
                 note("warning: the changes are made, but not every broker shows them yet");

@@ -250,6 +250,17 @@ pub async fn stored(cluster: &mut Cluster) -> Result<BTreeMap<String, String>, T
     Ok(texts)
 }
 
+/// Returns true if the active controller would enforce a rule, which Apache Kafka does not.
+pub async fn is_enforced(cluster: &mut Cluster, name: &str) -> Result<bool, ToolError> {
+    // Only a controller that knows rules refuses one without topics.
+    let invalid = (format!("{RULE_PREFIX}{name}"), Some("topics=".to_owned()));
+    match configs::alter(cluster, &Resource::broker_defaults(), &[invalid], true).await {
+        Ok(()) => Ok(false),
+        Err(error) if error.is(ErrorCode::InvalidConfig) => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
 /// Stores a rule, or deletes it.
 ///
 /// # Errors
@@ -265,13 +276,7 @@ pub async fn store(
     }
     let key = format!("{RULE_PREFIX}{name}");
     let defaults = Resource::broker_defaults();
-    // Only a controller that knows rules refuses one without topics.
-    let is_enforced = match configs::alter(cluster, &defaults, &[(key.clone(), Some("topics=".to_owned()))], true).await
-    {
-        Ok(()) => false,
-        Err(error) if error.is(ErrorCode::InvalidConfig) => true,
-        Err(error) => return Err(error),
-    };
+    let is_enforced = is_enforced(cluster, name).await?;
     let value = match rule {
         Some(_) if !is_enforced => {
             let message = "the active controller does not enforce rules: it runs Apache Kafka, or an older Ottla";

@@ -52,6 +52,8 @@ pub(crate) fn why_withheld(file: &Settings, name: &str, value: &str) -> Option<&
 
 /// The prefix of the keys in which `ottla apply --shared-state` keeps its state.
 pub const APPLIED_PREFIX: &str = "ottla.applied.";
+/// How that state starts until a node has applied a file.
+pub const APPLIED_ONLY_BY_HAND: &str = r#"{"versions":[]"#;
 
 /// Warns of a dynamic broker config named `ottla.*` that is accepted, but has no effect.
 pub fn own_key_warning(name: &str) -> Option<String> {

@@ -47,8 +47,8 @@ pub use describe::{
     ConfigSource, DescribedConfig, Resource, Synonym, describe, describe_new_topic, is_list, is_secret_broker_config,
 };
 pub use dynamic::{
-    APPLIED_PREFIX, Login, MIN_FREE, MIN_FREE_CONFIRMED, decides_logins, is_dormant_in_kafka, own_key_warning,
-    read_only_login,
+    APPLIED_ONLY_BY_HAND, APPLIED_PREFIX, Login, MIN_FREE, MIN_FREE_CONFIRMED, decides_logins, is_dormant_in_kafka,
+    own_key_warning, read_only_login,
 };
 pub use effect::{Effect, without_effect};
 pub use error::{AlterConfigError, ConfigError};
@@ -57,7 +57,7 @@ pub use key::{ConfigType, Default, Importance, Key, Scope, Update};
 pub use layers::{Layers, Settings};
 pub use lint::{Finding, FindingKind, lint};
 pub use listeners::Listeners;
-pub use node::{CONSOLE_ENABLE, METRICS_LISTENER, METRICS_NAMING, NodeConfig};
+pub use node::{CONSOLE_ENABLE, CONSOLE_LISTENER, METRICS_LISTENER, METRICS_NAMING, NodeConfig};
 pub use offset_reset::OffsetReset;
 pub use properties::{decode_properties, java_properties, parse_override, parse_properties};
 pub use providers::{Environment, resolve_dynamic, resolve_providers};

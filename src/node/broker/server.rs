@@ -39,6 +39,7 @@ use tokio::sync::watch;
 use tracing::info;
 
 use crate::metrics;
+use crate::metrics::console::{Console, ConsolePages};
 use broker::RunningBroker;
 use config_check::check_config;
 
@@ -64,8 +65,10 @@ pub struct Running {
     pub(crate) broker: Option<RunningBroker>,
     /// Serves metrics, if `ottla.metrics.listener` is set.
     metrics: Option<Worker>,
-    metrics_address: Option<SocketAddr>,
-    console: metrics::Console,
+    /// Serves the console, if `ottla.console.listener` is set.
+    console_server: Option<Worker>,
+    console_address: Option<SocketAddr>,
+    console: Console,
     /// Samples the cluster for the charts of the console.
     activity: Option<Worker>,
     listener_tls: Vec<ListenerTls>,
@@ -203,8 +206,9 @@ impl Running {
             space: space::start(&tasks, &logs, &shared_config, &metadata.watch().0),
             broker: None,
             metrics: None,
-            metrics_address: None,
-            console: metrics::Console::default(),
+            console_server: None,
+            console_address: None,
+            console: Console::default(),
             activity: None,
             listener_tls: listener_tls.clone(),
             certificates: certificates::start(listener_tls.clone()),
@@ -247,10 +251,23 @@ impl Running {
 
     async fn serve_metrics(&mut self) -> anyhow::Result<()> {
         let Some(address) = &self.config.metrics_listener else { return Ok(()) };
-        let served = metrics::serve(address, self.metrics_sources()?, self.console.clone()).await;
+        let sources = self.metrics_sources()?;
+        let takes_tokens = !matches!(UserListener::for_tokens(&self.config), Ok(None));
+        let console = ConsolePages { console: self.console.clone(), images: sources.images.clone(), takes_tokens };
+        let beside_metrics = match &self.config.console_listener {
+            Some(own) if self.config.console_enable => {
+                let served = console.serve(own).await;
+                let (worker, bound) = served.with_context(|| format!("{}: {own}", config::CONSOLE_LISTENER))?;
+                self.console_server = Some(worker);
+                self.console_address = Some(bound);
+                None
+            }
+            _ => Some(console),
+        };
+        let served = metrics::serve(address, sources, beside_metrics).await;
         let (worker, bound) = served.with_context(|| format!("{}: {address}", config::METRICS_LISTENER))?;
         self.metrics = Some(worker);
-        self.metrics_address = Some(bound);
+        self.console_address.get_or_insert(bound);
         Ok(())
     }
 
@@ -273,7 +290,7 @@ impl Running {
         })
     }
 
-    /// Serves the web console on the metrics listener, at every path not used for metrics or health checks.
+    /// Serves the web console on its own listener, or else on that of the metrics.
     pub fn serve_console(&self, console: Arc<dyn web::Pages>) {
         // `set` fails if a console is already installed. Ignore the error and keep that console.
         let _ = self.console.set(console);
@@ -281,7 +298,7 @@ impl Running {
 
     /// Returns the address at which the console is served, if it is.
     pub fn console_address(&self) -> Option<SocketAddr> {
-        self.console.get().and(self.metrics_address)
+        self.console.get().and(self.console_address)
     }
 
     /// Returns the listener through which console users log in to this broker.
@@ -324,7 +341,9 @@ impl Running {
     /// Returns true if some node has applied a file with OTTLA_APPLY.
     pub fn has_applied_file(&self) -> bool {
         let Some(broker) = &self.broker else { return false };
-        broker.node.config().layers().cluster.keys().any(|key| key.starts_with(config::APPLIED_PREFIX))
+        let node = broker.node.config();
+        let first_part = node.layers().cluster.get(&format!("{}0", config::APPLIED_PREFIX));
+        first_part.is_some_and(|text| !text.starts_with(config::APPLIED_ONLY_BY_HAND))
     }
 
     /// Returns a function that tells whether this node knows of an active controller.
@@ -401,7 +420,7 @@ impl Running {
 
     async fn stop_node(self) -> anyhow::Result<()> {
         let mut epoch = BrokerEpoch(-1);
-        for worker in [self.metrics, self.activity, self.certificates].into_iter().flatten() {
+        for worker in [self.metrics, self.console_server, self.activity, self.certificates].into_iter().flatten() {
             worker.cancel().await;
         }
         if let Some(broker) = self.broker {

@@ -18,6 +18,22 @@ pub fn decides_retention(name: &str) -> bool {
     RETENTION.contains(&name) || retention_with_default(name).is_some() || name == "remote.storage.enable"
 }
 
+/// Returns true if a new value lowers a limit of [`RETENTION`]. A forecast misses the limits of compaction, and those that
+/// no topic is subject to yet.
+pub fn may_lower_limit(name: &str, old: Option<&str>, new: &str) -> bool {
+    // A negative number means that there is no limit.
+    let Ok(new) = new.trim().parse::<u64>() else { return false };
+    match old {
+        Some(old) => new < old.trim().parse().unwrap_or(u64::MAX),
+        None => matches!(retention_with_default(name).unwrap_or(name), "delete.retention.ms" | "min.compaction.lag.ms"),
+    }
+}
+
+pub fn lowers_min_isr(name: &str, old: Option<&str>, new: &str) -> bool {
+    let number = |text: &str| text.trim().parse::<i64>().ok();
+    name == "min.insync.replicas" && old.and_then(number) > number(new)
+}
+
 /// Returns the declaration of a key, which may have the prefix of a listener and of a SASL mechanism.
 pub fn declared(resource: &Resource, name: &str) -> Option<&'static Key> {
     let of_broker = |name: &str| config::key(Scope::Broker, name).or(config::own_keys().find(|key| key.name == name));

@@ -59,7 +59,7 @@ struct AppliedChange {
 #[derive(Clone, Copy, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
-enum ChangeAction {
+pub enum ChangeAction {
     Create,
     Update,
     Delete,
@@ -102,7 +102,8 @@ impl Outcome {
     }
 }
 
-fn describe(step: &Step) -> (ChangeAction, String, Vec<Difference>) {
+/// Returns what a step does, the name of its entry, and its values.
+pub fn describe(step: &Step) -> (ChangeAction, String, Vec<Difference>) {
     use ChangeAction::{Create, Delete, Update};
     match step {
         Step::CreateTopic { name, partitions, replication_factor, configs } => {

@@ -86,7 +86,12 @@ async fn a_restart_applies_only_the_edits_of_its_file() {
     assert!(said.contains("ms stays 2592000000") && said.contains("could delete records"), "{said}");
 
     write("retention.ms: 2d, segment.ms: 1h");
-    assert!(shell.ok("ottla apply f.yaml --state state").contains("retention.ms: 2592000000 -> 172800000"));
+    assert!(shell.ok("ottla apply f.yaml --state state").contains("could delete records"));
+    let said = shell.ok("sed 's/partitions: 2/partitions: 3/' f.yaml | ottla apply -");
+    assert!(said.contains("retention.ms: 2592000000 -> 172800000"));
+    write("retention.ms: 1h");
+    assert!(shell.ok("ottla apply f.yaml --state state").contains("retention.ms: 172800000 -> 3600000"));
+    write("retention.ms: 2d");
     shell.ok("ottla topic delete t");
     shell.until("ottla apply f.yaml --state state", |it| it.contains("+ topic t"));
     shell.ok("ottla topic delete t && ottla topic create t -p 2");
@@ -98,6 +103,45 @@ async fn a_restart_applies_only_the_edits_of_its_file() {
     shell.write("weaker.yaml", weaker);
     let said = shell.ok("ottla apply weaker.yaml --state new");
     assert!(said.contains("min.insync.replicas stays 2") && said.contains("rule r stays"), "{said}");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_repeats_nothing_that_was_applied_by_hand() {
+    const START: &str = "ottla apply f.yaml --state state --shared-state";
+    let shell = Shell::start(&ACLS).await;
+    let write = |retention: &str, user: &str| {
+        let acls = format!("acls: [{{principal: User:{user}, topic: t, allow: Read}}]");
+        shell.write("f.yaml", &format!("topics: [{{name: t, configs: {{retention.ms: {retention}}}}}]\n{acls}\n...\n"));
+    };
+    write("7d", "a");
+    shell.ok("ottla apply f.yaml && ottla acl remove --topic t");
+    assert!(!shell.running.has_applied_file());
+    assert!(shell.ok(START).contains("stays removed"));
+    assert!(shell.running.has_applied_file());
+
+    write("1d", "b");
+    shell.ok("ottla apply f.yaml && ottla topic alter t --config retention.ms=7d");
+    assert!(shell.ok(START).contains("retention.ms stays 604800000"));
+
+    write("2h", "c");
+    shell.ok("ottla apply f.yaml --prune acls");
+    assert_eq!(shell.ok(START), "nothing to do\n");
+    write("1h", "b");
+    let said = shell.ok(START);
+    assert!(said.contains("retention.ms: 7200000 -> 3600000") && said.contains("it was revoked"), "{said}");
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_login_without_rights_on_the_cluster_applies_its_topics() {
+    let shell = Shell::start(&[ACLS[0], ("allow.everyone.if.no.acl.found", "true")]).await;
+    shell.ok("ottla acl add --allow-principal User:ANONYMOUS --cluster --operation ClusterAction");
+    shell.write("f.yaml", "topics: [{name: t, configs: {retention.ms: 2d}}]\n");
+    assert!(shell.ok("ottla apply f.yaml").ends_with("1 change made\n"));
+    assert!(shell.ok("ottla apply f.yaml --state state --shared-state").contains("cannot keep the state"));
+    shell.write("f.yaml", "topics: [{name: t, configs: {retention.ms: 1d}}]\n");
+    assert!(shell.ok("ottla apply f.yaml --state state --shared-state").contains("1 change made"));
     shell.running.stop().await.unwrap();
 }
 

@@ -1,60 +1,126 @@
-//! Reads the states of earlier runs, and writes that of this one.
+//! Reads the states of earlier runs, and records this one.
 
 use std::path::Path;
 
 use client::cluster::Cluster;
+use model::ErrorCode;
 
-use super::shared::Shared;
-use super::{State, keep_only_edits};
+use super::history::{History, hash};
+use super::start::{Sharing, Start};
+use super::{State, filter, shared};
 use crate::apply::file::File;
+use crate::apply::outcome::{self, Outcome};
+use crate::apply::step::Step;
 use crate::error::ToolError;
 use crate::report::note;
 
+/// The states of a run with `--state`.
 pub struct Store<'a> {
     path: &'a Path,
-    file: State,
+    start: Start,
     own: Option<State>,
-    shared: Option<Shared>,
+    /// `None` without `--shared-state`, or if it cannot be read.
+    shared: Option<History>,
 }
 
 impl<'a> Store<'a> {
     pub async fn read(cluster: &mut Cluster, file: &File, path: &'a Path, is_shared: bool) -> Result<Self, ToolError> {
-        let mut file = State::of(file, crate::cluster::read_id(cluster).await?);
+        let mut file = State::of(file);
+        file.cluster_id = crate::cluster::read_id(cluster).await?;
         file.read_topic_ids(cluster).await?;
+        let of_cluster = shared::read(cluster).await;
         let mut shared = None;
+        let mut sharing = Sharing::Off;
         if is_shared {
-            match Shared::read(cluster).await {
-                Ok(read) => shared = Some(read),
-                Err(error) if error.is_transient() => return Err(error),
-                Err(error) => warn_unshared(&error),
+            match &of_cluster {
+                Ok(history) => shared = Some(history.clone()),
+                Err(error) if error.is_transient() => return Err(error.clone()),
+                Err(error) => warn_unshared(error),
             }
+            let brokers = cluster.broker_ids().await?;
+            sharing = if brokers.len() == 1 { Sharing::OneBroker } else { Sharing::SeveralBrokers };
         }
-        let mut own = file.previous(path);
-        own.iter_mut().for_each(|own| own.forget_recreated(&file));
-        Ok(Self { path, own, file, shared })
+        let own = file.previous(path);
+        let start = Start::new(file, own.clone(), of_cluster.unwrap_or_default(), sharing);
+        Ok(Self { path, start, own, shared })
     }
 
-    /// See [`keep_only_edits`].
-    pub async fn keep_only_edits(&self, cluster: &mut Cluster, file: &mut File) -> Result<Vec<String>, ToolError> {
-        let applied = self.shared.as_ref().map(|shared| shared.applied(&self.file, self.own.as_ref()));
-        keep_only_edits(cluster, file, applied.as_ref().or(self.own.as_ref())).await
+    /// See [`filter::keep_only_edits`].
+    pub async fn keep_only_edits(&mut self, cluster: &mut Cluster, file: &mut File) -> Result<Vec<String>, ToolError> {
+        filter::keep_only_edits(cluster, file, &mut self.start).await
     }
 
-    pub async fn write(mut self, cluster: &mut Cluster) {
-        // The ids of new topics. If they cannot be read, the next run notes them.
-        let _ = self.file.read_topic_ids(cluster).await;
-        if let Some(before) = &self.shared {
-            let after = before.after(&self.file, self.own.as_ref());
-            if after != *before
-                && let Err(error) = after.write(cluster).await
-            {
-                warn_unshared(&error);
-            }
+    async fn write(self, cluster: &mut Cluster, applied: State) {
+        let (mut state, history) = self.start.finish(applied.topic_ids);
+        let is_shared = match self.shared {
+            None => false,
+            Some(before) if before == history => true,
+            Some(_) => shared::write(cluster, &history, shared::MAX_PARTS).await.inspect_err(warn_unshared).is_ok(),
+        };
+        if !is_shared {
+            state.history = Some(history);
         }
-        if self.own.as_ref() != Some(&self.file) {
-            self.file.write(self.path);
+        if self.own.as_ref() != Some(&state) {
+            state.write(self.path);
         }
     }
+}
+
+/// Records what a run has applied, also if it has failed half way. No failure of this is one of the run.
+pub async fn record(cluster: &mut Cluster, store: Option<Store<'_>>, file: &File, outcomes: &[Outcome]) {
+    let is_complete = outcomes.iter().all(Outcome::is_done);
+    if !is_complete && !outcomes.iter().any(Outcome::is_done) {
+        return;
+    }
+    let mut applied = State::of(file);
+    // Without the ids of new topics, a later start still sees that no file has set their values.
+    let _ = applied.read_topic_ids(cluster).await;
+    for undone in outcomes.iter().filter(|outcome| !outcome.is_done()) {
+        applied.entries.remove(&outcome::describe(&undone.step).1);
+    }
+    if let Some(store) = store {
+        if is_complete && store.shared.is_some() {
+            return store.write(cluster, applied).await;
+        }
+        // The other values may be those of an outdated file.
+        for (entry, values) in &mut applied.entries {
+            values.retain(|key, _| store.start.is_edited(entry, key));
+        }
+        if is_complete {
+            store.write(cluster, applied.clone()).await;
+        }
+    }
+    match record_values(cluster, &applied, outcomes).await {
+        // The owner of a few topics need not have rights on the cluster.
+        Err(error) if !error.is(ErrorCode::ClusterAuthorizationFailed) => warn_unshared(&error),
+        _ => {}
+    }
+}
+
+/// Adds values to the cluster's history, but no version: the file need not be that of the nodes.
+async fn record_values(cluster: &mut Cluster, applied: &State, outcomes: &[Outcome]) -> Result<(), ToolError> {
+    let before = shared::read(cluster).await?;
+    let mut history = before.clone();
+    history.set_all(applied);
+    for done in outcomes.iter().filter(|outcome| outcome.is_done()) {
+        let (_, entry, changes) = outcome::describe(&done.step);
+        if matches!(done.step, Step::RemoveAcl(_)) {
+            history.prune(applied.hash_of_key(&entry, ""), hash([""]));
+        }
+        for change in changes.iter().filter(|change| change.new.is_none()) {
+            history.prune(applied.hash_of_key(&entry, &change.key), hash(change.old.as_deref()));
+        }
+    }
+    history.limit();
+    if history == before {
+        return Ok(());
+    }
+    // Leave no config of Ottla's in a cluster of Apache Kafka.
+    if before == History::default() && !crate::rule::is_enforced(cluster, "any").await? {
+        return Ok(());
+    }
+    // The other half is left for the files of the nodes.
+    shared::write(cluster, &history, shared::MAX_PARTS / 2).await
 }
 
 /// A login that could apply a file without rights on the cluster must go on working.
