@@ -1,5 +1,7 @@
 //! `ottla user`: SCRAM users (`ConfigCommand --entity-type users`, KIP-554).
 
+mod brokers;
+
 use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
@@ -129,8 +131,9 @@ async fn read(cluster: &mut Cluster, users: &[String]) -> Result<Vec<ListedUser>
 }
 
 async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> {
+    let changes = warned(cluster, &[(args.user.clone(), args.mechanism as i8)], args.dry_run).await;
     if args.dry_run {
-        return preview(cluster, [args.user], "set").await;
+        return preview(cluster, changes, [args.user], "set").await;
     }
     let password = match args.password {
         Some(password) => password,
@@ -144,7 +147,8 @@ async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> 
         .with_iterations(args.iterations)
         .with_salt(salt.into())
         .with_salted_password(salted.0);
-    alter(cluster, vec![AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion])], "set").await
+    let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]);
+    alter(cluster, changes, vec![request], "set").await
 }
 
 async fn delete(
@@ -155,25 +159,38 @@ async fn delete(
 ) -> Result<Report, ToolError> {
     // A request may name each user only once, so build a separate request for each mechanism.
     let mut requests = BTreeMap::<i8, AlterUserScramCredentialsRequest>::new();
+    let mut credentials = Vec::new();
     for user in read(cluster, users).await? {
         if mechanism.is_none_or(|mechanism| mechanism as i8 == user.id) {
             let deletion = ScramCredentialDeletion::default().with_name(string(&user.name)).with_mechanism(user.id);
             requests.entry(user.id).or_default().deletions.push(deletion);
+            credentials.push((user.name, user.id));
         }
     }
+    let changes = warned(cluster, &credentials, is_dry_run).await;
     if is_dry_run {
-        let deletions = requests.values().flat_map(|request| &request.deletions);
-        return preview(cluster, deletions.map(|it| it.name.to_string()).collect_set(), "deleted").await;
+        let users = credentials.into_iter().map(|(user, _)| user).collect_set();
+        return preview(cluster, changes, users, "deleted").await;
     }
-    alter(cluster, requests.into_values().collect(), "deleted").await
+    alter(cluster, changes, requests.into_values().collect(), "deleted").await
+}
+
+/// Returns an output that has the warnings for a change of these credentials.
+async fn warned(cluster: &Cluster, credentials: &[(String, i8)], is_dry_run: bool) -> Changes {
+    let mut changes = Changes::new(is_dry_run);
+    for warning in brokers::warnings(cluster, credentials).await {
+        changes.warn(Some(warning));
+    }
+    changes
 }
 
 async fn preview(
     cluster: &mut Cluster,
+    mut changes: Changes,
     users: impl IntoIterator<Item = String>,
     success_label: &str,
 ) -> Result<Report, ToolError> {
-    let (right, mut changes) = (crate::rights::alter_cluster(cluster).await, Changes::new(true));
+    let right = crate::rights::alter_cluster(cluster).await;
     users.into_iter().for_each(|user| changes.add(user, right.clone()));
     Ok(changes.report(success_label))
 }
@@ -181,6 +198,7 @@ async fn preview(
 /// Sends the requests, and reports one result per user: the first error, if any.
 async fn alter(
     cluster: &mut Cluster,
+    mut changes: Changes,
     requests: Vec<AlterUserScramCredentialsRequest>,
     success_label: &str,
 ) -> Result<Report, ToolError> {
@@ -201,7 +219,6 @@ async fn alter(
             }
         }
     }
-    let mut changes = Changes::new(false);
     for (user, result) in results {
         changes.add(user, result);
     }

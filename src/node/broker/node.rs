@@ -15,6 +15,7 @@ use requests::admission::LONG_REQUEST_ENTRIES;
 use requests::own_requests::handle_own;
 use requests::{Admission, Authorization, FileSlice};
 use wire::client::ClientRequest;
+use wire::own_fields::InterBrokerLogin;
 use wire::{ApiKey, ApiRequestHandler, Context, Handle, ServeResult, ThrottleTime, Work};
 
 use crate::client_quotas::QuotaManagers;
@@ -43,6 +44,7 @@ pub struct Node {
     pub registry: Option<Arc<SchemaRegistry>>,
     pub mirrors: Arc<Mirrors>,
     pub security: Arc<Security>,
+    pub scram_login: Option<InterBrokerLogin>,
     pub quotas: Arc<QuotaManagers>,
     /// The channel to the active controller.
     pub controllers: Arc<Controllers>,
@@ -132,6 +134,7 @@ impl Node {
                 registry,
                 mirrors,
                 security,
+                scram_login: connector.scram_login(),
                 quotas: QuotaManagers::new(&config, &metadata.published().image),
                 controllers: connector.controllers.clone(),
                 metrics: Arc::default(),

@@ -4,13 +4,15 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use client::{Address, ChannelBuilder, Pool};
+use client::{Address, ChannelBuilder, Login, Pool};
 use controller_server::Controllers;
 use host::task::BoxFuture;
 use metadata::Image;
 use model::{NodeId, PartitionIndex};
 use replicas::MetadataCache;
+use security::Mechanism;
 use wire::client::{AnyRequest, AnyResponse, ClientRequest};
+use wire::own_fields::InterBrokerLogin;
 
 /// How often an unanswered request is checked for a new leader. A former leader that works responds sooner, so an
 /// ordinary election repeats no request.
@@ -43,6 +45,14 @@ impl Connector {
     /// Returns a pool of connections to other brokers. `name` becomes part of each connection's `client.id`.
     pub fn pool(&self, name: &str) -> Pool {
         Pool::new(format!("broker-{}-{name}", self.metadata.id()), self.channel.clone())
+    }
+
+    /// Returns `None` unless this broker logs in as a SCRAM user.
+    pub fn scram_login(&self) -> Option<InterBrokerLogin> {
+        let Some(Login::Password { mechanism: Mechanism::Scram(mechanism), user, .. }) = &self.channel.login else {
+            return None;
+        };
+        Some(InterBrokerLogin { user: user.clone(), mechanism: *mechanism as i8, ..Default::default() })
     }
 
     async fn until_moved(&self, has_moved: HasMoved<'_>) {

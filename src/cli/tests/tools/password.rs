@@ -1,4 +1,4 @@
-//! `ottla user set` on a terminal.
+//! `ottla user set` on a terminal, and for the user of the brokers.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};
@@ -8,6 +8,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, tcgetattr};
+
+use super::shell::Shell;
 
 /// A pseudo-terminal. `screen` is its master end, where the test writes keystrokes and reads the program's output.
 pub struct Terminal {
@@ -72,4 +74,30 @@ async fn a_password_is_typed_twice_and_not_shown() {
     assert_eq!(process.wait().unwrap().code(), Some(2));
     assert!(terminal.shows_input());
     running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_to_the_user_of_the_brokers_gets_a_warning() {
+    let jaas = r#"org.apache.kafka.common.security.scram.ScramLoginModule required username="node" password="x";"#;
+    let shell = Shell::start(&[
+        ("listeners", "PLAINTEXT://127.0.0.1:0,PEERS://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
+        ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,PEERS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
+        ("inter.broker.listener.name", "PEERS"),
+        ("sasl.enabled.mechanisms", "SCRAM-SHA-512"),
+        ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-512"),
+        ("listener.name.peers.scram-sha-512.sasl.jaas.config", jaas),
+    ])
+    .await;
+    for (line, warns) in [
+        ("set node --dry-run", true),
+        ("set node --password y", true),
+        ("set node --password y --mechanism SCRAM-SHA-256", false),
+        ("set alice --password y", false),
+        ("delete alice --dry-run", false),
+        ("delete alice node", true),
+    ] {
+        let said = shell.ok(&format!("ottla user {line}"));
+        assert_eq!(said.contains("warning: brokers log in to each other as node"), warns, "{line}: {said}");
+    }
+    shell.running.stop().await.unwrap();
 }

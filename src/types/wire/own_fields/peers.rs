@@ -10,6 +10,14 @@ schema! {
     /// (KIP-1242). The response has it if the controller has done so.
     message IdentityCheck versions 0-0, flexible 0+ {}
 
+    /// The SCRAM credential with which a broker logs in to the others, in a DescribeCluster response.
+    message InterBrokerLogin versions 0-0, flexible 0+ {
+        /// The name of the user.
+        user: String, 0+;
+        /// The id of the mechanism, as in AlterUserScramCredentials.
+        mechanism: i8, 0+;
+    }
+
     /// Part of the Fetch requests of a follower whose broker is shutting down.
     message StoppingFollower versions 0-0, flexible 0+ {}
 
@@ -82,6 +90,10 @@ schema! {
 
 impl OwnField for IdentityCheck {
     const TAG: i32 = own_tags::IDENTITY_CHECK;
+}
+
+impl OwnField for InterBrokerLogin {
+    const TAG: i32 = own_tags::INTER_BROKER_LOGIN;
 }
 
 impl OwnField for UnreachedBrokers {
