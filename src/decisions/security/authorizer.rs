@@ -104,14 +104,10 @@ impl Client {
     }
 
     fn matches(&self, acl: &Acl) -> bool {
-        let principal_matches =
-            acl.principal == self.principal || acl.principal == WILDCARD_PRINCIPAL || self.is_member_of(&acl.principal);
+        let principal_matches = acl.principal == self.principal
+            || acl.principal == WILDCARD_PRINCIPAL
+            || self.groups.as_ref().is_some_and(|groups| applies_to_groups(acl, groups));
         principal_matches && (acl.host == WILDCARD || acl.host == self.host || self.is_in(&acl.host))
-    }
-
-    fn is_member_of(&self, principal: &str) -> bool {
-        let Some(groups) = &self.groups else { return false };
-        principal.strip_prefix("Group:").is_some_and(|name| groups.contains(name))
     }
 
     /// Returns true if `host` is a subnet that contains the client's address (KIP-1276).
@@ -119,6 +115,24 @@ impl Client {
         let subnet = Some(host).filter(|host| host.contains('/')).and_then(|host| host.parse::<Subnet>().ok());
         subnet.is_some_and(|subnet| self.host.parse().is_ok_and(|address| subnet.contains(address)))
     }
+}
+
+/// A group that the user may or may not be in denies, and does not allow.
+fn applies_to_groups(acl: &Acl, groups: &UserGroups) -> bool {
+    let Some(group) = acl.principal.strip_prefix("Group:") else { return false };
+    match acl.permission_type {
+        AclPermissionType::Allow => groups.names.contains(group),
+        _ => groups.may_include(group),
+    }
+}
+
+/// Returns an ACL that denies something to one of these groups, from any host.
+pub fn denial_of_groups<'a>(acls: &'a Acls, groups: &UserGroups) -> Option<&'a Acl> {
+    if groups.is_empty() {
+        return None;
+    }
+    let mut all = acls.iter().map(|(acl, _)| acl);
+    all.find(|acl| acl.permission_type == AclPermissionType::Deny && applies_to_groups(acl, groups))
 }
 
 /// The ACL principal that matches all users.
@@ -163,6 +177,14 @@ impl Authorizer {
             Some(acl) => Rule::Acl(Box::new(acl.clone())),
             None => Rule::Default { is_allowed: !search.is_covered && self.allow_everyone_if_no_acl_found },
         }
+    }
+
+    /// Returns a DENY that binds the client through one of its groups. None binds a super user.
+    pub fn denial_by_group<'a>(&self, acls: &'a Acls, client: &Client) -> Option<&'a Acl> {
+        if self.super_users.contains(&client.principal) {
+            return None;
+        }
+        denial_of_groups(acls, client.groups.as_ref()?)
     }
 
     /// Returns true if the client may do `operation` on at least one resource of this type. For example, an idempotent

@@ -22,7 +22,7 @@ mod principal_mapping;
 mod sasl;
 pub mod scram;
 
-pub use authorizer::{Authorizer, Client, Rule};
+pub use authorizer::{Authorizer, Client, Rule, denial_of_groups};
 pub use delegation_token::delegation_token_hmac;
 pub use kerberos::{KerberosLogin, KerberosShortNamer};
 pub use principal_mapping::SslPrincipalMapper;

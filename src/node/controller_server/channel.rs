@@ -24,7 +24,6 @@ use host::task::{BoxFuture, compiled_once};
 use kafka_protocol::messages::EnvelopeRequest;
 use kafka_protocol::protocol::Request;
 use metadata::Image;
-use model::acl::{Acl, AclPermissionType};
 use model::{ErrorCode, NodeId, Offset};
 use quorum::{AppliedImage, Status};
 use requests::FileSlice;
@@ -353,7 +352,7 @@ impl Controllers {
                 return Ok(Some(ForwardResult::Local(context.with_forwarding_error(ErrorCode::UnknownServerError))));
             }
         };
-        let is_bound = self.has_denied_group(context);
+        let is_bound = security::denial_of_groups(&self.local.image().acls, &context.session().groups).is_some();
         if is_bound {
             envelope.request_principal = envelope.request_principal.as_deref().map(wire::insist_on_groups);
         }
@@ -390,16 +389,6 @@ impl Controllers {
             self.until_published(|end| end > offset).await;
         }
         Ok(response.response_data.map(ForwardResult::Response))
-    }
-
-    /// Returns true if some ACL denies something to one of the client's groups.
-    fn has_denied_group(&self, context: &Context) -> bool {
-        let groups = &context.session().groups;
-        let binds = |acl: &Acl| {
-            let group = acl.principal.strip_prefix("Group:");
-            acl.permission_type == AclPermissionType::Deny && group.is_some_and(|name| groups.contains(name))
-        };
-        !groups.is_empty() && self.local.image().acls.iter().any(|(acl, _)| binds(acl))
     }
 
     fn route(&self) -> Route {

@@ -106,7 +106,7 @@ impl Caller {
         let old = cut(old, MAX_VALUES_BYTES);
         let new = cut(new, MAX_VALUES_BYTES);
         let reason = reason.map(|reason| cut(reason, MAX_VALUES_BYTES));
-        let groups = cut(&Vec::from_iter(self.groups.iter().map(String::as_str)).join(","), MAX_GROUPS_BYTES);
+        let groups = cut(&Vec::from_iter(self.groups.names.iter().map(String::as_str)).join(","), MAX_GROUPS_BYTES);
         let texts = [&self.principal, &groups, &self.client_id, &resource, &old, &new].into_iter().chain(&reason);
         let bytes = LINE_BYTES + texts.map(|text| escaped_len(text)).sum::<usize>();
         let is_within_budget = BUDGETS.get().lock().take(&self.source(kind), bytes, host::clock::uptime());

@@ -207,6 +207,16 @@ impl Authorization {
         is_allowed
     }
 
+    /// Returns true if the client may get itself a delegation token or a password. These have no groups, so they would
+    /// free it of a DENY for one of its groups.
+    pub fn may_shed_groups(&self) -> bool {
+        let Some(rights) = &self.0 else { return true };
+        let Some(acl) = rights.authorizer.denial_by_group(&rights.acls, &rights.client) else { return true };
+        let principal = rights.client.principal();
+        info!(principal, request = ?rights.request, %acl, "refused a credential that this DENY would not bind");
+        false
+    }
+
     /// Returns the operations that the client may perform on a resource, as a bit field (KIP-430).
     pub fn operations(&self, resource_type: ResourceType, name: &str) -> i32 {
         let allowed = resource_type

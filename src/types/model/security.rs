@@ -1,5 +1,8 @@
 //! Security protocols of listeners, and the principals of their clients.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 /// The security protocol of a listener (`SecurityProtocol`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(i16)]
@@ -49,7 +52,36 @@ impl SecurityProtocol {
 }
 
 /// The groups that a signed token names for its user. ACLs know them as `Group:NAME`.
-pub type UserGroups = std::sync::Arc<std::collections::BTreeSet<String>>;
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UserGroups {
+    /// The groups whose rights the user has.
+    pub names: Arc<BTreeSet<String>>,
+    /// True if the claim is one text. Its commas may separate groups, or belong to a name such as `CN=a,OU=b`.
+    pub are_one_text: bool,
+    /// True if the token says that its groups were left out.
+    pub are_left_out: bool,
+}
+
+impl UserGroups {
+    /// Returns true if the user is known to be in no group.
+    pub fn is_empty(&self) -> bool {
+        self.names.is_empty() && !self.are_left_out
+    }
+
+    /// Returns true if the user is in this group, or may be. A DENY for the group then binds the user.
+    pub fn may_include(&self, group: &str) -> bool {
+        if self.are_left_out || self.names.contains(group) {
+            return true;
+        }
+        self.are_one_text && self.names.iter().flat_map(|text| text.split(',')).any(|part| part.trim() == group)
+    }
+}
+
+impl From<BTreeSet<String>> for UserGroups {
+    fn from(names: BTreeSet<String>) -> Self {
+        Self { names: Arc::new(names), are_one_text: false, are_left_out: false }
+    }
+}
 
 /// The identity of a client (`KafkaPrincipal`).
 #[derive(Clone, Debug, PartialEq, Eq)]

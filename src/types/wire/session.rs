@@ -120,6 +120,8 @@ crate::schema! {
     /// The groups of a principal. A controller that does not know the field grants none of their rights.
     message PrincipalGroups versions 0-0, flexible 0+ {
         names: Vec<String>, 0+;
+        are_one_text: bool, 0+, tag 0;
+        are_left_out: bool, 0+, tag 1;
     }
 }
 
@@ -140,7 +142,12 @@ pub fn encode_principal(session: &Session) -> Result<Bytes, String> {
         .with_name(text(&principal.name))
         .with_token_authenticated(session.is_token_authenticated);
     if !session.groups.is_empty() {
-        let groups = PrincipalGroups { names: session.groups.iter().cloned().collect(), ..Default::default() };
+        let groups = PrincipalGroups {
+            names: session.groups.names.iter().cloned().collect(),
+            are_one_text: session.groups.are_one_text,
+            are_left_out: session.groups.are_left_out,
+            ..Default::default()
+        };
         own_fields::insert(&mut data.unknown_tagged_fields, &groups);
     }
     let mut bytes = BytesMut::with_capacity(32);
@@ -166,7 +173,12 @@ pub fn decode_principal(mut bytes: Bytes) -> Option<(KafkaPrincipal, bool, UserG
     let data = DefaultPrincipalData::decode(&mut bytes, 0).ok()?;
     let principal = KafkaPrincipal { principal_type: data._type.to_string(), name: data.name.to_string() };
     let groups: PrincipalGroups = own_fields::get(&data.unknown_tagged_fields).unwrap_or_default();
-    Some((principal, data.token_authenticated, groups.names.collect_set().into()))
+    let groups = UserGroups {
+        names: groups.names.collect_set().into(),
+        are_one_text: groups.are_one_text,
+        are_left_out: groups.are_left_out,
+    };
+    Some((principal, data.token_authenticated, groups))
 }
 
 #[cfg(test)]

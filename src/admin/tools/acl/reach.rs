@@ -56,8 +56,8 @@ fn of_principal(principal: &str) -> Option<String> {
 }
 
 fn of_group(acl: &Acl) -> Option<String> {
-    let reason = "it binds only clients whose token names the group, and nobody else: not the same person with a \
-                  password, a delegation token, or a token without groups";
+    let reason = "it binds only clients whose token names the group, or says that its groups were left out: not the \
+                  same person with a password, an earlier delegation token, or a token without groups";
     let is_denial = acl.permission_type == model::acl::AclPermissionType::Deny;
     (is_denial && acl.principal.starts_with("Group:")).then(|| reason.to_owned())
 }

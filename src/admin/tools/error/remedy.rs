@@ -32,7 +32,9 @@ pub fn of(code: E, is_bare: bool) -> Option<&'static str> {
         E::PreferredLeaderNotAvailable => "start the broker of the first replica, and wait until it is in sync",
         E::EligibleLeadersNotAvailable => "start a broker that has a replica",
         E::DelegationTokenAuthDisabled => "start the nodes with delegation.token.secret.key",
-        E::DelegationTokenRequestNotAllowed => "log in with SASL or a client certificate, and not with a token",
+        E::DelegationTokenRequestNotAllowed => {
+            "log in with SASL or a client certificate, and not with a token, nor in a group that has a DENY"
+        }
         E::UnknownServerError => "the broker's log has the cause",
         _ if !is_bare => return None,
         E::NonEmptyGroup | E::GroupSubscribedToTopic | E::UnknownMemberId | E::RebalanceInProgress => {

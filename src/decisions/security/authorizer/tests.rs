@@ -103,3 +103,19 @@ fn a_no_break_space_is_part_of_a_super_users_name() {
         |user| authorizer.authorize(&image(&[]).acls, &client(user), AclOperation::Write, (Topic, "a")).is_allowed();
     assert_eq!(["root", "root\u{a0}"].map(may), [false, true]);
 }
+
+#[test]
+fn groups_that_were_left_out_deny_and_do_not_allow() {
+    let image = image(&[
+        (Prefixed, "pay", "User:*", "*", Allow),
+        (Literal, "payroll", "Group:guests", "*", Deny),
+        (Literal, "orders", "Group:staff", "*", Allow),
+    ]);
+    let authorizer = Authorizer::new(Some("User:root"), None).unwrap();
+    let groups = UserGroups { are_left_out: true, ..UserGroups::default() };
+    let alice = client("alice").in_groups(&groups);
+    let may = |name| authorizer.authorize(&image.acls, &alice, AclOperation::Write, (Topic, name)).is_allowed();
+    assert_eq!(["pay-in", "payroll", "orders"].map(may), [true, false, false]);
+    assert!(authorizer.denial_by_group(&image.acls, &alice).is_some());
+    assert!(authorizer.denial_by_group(&image.acls, &client("root").in_groups(&groups)).is_none());
+}

@@ -43,7 +43,8 @@ impl ClaimPath {
 
     /// Reads the claim as a list of groups, or as one group. A group is never left out, since an ACL may deny it.
     pub(super) fn groups(&self, claims: &Claims) -> Result<UserGroups, TokenRejection> {
-        let values = match self.find(claims) {
+        let claim = self.find(claims);
+        let values = match claim {
             None | Some(Value::Null) => &[],
             Some(Value::Array(values)) => values.as_slice(),
             Some(value) => std::slice::from_ref(value),
@@ -53,7 +54,20 @@ impl ClaimPath {
         if names.iter().map(|name| name.len() + 1).sum::<usize>() > MAX_GROUP_BYTES {
             return Err(TokenRejection::new(format!("the groups exceed {MAX_GROUP_BYTES} bytes")));
         }
-        Ok(names.into_iter().map(str::to_owned).collect_set().into())
+        Ok(UserGroups {
+            names: names.into_iter().map(str::to_owned).collect_set().into(),
+            are_one_text: claim.is_some_and(Value::is_string),
+            are_left_out: self.is_left_out(claims),
+        })
+    }
+
+    /// Returns true if the token refers to another source for the claim (OpenID Connect Core, 5.6.2), or has Entra's
+    /// short form of that.
+    fn is_left_out(&self, claims: &Claims) -> bool {
+        let Some(name) = self.0.first() else { return false };
+        let is_elsewhere = claims.get("_claim_names").is_some_and(|names| names.get(name).is_some());
+        let has_groups = claims.get("hasgroups").is_some_and(|value| value.as_bool() == Some(true) || value == "true");
+        is_elsewhere || (name == "groups" && has_groups)
     }
 }
 
@@ -76,14 +90,29 @@ mod tests {
     fn groups_are_found_by_a_name_or_a_path() {
         let claims = json!({"a.b": "one, two", "a": {"b": ["/x y"]}, "mixed": ["x", 1], "many": vec!["1234567"; 5000]});
         let groups = |path| ClaimPath::parse(path).unwrap().groups(claims.as_object().unwrap());
-        assert!(groups("a.b").unwrap().contains("one, two"));
+        assert!(groups("a.b").unwrap().names.contains("one, two"));
         for path in ["$.a.b", "['a']['b']", "['a'].['b']", "$['a'].b"] {
-            assert!(groups(path).unwrap().contains("/x y"), "{path}");
+            assert!(groups(path).unwrap().names.contains("/x y"), "{path}");
         }
         assert!(groups("absent").unwrap().is_empty());
         assert!(groups("mixed").is_err() && groups("many").is_err());
         for path in ["$", "$..b", "$.a[0]", "$.*", "['a','b']", "['a"] {
             assert!(ClaimPath::parse(path).is_err(), "{path}");
+        }
+    }
+
+    #[test]
+    fn a_group_that_the_token_leaves_open_is_possible_but_not_named() {
+        for (claims, is_possible) in [
+            (json!({"_claim_names": {"groups": "src1"}}), true),
+            (json!({"hasgroups": true}), true),
+            (json!({"groups": "staff, guests"}), true),
+            (json!({"groups": ["staff, guests"]}), false),
+            (json!({"_claim_names": {"address": "src1"}, "hasgroups": false}), false),
+        ] {
+            let groups = ClaimPath::parse("groups").unwrap().groups(claims.as_object().unwrap()).unwrap();
+            assert_eq!(groups.may_include("guests"), is_possible, "{claims}");
+            assert!(!groups.names.contains("guests"), "{claims}");
         }
     }
 }

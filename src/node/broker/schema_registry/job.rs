@@ -10,7 +10,6 @@ use model::SecurityProtocol;
 use model::acl::{AclOperation, CLUSTER, ResourceType};
 use registry::{Access, Caller, Code, Decision, Error, Memo, Request, Resource, State};
 use requests::{Authorization, audit};
-use sorting::Collect as _;
 use tokio::sync::Semaphore;
 use wire::Session;
 use wire::own_fields::{RegistryAnswer, RegistryCall};
@@ -82,7 +81,7 @@ impl Job {
         let address = call.address.parse().map_err(|_| Code::BadRequest.with("the client has no IP address"))?;
         let mut session = Session::new(address, "".into(), SecurityProtocol::Plaintext);
         session.principal.name.clone_from(&call.user);
-        session.groups = call.groups.iter().cloned().collect_set().into();
+        session.groups = call.user_groups();
         let (rights, arrived_at) = (registry.security.registry_authorization(&session), monotonic());
         Ok(Arc::new(Self {
             caller: audit::Caller::new("AlterSchemas", &session, &call.client_id),

@@ -1,7 +1,8 @@
 //! Requests to the schema registry over Kafka's protocol: those of the tools, and writes on their way to the leader.
 
 use bytes::Bytes;
-use model::own_tags;
+use model::{UserGroups, own_tags};
+use sorting::Collect as _;
 
 use super::OwnField;
 use crate::schema;
@@ -23,6 +24,10 @@ schema! {
         client_id: String, 0+, tag 0;
         /// The groups of `user`. They are ignored when that is.
         groups: Vec<String>, 0+, tag 1;
+        /// See [`UserGroups::are_one_text`].
+        are_groups_one_text: bool, 0+, tag 2;
+        /// See [`UserGroups::are_left_out`].
+        are_groups_left_out: bool, 0+, tag 3;
     }
 
     /// The HTTP response.
@@ -35,6 +40,28 @@ schema! {
         is_retriable: bool, 0+;
         /// True if the broker has schemas in memory. It is set in answers to other brokers.
         has_schemas: bool, 0+, tag 0;
+    }
+}
+
+impl RegistryCall {
+    /// Replaces the groups of the user.
+    #[must_use]
+    pub fn with_groups(self, groups: &UserGroups) -> Self {
+        Self {
+            groups: groups.names.iter().cloned().collect(),
+            are_groups_one_text: groups.are_one_text,
+            are_groups_left_out: groups.are_left_out,
+            ..self
+        }
+    }
+
+    /// Returns the groups of the user.
+    pub fn user_groups(&self) -> UserGroups {
+        UserGroups {
+            names: self.groups.iter().cloned().collect_set().into(),
+            are_one_text: self.are_groups_one_text,
+            are_left_out: self.are_groups_left_out,
+        }
     }
 }
 

@@ -20,7 +20,7 @@ impl Handle<CreateDelegationTokenRequest> for Node {
         context: &Context,
         request: CreateDelegationTokenRequest,
     ) -> HandlerResponse<CreateDelegationTokenResponse, FileSlice> {
-        if !may_request_tokens(context.session()) {
+        if !may_request_tokens(context.session()) || !self.authorization(context).may_shed_groups() {
             let requester = &context.session().principal;
             let owner = request.owner_principal_name.filter(|name| !name.is_empty());
             let (principal_type, name) = match owner {

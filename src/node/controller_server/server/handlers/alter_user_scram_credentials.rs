@@ -5,6 +5,7 @@ use controller::{AlterScramCredentials, ApiError, Event, Reply, ScramDeletion, S
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use kafka_protocol::protocol::StrBytes;
+use model::ErrorCode;
 use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
@@ -27,8 +28,14 @@ impl Handle<AlterUserScramCredentialsRequest> for ControllerNode {
             let users = users.iter().map(|name| (name.to_string(), Err(error.clone())));
             users.collect_map().into_iter().collect()
         };
-        let results = match self.authorization(context).check_cluster(AclOperation::Alter) {
+        let rights = self.authorization(context);
+        let sets_own = request.upsertions.iter().any(|it| it.name.as_str() == context.session().principal.name);
+        let results = match rights.check_cluster(AclOperation::Alter) {
             Err(error) => reject_all(error),
+            Ok(()) if sets_own && !rights.may_shed_groups() => {
+                let message = "A user whose group has a DENY cannot set its own password.";
+                reject_all(ApiError::new(ErrorCode::ClusterAuthorizationFailed, message))
+            }
             Ok(()) => match self.submit_for(context, Event::AlterScramCredentials(event(request))).await {
                 Ok(Reply::AlterScramCredentials(results)) => results,
                 other => reject_all(submit_error(context, &other)),

@@ -50,6 +50,7 @@ impl Handle<CreateDelegationTokenRequest> for ControllerNode {
             owner == requester || rights.allows(AclOperation::CreateTokens, ResourceType::User, &owner.to_string());
         let error = match () {
             () if !may_request_tokens(context.session()) => ErrorCode::DelegationTokenRequestNotAllowed,
+            () if !rights.may_shed_groups() => ErrorCode::DelegationTokenRequestNotAllowed,
             () if !is_authorized => ErrorCode::DelegationTokenAuthorizationFailed,
             () if renewers.iter().any(|it| it.principal_type != "User") => ErrorCode::InvalidPrincipalType,
             () if !self.tokens.is_enabled() => ErrorCode::DelegationTokenAuthDisabled,
@@ -90,6 +91,11 @@ impl Handle<RenewDelegationTokenRequest> for ControllerNode {
         context: &Context,
         request: RenewDelegationTokenRequest,
     ) -> HandlerResponse<RenewDelegationTokenResponse, FileSlice> {
+        // The token may be older than the DENY.
+        if self.is_own_token(context, &request.hmac) && !self.authorization(context).may_shed_groups() {
+            let error = ErrorCode::DelegationTokenRequestNotAllowed.code();
+            return RenewDelegationTokenResponse::default().with_error_code(error).with_expiry_timestamp_ms(-1).into();
+        }
         let (error, expiry) =
             self.change_token(context, &request.hmac, request.renew_period_ms, Event::RenewDelegationToken).await;
         RenewDelegationTokenResponse::default().with_error_code(error.code()).with_expiry_timestamp_ms(expiry).into()
@@ -120,6 +126,14 @@ impl Handle<DescribeDelegationTokenRequest> for ControllerNode {
 }
 
 impl ControllerNode {
+    /// Returns true if the client owns the token that has this HMAC, or has created it.
+    fn is_own_token(&self, context: &Context, hmac: &[u8]) -> bool {
+        let image = self.image();
+        let Some(id) = self.tokens.find(&image, hmac) else { return false };
+        let client = context.session().principal.to_string();
+        image.delegation_tokens.get(&id).is_some_and(|token| token.owner == client || token.requester == client)
+    }
+
     /// Asks the controller to renew or expire the token that has this HMAC. Returns the error code and the expiry
     /// timestamp for the response.
     async fn change_token(
