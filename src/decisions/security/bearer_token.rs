@@ -34,7 +34,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 pub struct TokenRejection {
     /// The list of all required scopes, if the token lacks any of them.
     missing_scope: Option<String>,
-    /// The reason, for the log.
+    /// The reason, for the log and the console. It never quotes the token.
     pub reason: String,
 }
 
@@ -191,10 +191,11 @@ impl SignedTokenRules {
             }
         }
         let issuer = claim(claims, "iss").and_then(Value::as_str);
-        if self.issuer.is_some() && self.issuer.as_deref() != issuer {
+        if let Some(expected) = &self.issuer
+            && issuer != Some(expected.as_str())
+        {
             return Err(invalid(format!(
-                "iss is {:?}, which does not match sasl.oauthbearer.expected.issuer or oauth.valid.issuer.uri",
-                issuer.unwrap_or_default()
+                "iss is not {expected:?}, as sasl.oauthbearer.expected.issuer or oauth.valid.issuer.uri demands"
             )));
         }
         let mut user = match &self.strimzi {

@@ -24,7 +24,8 @@ impl fmt::Debug for LoginModule {
     }
 }
 
-/// Why a JAAS configuration is invalid.
+/// Why a JAAS configuration is invalid. Unlike Kafka's, the messages do not quote the word at fault, which may be a
+/// part of a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JaasError {
     /// There is no login module.
@@ -34,11 +35,11 @@ pub enum JaasError {
     #[error("JAAS config property contains {0} login modules, should be 1 module")]
     Several(usize),
     /// The control flag, such as `required`, is missing or unknown.
-    #[error("Invalid login module control flag '{0}' in JAAS config")]
-    ControlFlag(String),
+    #[error("Invalid login module control flag (hidden) in JAAS config")]
+    ControlFlag,
     /// An option has no value.
-    #[error("Value not specified for key '{0}' in JAAS config")]
-    NoValue(String),
+    #[error("Value not specified for key (hidden) in JAAS config")]
+    NoValue,
     /// A section of a file has no name or no braces.
     #[error("a section of a JAAS file must have a name and braces")]
     Section,
@@ -122,19 +123,19 @@ fn module(class: Token, tokens: &mut Tokens<'_>) -> Result<LoginModule, JaasErro
         _ => String::new(),
     };
     if !["required", "requisite", "sufficient", "optional"].iter().any(|known| flag.eq_ignore_ascii_case(known)) {
-        return Err(JaasError::ControlFlag(flag));
+        return Err(JaasError::ControlFlag);
     }
     let mut options = BTreeMap::new();
     loop {
         let key = match tokens.next() {
             Some(Token::Symbol(';')) => return Ok(LoginModule { class, options }),
             Some(Token::Word(key)) => key,
-            Some(Token::Symbol(symbol)) => return Err(JaasError::NoValue(symbol.to_string())),
+            Some(Token::Symbol(_)) => return Err(JaasError::NoValue),
             None => return Err(JaasError::NotTerminated),
         };
         match (tokens.next(), tokens.next()) {
             (Some(Token::Symbol('=')), Some(Token::Word(value))) => _ = options.insert(key, value),
-            _ => return Err(JaasError::NoValue(key)),
+            _ => return Err(JaasError::NoValue),
         }
     }
 }
@@ -264,10 +265,10 @@ mod tests {
     fn invalid_configurations_are_rejected() {
         for (text, error) in [
             ("", JaasError::Empty),
-            ("A", JaasError::ControlFlag(String::new())),
-            ("A perhaps;", JaasError::ControlFlag("perhaps".into())),
+            ("A", JaasError::ControlFlag),
+            ("A perhaps;", JaasError::ControlFlag),
             ("A required a=b", JaasError::NotTerminated),
-            ("A required a;", JaasError::NoValue("a".into())),
+            ("A required a;", JaasError::NoValue),
             ("A required; B required;", JaasError::Several(2)),
         ] {
             assert_eq!(parse(text), Err(error), "{text}");

@@ -2,8 +2,17 @@
 
 use model::NodeId;
 
+/// Returns true if a frame starts with an API key and a version. Any other frame may be a login that came without a
+/// handshake, so nothing of it is shown. A login is text with single zeros between its parts, or a Kerberos ticket.
+pub(crate) fn is_request(frame: &[u8]) -> bool {
+    matches!(frame, [_, _, 0, 0..b' ', ..] | [0, 0..b' ', 0, _, ..])
+}
+
 /// Reads the client id, which follows the API key, version and correlation id in every request header.
 pub fn client_id(request: &[u8]) -> Option<&str> {
+    if !is_request(request) {
+        return None;
+    }
     let (length, rest) = request.get(8..)?.split_first_chunk()?;
     let length = usize::try_from(i16::from_be_bytes(*length)).ok()?;
     str::from_utf8(rest.get(..length)?).ok()

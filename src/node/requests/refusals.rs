@@ -8,7 +8,7 @@ pub use host::refusals::Refusal;
 use wire::own_fields::{RecentRefusal, RecentRefusals};
 use wire::{HeaderError, Session};
 
-use crate::client_ids::client_id;
+use crate::client_ids::{client_id, is_request};
 use crate::connection::Connection;
 
 /// Notes a refusal.
@@ -29,11 +29,16 @@ pub fn of_size(connection: &Connection, received: &[u8], max_bytes: i32) {
         b"GET " | b"POST" | b"HEAD" | b"PUT " | b"PRI " => {
             "the client speaks HTTP, and this is a port for Kafka clients"
         }
+        b"PROX" | b"\r\n\r\n" => "a proxy sends the PROXY protocol, which is not supported: turn it off there",
         [0x80..=0xff, ..] => "the client does not speak Kafka's protocol",
         _ => {
             let is_logging_in = connection.request_max_bytes() == Some(max_bytes);
             let key = if is_logging_in { "sasl.server.max.receive.size" } else { "socket.request.max.bytes" };
-            let reason = format!("a request of {} bytes exceeds {key}={max_bytes}", i32::from_be_bytes(*prefix));
+            let reason = if request.is_empty() || is_request(request) {
+                format!("a request of {} bytes exceeds {key}={max_bytes}", i32::from_be_bytes(*prefix))
+            } else {
+                format!("a request exceeds {key}={max_bytes}, or the client does not speak Kafka's protocol")
+            };
             return note(Refusal::Size, session, client_id(request).unwrap_or_default(), &reason);
         }
     };
@@ -48,6 +53,9 @@ pub(crate) fn of_header(session: &Session, request: &[u8], error: &HeaderError) 
             (Refusal::Version, "the client is too old, or set to a Kafka version that is too old or too new")
         }
     };
+    if !is_request(request) {
+        return note(refusal, session, "", &"a frame is no request: check the client's security.protocol");
+    }
     note(refusal, session, client_id(request).unwrap_or_default(), &format_args!("{error}: {cause}"));
 }
 

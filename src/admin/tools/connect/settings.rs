@@ -95,7 +95,7 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
     let addresses = Address::parse_list(&text).map_err(|reason| ToolError::Usage(format!("{origin}: {reason}")))?;
     let client_id = settings.get("client.id").cloned();
     let java_options = variable("KAFKA_OPTS").unwrap_or_default();
-    let mut dialer = Dialer::new(channel::build(settings, &java_options).map_err(without_jaas_word).map_err(invalid)?);
+    let mut dialer = Dialer::new(channel::build(settings, &java_options).map_err(invalid)?);
     dialer.client_id = client_id.unwrap_or(dialer.client_id);
     dialer.origin = security_options;
     for (key, value) in options.settings.iter().filter(|(key, _)| key.trim() != BOOTSTRAP_SERVERS) {
@@ -103,14 +103,6 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
         dialer.origin.extend(["-X".to_owned(), format!("{key}={shown}")]);
     }
     Ok(Target { addresses, dialer })
-}
-
-/// Kafka's messages for an invalid JAAS configuration quote the word at fault, which may be a part of the password.
-fn without_jaas_word(reason: String) -> String {
-    match (reason.split_once('\''), reason.rsplit_once("' in JAAS config")) {
-        (Some((start, _)), Some((_, end))) => format!("{start}(hidden) in JAAS config{end}"),
-        _ => reason,
-    }
 }
 
 /// The parameters of a config provider are not declared, so they count as secrets.

@@ -48,7 +48,7 @@ impl<'a> SignedToken<'a> {
     pub(super) fn verify<'k>(&self, mut keys: impl Iterator<Item = &'k WebKey>) -> Result<Claims, String> {
         match keys.any(|key| key.has_signed(self)) {
             true => decode(self.claims).ok_or_else(|| "the claims are malformed".to_owned()),
-            false => Err(format!("the signature is not valid for the algorithm {:?}", self.algorithm)),
+            false => Err("the signature is not valid".to_owned()),
         }
     }
 }
