@@ -100,6 +100,12 @@ pub enum SaslError {
     /// A failure whose reason is withheld from the client, because it could reveal which users exist.
     #[error("invalid credentials")]
     InvalidCredentials,
+    /// An OAUTHBEARER client asks to act as another user. The text is for that client alone, since it quotes the login.
+    #[error("{0}")]
+    OtherAuthorizationId(String),
+    /// The server has no keys to verify a token with yet. The client should try again.
+    #[error("the listener has no OAuth keys yet")]
+    NoKeys,
 }
 
 impl Mechanism {

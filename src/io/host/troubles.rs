@@ -108,6 +108,11 @@ impl Trouble {
         Held { register, kind: self, key }
     }
 
+    /// Returns true if a failure of this kind is [held](Trouble::hold).
+    pub fn is_held(self) -> bool {
+        REGISTER.get().lock().by_kind.get(&self).is_some_and(|entries| entries.keys().any(|(_, holder)| *holder != 0))
+    }
+
     /// Holds a failure in `slot`. If one is there already, only its cause changes.
     pub fn keep(self, slot: &mut Option<Held>, subject: impl Display, cause: impl Display) {
         let cause = cause.to_string();
@@ -158,7 +163,11 @@ impl Register {
                 // These do not pass by themselves, and must stop a rolling restart at the first node.
                 let is_immediate = matches!(
                     kind,
-                    Trouble::Config | Trouble::CertificateExpired | Trouble::DiskFull | Trouble::SchemasLost
+                    Trouble::Config
+                        | Trouble::CertificateExpired
+                        | Trouble::DiskFull
+                        | Trouble::SchemasLost
+                        | Trouble::OAuthKeys
                 ) || kind.is_warning();
                 let needed_ms = if is_immediate { 0 } else { LASTING_MS };
                 let has_lasted = entry.is_current(now) && known_until >= entry.first.plus_ms(needed_ms);

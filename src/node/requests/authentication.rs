@@ -23,7 +23,7 @@ use wire::{ApiKey, ApiRequestHandler, Context, Handle, HandlerResponse, Header, 
 
 use crate::client_ids::client_id;
 use crate::connection::{close_after, to_net_outcome};
-use crate::credentials::{ClientVerifier, Exchange, MAX_LOGGED_BYTES};
+use crate::credentials::{ClientVerifier, Exchange};
 use crate::refusals::{self, Refusal};
 use crate::text::{text, text_or_null};
 use crate::{CredentialStore, FileSlice};
@@ -85,13 +85,17 @@ struct Authenticated {
     expires: Option<Instant>,
 }
 
-/// Why a client is not authenticated. The client is sent the message.
+/// Why a client is not authenticated. The message is logged, so it never quotes a login.
 #[derive(Debug, thiserror::Error)]
 enum LoginError {
     #[error("no SASL mechanism was chosen")]
     NoMechanism,
     #[error("{0}")]
     Rejected(String),
+    #[error("the authorization id is not the token's user")]
+    OtherAuthorizationId { for_client: String },
+    #[error("the listener has no OAuth keys yet")]
+    NoKeys,
     #[error("Authentication failed during {step} due to invalid credentials with SASL mechanism {mechanism}")]
     InvalidCredentials { step: &'static str, mechanism: &'static str },
     #[error("Cannot change principals during re-authentication from User.{before}: User.{after}")]
@@ -203,6 +207,8 @@ impl Authenticator {
                 state.complete(mechanism, user, &self.verifier.listener).map(|ms| (token, ms))
             }
             Err(SaslError::Rejected(reason)) => Err(LoginError::Rejected(reason)),
+            Err(SaslError::OtherAuthorizationId(for_client)) => Err(LoginError::OtherAuthorizationId { for_client }),
+            Err(SaslError::NoKeys) => Err(LoginError::NoKeys),
             Err(SaslError::InvalidCredentials) => {
                 let step = if state.authenticated.is_some() { "re-authentication" } else { "authentication" };
                 Err(LoginError::InvalidCredentials { step, mechanism: mechanism.name() })
@@ -316,7 +322,7 @@ impl Handle<SaslHandshakeRequest> for Authenticator {
             }
             None => {
                 state.step = Step::Failed;
-                let mechanism = model::cut(&request.mechanism, MAX_LOGGED_BYTES);
+                let mechanism = Mechanism::from_name(&request.mechanism).map_or("an unknown one", Mechanism::name);
                 let reason = format!("the SASL mechanism is not enabled, or has changed: {mechanism}");
                 refusals::note(Refusal::Login, context.session(), context.client_id(), &reason);
                 self.delayed(response.with_error_code(ErrorCode::UnsupportedSaslMechanism.code()))
@@ -338,8 +344,13 @@ impl Handle<SaslAuthenticateRequest> for Authenticator {
                 response.with_auth_bytes(token.into()).with_session_lifetime_ms(lifetime_ms).into()
             }
             Err(error) => {
-                let reason = error.to_string();
-                refusals::note(Refusal::Login, context.session(), context.client_id(), &reason);
+                refusals::note(Refusal::Login, context.session(), context.client_id(), &error);
+                let reason = match error {
+                    // Clients take an error code as final, but retry after a closed connection.
+                    LoginError::NoKeys => return HandlerResponse::Close,
+                    LoginError::OtherAuthorizationId { for_client } => for_client,
+                    error => error.to_string(),
+                };
                 let response = response.with_error_code(ErrorCode::SaslAuthenticationFailed.code());
                 self.delayed(response.with_error_message(text_or_null(Some(reason))))
             }

@@ -14,9 +14,6 @@ use tracing::info;
 
 use crate::DelegationTokens;
 
-/// How much of a text is logged, if a client without a login has chosen it.
-pub(crate) const MAX_LOGGED_BYTES: usize = 500;
-
 /// Anybody can have a login rejected, so only 100 reasons are logged in a minute.
 fn may_log() -> bool {
     static MINUTE_AND_LINES: PerProcess<Mutex<(i64, u64)>> = PerProcess::new(Mutex::default);
@@ -73,6 +70,9 @@ impl ClientVerifier {
                     && let Some(bearer_token) = bearer_token_in(token)
                 {
                     self.store.json_web_keys().prepare(keys, bearer_token).await;
+                    if !self.store.json_web_keys().has_had_keys(keys) {
+                        return Err(SaslError::NoKeys);
+                    }
                 }
                 server.evaluate(token, self)
             }
@@ -130,7 +130,7 @@ impl Credentials for ClientVerifier {
             name: KafkaPrincipal::parse(&token.owner).name,
             expires_at_ms: Some(expires.0),
             by_delegation_token: true,
-            // A delegation token would outlast its owner's membership.
+            // A delegation token would outlast its owner's membership. See `Authorization::may_shed_groups`.
             groups: Default::default(),
         };
         (expires > host::clock::now()).then_some((credential?, user))
@@ -149,7 +149,7 @@ impl Credentials for ClientVerifier {
         // Log the reason here: it is not sent to the client.
         result.inspect_err(|rejection| {
             if may_log() {
-                info!(reason = model::cut(&rejection.reason, MAX_LOGGED_BYTES), "rejected an OAUTHBEARER token");
+                info!(reason = rejection.reason, "rejected an OAUTHBEARER token");
             }
         })
     }

@@ -4,18 +4,21 @@ use std::sync::Arc;
 
 use channels::SaslListener;
 use security::AuthenticatedUser;
-use security::{Evaluation, Mechanism, SaslClient};
+use security::{Evaluation, Mechanism, SaslClient, SaslError};
 
 use crate::CredentialStore;
 use crate::credentials::ClientVerifier;
 
 /// Returns the user who has this password by PLAIN or SCRAM, or without `user`, this OAUTHBEARER token.
+///
+/// # Errors
+/// The credentials are invalid, or there are no keys to verify the token with yet.
 pub async fn http_login(
     listener: Arc<SaslListener>,
     store: Arc<dyn CredentialStore>,
     user: Option<&str>,
     secret: &str,
-) -> Option<AuthenticatedUser> {
+) -> Result<AuthenticatedUser, SaslError> {
     let verifier = ClientVerifier { listener, store };
     for mechanism in verifier.listener.mechanisms.iter().copied() {
         let user = match (mechanism, user) {
@@ -24,24 +27,29 @@ pub async fn http_login(
             _ => continue,
         };
         let client = SaslClient::new(mechanism, user.to_owned(), secret.to_owned(), host::random::uuid().to_string());
-        if let Some(user) = host::task::cpu_bound(exchange(&verifier, mechanism, client)).await {
-            return Some(user);
+        match host::task::cpu_bound(exchange(&verifier, mechanism, client)).await {
+            Ok(user) => return Ok(user),
+            Err(SaslError::NoKeys) => return Err(SaslError::NoKeys),
+            Err(_) => {}
         }
     }
     host::task::sleep(verifier.listener.failure_delay).await;
-    None
+    Err(SaslError::InvalidCredentials)
 }
 
 async fn exchange(
     verifier: &ClientVerifier,
     mechanism: Mechanism,
     mut client: SaslClient,
-) -> Option<AuthenticatedUser> {
-    let (mut server, mut token) = (verifier.exchange(mechanism)?, client.first_token());
+) -> Result<AuthenticatedUser, SaslError> {
+    let mut server = verifier.exchange(mechanism).ok_or(SaslError::InvalidCredentials)?;
+    let mut token = client.first_token();
     loop {
-        match verifier.evaluate(&mut server, &token).await.ok()? {
-            Evaluation::Challenge(challenge) => token = client.respond(&challenge).ok()??,
-            Evaluation::Complete { user, .. } => return Some(user),
+        match verifier.evaluate(&mut server, &token).await? {
+            Evaluation::Challenge(challenge) => {
+                token = client.respond(&challenge)?.ok_or(SaslError::InvalidCredentials)?
+            }
+            Evaluation::Complete { user, .. } => return Ok(user),
         }
     }
 }

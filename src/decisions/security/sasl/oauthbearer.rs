@@ -28,7 +28,7 @@ impl OAuthBearerServer {
             Ok(user) if message.authorization_id.is_empty() || message.authorization_id == user.name => {
                 Ok(Evaluation::Complete { token: Vec::new(), user })
             }
-            Ok(user) => Err(SaslError::Rejected(format!(
+            Ok(user) => Err(SaslError::OtherAuthorizationId(format!(
                 "Authentication failed: Client requested an authorization id ({}) that is different from the token's \
                  principal name ({})",
                 message.authorization_id, user.name

@@ -144,3 +144,34 @@ async fn only_a_registered_algorithm_restricts_a_key() {
         assert_eq!(verify(&key, &token).await.is_ok(), is_accepted, "{name}");
     }
 }
+
+#[tokio::test]
+async fn a_listener_has_an_outage_until_its_current_source_has_given_a_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let with_file = |name: &str| {
+        let text = format!(
+            "listeners=PLAINTEXT://127.0.0.1:0,LATE://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n\
+             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LATE:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+             sasl.enabled.mechanisms=OAUTHBEARER\n\
+             listener.name.late.oauthbearer.sasl.jaas.config=x.OAuthBearerLoginModule required \
+             oauth.valid.issuer.uri=i oauth.jwks.endpoint.uri=\"file:{}\";",
+            dir.path().join(name).display()
+        );
+        let mut settings = preset::single_node();
+        settings.extend(config::parse_properties(&text).unwrap());
+        NodeConfig::from_settings(settings).unwrap()
+    };
+    let outages = || host::troubles::lasting().iter().filter(|it| it.subject == "LATE").count();
+    let keys = JsonWebKeys::new(&with_file("absent"), false);
+    assert_eq!(outages(), 1);
+
+    let config = with_file("keys");
+    keys.configure(&config, false);
+    let (_, source) = key_sources(&config).remove(0);
+    let (key, token) = samples().remove("HS256").unwrap();
+    for (listed, expected) in [(json!([{"kty": "other"}]), 1), (json!([key]), 0), (json!([]), 0)] {
+        std::fs::write(dir.path().join("keys"), json!({"keys": listed}).to_string()).unwrap();
+        keys.prepare(&source, &token).await;
+        assert_eq!(outages(), expected, "{listed}");
+    }
+}

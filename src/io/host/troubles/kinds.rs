@@ -94,7 +94,7 @@ troubles! {
     LostAcks "lost_acks" WARNING "has dropped records with acks=1 or acks=0 that the next leader lacked, in",
         "have their producers use acks=all; see \"Fast failover and acks=1\" in docs/reliability.md";
     Move "move" DEGRADED "sees no progress in the moves to broker",
-        "see that it runs, and that the throttle exceeds what producers write, or run `ottla partition move --cancel`";
+        "see that it runs, raise the throttle (docs/balance.md), or run `ottla partition move --cancel`";
     DirectoryMove "directory_move" DEGRADED "cannot move between its disks", RETRIES;
     Mirror "mirror" DEGRADED "cannot copy all of the mirror", "see `ottla mirror describe`, and docs/mirrors.md";
     Compaction "compaction" DEGRADED "cannot compact", RETRIES;
@@ -116,6 +116,8 @@ troubles! {
     CertificateExpiring "certificate_expiring" WARNING "has a certificate that expires soon for", RENEW;
     Handshake "handshake" WARNING "fails a TLS handshake with itself on",
         "correct its key store or trust store, unless the other nodes have different ones that match";
+    OAuthKeys "oauth_keys" OUTAGE "has no OAuth keys for the listener",
+        "check the JWKS URL and its trust store; the node keeps trying, and clients cannot use its partitions until it has keys or stops";
     IdentityProvider "identity_provider" DEGRADED "cannot renew", RETRIES;
     Storm "storm" WARNING "sees a storm of new",
         "have the application reuse its clients and names; see \"Storms\" in docs/health.md";

@@ -17,6 +17,7 @@ use metadata::{ConfigResource, Delta, Image, ResourceType};
 use model::Offset;
 use quorum::AppliedImage;
 use replicas::{Published, ReplicaManager};
+use requests::CredentialStore as _;
 use tokio::sync::watch;
 use tracing::error;
 
@@ -25,6 +26,7 @@ use crate::client_quotas::QuotaManagers;
 use crate::groups::GroupCoordinators;
 use crate::lifecycle::BrokerLifecycle;
 use crate::metrics::BrokerMetrics;
+use crate::security::Security;
 use crate::share::Share;
 use crate::transactions::TransactionCoordinators;
 
@@ -37,6 +39,7 @@ pub struct Publisher {
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
     pub share: Arc<Share>,
+    pub security: Arc<Security>,
     pub quotas: Arc<QuotaManagers>,
     pub metrics: Arc<BrokerMetrics>,
     pub controllers: Arc<Controllers>,
@@ -150,6 +153,7 @@ impl Publisher {
     pub fn apply_dynamic(&self, image: &Image) {
         let Some(config) = dynamic_config::resolve(&self.replicas.metadata.config(), image) else { return };
         self.replicas.throttles.apply_config(&config);
+        self.security.json_web_keys().configure(&config, false);
         if self.replicas.logs.set_cordoned_dirs(&directories::cordoned(&config)) {
             self.lifecycle.wake();
         }

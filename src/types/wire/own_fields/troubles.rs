@@ -12,6 +12,8 @@ schema! {
         troubles: Vec<NodeTrouble>, 0+;
         /// The same for what has not failed yet. A tool that does not know the tag skips them, and so does not fail.
         warnings: Vec<NodeTrouble>, 0+, tag 0;
+        /// True if a listener has had no keys to verify OAuth tokens with, so that its clients cannot log in.
+        lacks_oauth_keys: bool, 0+, tag 1;
     }
 
     /// A failure in the node's own words, so that a tool of an earlier release can show it.

@@ -11,7 +11,7 @@ use model::space::{Writer, replicas_needed};
 use model::{ErrorCode, InternalTopic};
 use regex::Regex;
 use sorting::Collect as _;
-use wire::own_fields::{self, DirectoryShortages};
+use wire::own_fields::{self, DirectoryShortages, NodeTroubles};
 
 use super::Obstacle;
 use crate::configs::{self, Resource};
@@ -34,6 +34,8 @@ enum Harm {
     BelowMinIsr(usize),
     /// It would need this broker, which is in sync but takes no records.
     FullDisk(i32),
+    /// It would need this broker, which is in sync but lets no client log in with a token.
+    NoOAuthKeys(i32),
     UnknownMinIsr,
 }
 
@@ -42,6 +44,8 @@ struct Brokers<'a> {
     stopping: &'a BTreeSet<i32>,
     /// Those that have just responded. The ISR still lists a broker for some seconds after its death.
     responding: BTreeSet<i32>,
+    /// Those with a listener that has no OAuth keys.
+    without_keys: BTreeSet<i32>,
     /// The replicas without room for records: broker, topic and partition.
     full: BTreeSet<(i32, String, i32)>,
     /// For each broker with an offline log directory, the replicas in its other ones: topic and partition.
@@ -77,6 +81,15 @@ impl Brokers<'_> {
         }
     }
 
+    /// Brokers without keys may stand in for each other: a restart may be needed to correct their settings.
+    fn harm_by_missing_keys(&self, partition: &PartitionState, needed: usize) -> Option<Harm> {
+        let in_sync = partition.isr.iter().copied().filter(|id| self.serves(*id, partition));
+        let (without_keys, with_keys): (Vec<i32>, Vec<i32>) = in_sync.partition(|id| self.without_keys.contains(id));
+        let blocker = without_keys.into_iter().find(|id| !self.stopping.contains(id))?;
+        let left = with_keys.iter().filter(|id| !self.stopping.contains(id)).count();
+        if left < with_keys.len() && left < needed { Some(Harm::NoOAuthKeys(blocker)) } else { None }
+    }
+
     /// A partition that refuses producers already is no obstacle: a stop may be needed to enlarge the disk.
     fn harm_by_full_disk(&self, partition: &PartitionState, min_isr: usize) -> Option<Harm> {
         let in_sync = partition.isr.iter().copied().filter(|id| self.serves(*id, partition));
@@ -97,10 +110,19 @@ pub async fn obstacles(
     ignored: &[Regex],
 ) -> Result<Vec<Obstacle>, ToolError> {
     let mut obstacles = Vec::new();
-    let mut brokers = Brokers { stopping, responding: BTreeSet::new(), full: BTreeSet::new(), online: BTreeMap::new() };
+    let mut brokers = Brokers {
+        stopping,
+        responding: BTreeSet::new(),
+        without_keys: BTreeSet::new(),
+        full: BTreeSet::new(),
+        online: BTreeMap::new(),
+    };
     for (id, dirs) in crate::broker::log_dirs(cluster, registered).await {
         let Ok(dirs) = dirs else { continue };
         brokers.responding.insert(id);
+        if own_fields::get::<NodeTroubles>(&dirs.unknown_tagged_fields).is_some_and(|it| it.lacks_oauth_keys) {
+            brokers.without_keys.insert(id);
+        }
         brokers.note_full_disks(id, &dirs);
         brokers.note_offline_dirs(id, &dirs);
         if stopping.contains(&id) {
@@ -152,7 +174,7 @@ fn harm(partition: &PartitionState, min_isr: Option<usize>, brokers: &Brokers<'_
     } else if in_sync < needed {
         Some(Harm::BelowMinIsr(min_isr))
     } else {
-        brokers.harm_by_full_disk(partition, min_isr)
+        brokers.harm_by_full_disk(partition, min_isr).or_else(|| brokers.harm_by_missing_keys(partition, needed))
     }
 }
 
@@ -165,6 +187,7 @@ async fn obstacle(cluster: &mut Cluster, all: &[PartitionState], harm: Harm, har
         Harm::TooFewReplicas(min) => format!("would reject acks=all, with too few other replicas for {MIN_ISR}={min}"),
         Harm::BelowMinIsr(min) => format!("would reject acks=all, with too few replicas in sync for {MIN_ISR}={min}"),
         Harm::FullDisk(id) => format!("would refuse producers, because the disk of broker {id} is full"),
+        Harm::NoOAuthKeys(id) => format!("would depend on broker {id}, which has no OAuth keys"),
         Harm::UnknownMinIsr => format!("cannot be checked: reading {MIN_ISR} needs DescribeConfigs on the topic"),
     };
     let noun = if harmed.len() == 1 { "partition" } else { "partitions" };
@@ -222,8 +245,9 @@ mod tests {
     #[test]
     fn only_replicas_that_are_in_sync_and_respond_stand_in_for_a_broker() {
         let mut brokers = Brokers {
-            stopping: &BTreeSet::from([1]),
-            responding: BTreeSet::from([1, 2, 3, 5, 6, 7]),
+            stopping: &BTreeSet::from([1, 10]),
+            responding: BTreeSet::from([1, 2, 3, 5, 6, 7, 8, 9, 10]),
+            without_keys: BTreeSet::from([8, 9, 10]),
             full: BTreeSet::from([(5, String::new(), 0)]),
             online: BTreeMap::new(),
         };
@@ -241,6 +265,11 @@ mod tests {
             (&[1, 2, 3, 5], &[1, 2, 3, 5], Some(2), None),
             (&[1, 2, 6], &[1, 2, 6], Some(2), Some(Harm::BelowMinIsr(2))),
             (&[1, 2, 7], &[1, 2, 7], Some(2), None),
+            (&[1, 2, 8], &[1, 2, 8], Some(2), Some(Harm::NoOAuthKeys(8))),
+            (&[1, 2, 8], &[1, 2, 8], Some(1), None),
+            (&[1, 8, 9], &[1, 8, 9], Some(1), Some(Harm::NoOAuthKeys(8))),
+            (&[8, 9, 10], &[8, 9, 10], Some(2), None),
+            (&[8, 9, 10], &[8, 10], Some(2), Some(Harm::BelowMinIsr(2))),
             (&[1, 2, 3], &[2], Some(2), None),
             (&[1, 2, 3], &[1, 2], Some(2), Some(Harm::BelowMinIsr(2))),
             (&[1, 2, 4], &[1, 2, 4], Some(2), Some(Harm::BelowMinIsr(2))),
