@@ -42,7 +42,10 @@ pub struct CheckArgs {
 }
 
 /// A command, with the checks of a starting node, which only the program can supply.
-pub struct Migrate(pub Command, pub StartupCheck);
+pub struct Migrate(pub Command, pub StartupCheck, pub ReadConfig);
+
+/// Reads a `server.properties` as a starting node does, with its JAAS file. Returns `None` if it is invalid.
+pub type ReadConfig = fn(&Path) -> Option<config::NodeConfig>;
 
 /// The output of `ottla migrate check`.
 #[derive(Debug, Serialize)]
@@ -60,10 +63,10 @@ pub struct MigrationCheck {
 
 impl ClusterCommand for Migrate {
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
-        let Self(Command::Check(args), startup_check) = self;
+        let Self(Command::Check(args), startup_check, read_config) = self;
         // What cannot be read in time is an obstacle.
         cluster.accept_partial_results();
-        let mut findings = of_file(args.config, startup_check).await?;
+        let mut findings = of_file(args.config.clone(), startup_check).await?;
         let levels = features::finalized(cluster).await?;
         findings.extend(rules::of_features(&levels));
         let partitions = state::read_metadata(cluster, None).await?;
@@ -74,6 +77,10 @@ impl ClusterCommand for Migrate {
         findings.extend(of_mirrors(cluster).await);
         findings.extend(of_topic_rules(cluster).await);
         findings.extend(of_roles(cluster, &brokers, &levels).await);
+        // Last, so that a silent authorization server does not use up the time for the cluster.
+        if let Some(file) = &args.config {
+            findings.extend(of_oauth_keys(file, read_config).await);
+        }
         let brokers = brokers.len();
         findings.order_by_key(|finding| finding.severity);
 
@@ -103,6 +110,14 @@ async fn of_file(file: Option<PathBuf>, startup_check: StartupCheck) -> Result<V
         }
     };
     Ok(found.into_iter().map(finding).chain(of_reporters).chain(of_segments).collect())
+}
+
+/// Apache Kafka may get keys that a node does not, as from a server whose CA is only in Java's `cacerts`.
+async fn of_oauth_keys(file: &Path, read_config: ReadConfig) -> Vec<Finding> {
+    // Invalid settings are an obstacle already.
+    let Some(config) = read_config(file) else { return Vec::new() };
+    let messages = channels::missing_keys(&config).await;
+    messages.into_iter().map(|message| Finding::obstacle(file.display().to_string(), message)).collect()
 }
 
 fn of_segments(settings: Settings) -> Vec<Finding> {

@@ -11,16 +11,18 @@ use crate::strimzi::{self, Side};
 /// The placeholder listener name used to translate client settings into node settings.
 const LISTENER: &str = "CLIENT";
 
-/// Returns the builder of connections with the properties of a Kafka client.
+/// Returns the builder of connections with the properties of a Kafka client. `variables` are those of
+/// [Strimzi's](crate::strimzi_variables) that its login may read.
 ///
 /// # Errors
 /// A property is missing or invalid. The message names it.
-pub fn channel_of_client(client: Settings) -> Result<ChannelBuilder, String> {
+pub fn channel_of_client(client: Settings, variables: &Settings) -> Result<ChannelBuilder, String> {
     let prefix = listener_prefix(&client);
     let missing_login = missing_login(&client);
     let node = NodeConfig::from_settings(node_settings(client)?).map_err(|error| error.to_string());
     let channel = node.and_then(|node| {
-        crate::outbound::client_channel(&Arc::new(ArcSwap::from_pointee(node))).map_err(|error| error.to_string())
+        crate::outbound::client_channel(&Arc::new(ArcSwap::from_pointee(node)), variables)
+            .map_err(|error| error.to_string())
     });
     channel.map_err(|message| {
         if let Some(cause) = missing_login {
@@ -54,17 +56,24 @@ pub fn setting_with_file(client: &Settings) -> Result<Option<String>, String> {
 }
 
 /// Returns a warning for each OAuth setting of a client that its login does not read.
-pub fn unused_oauth_settings(client: &Settings) -> Vec<String> {
-    const READ: [&str; 4] =
-        ["token.endpoint.url", "client.credentials.client.id", "client.credentials.client.secret", "scope"];
+pub fn unused_oauth_settings(client: &Settings, variables: &Settings) -> Vec<String> {
+    const READ: [&str; 5] = [
+        "token.endpoint.url",
+        "client.credentials.client.id",
+        "client.credentials.client.secret",
+        "scope",
+        "header.urlencode",
+    ];
     let handler = client.get("sasl.login.callback.handler.class").map_or("", String::as_str);
     let module = client.get("sasl.jaas.config").and_then(|text| security::jaas::parse(text).ok());
     let sides: &[Side] = if handler == strimzi::LOGIN { &[Side::Login] } else { &[] };
-    let mut warnings = module.map(|module| strimzi::unused(&module.options, sides)).unwrap_or_default();
+    let options = module.map(|module| module.options).unwrap_or_default();
+    let mut warnings = strimzi::unused(&options, sides);
     if handler == strimzi::LOGIN {
-        warnings.extend(
-            strimzi::of_process().keys().map(|name| format!("in the environment, {name} has no effect on this login")),
-        );
+        let taken = strimzi::login_variables(&options, variables);
+        for name in strimzi::of_process().keys().filter(|name| !taken.contains_key(*name)) {
+            warnings.push(format!("in the environment, {name} has no effect on this login"));
+        }
     }
     let is_kafkas = handler.ends_with(".OAuthBearerLoginCallbackHandler");
     for name in client.keys() {

@@ -10,6 +10,7 @@
 //!   command or a mirror to a cluster.
 //! - [`UserListener`] leads to the node itself, on behalf of the web console's users.
 
+mod callback_handlers;
 mod client_settings;
 mod error;
 mod json_web_keys;
@@ -23,13 +24,15 @@ mod token_login;
 mod token_rules;
 mod user_listener;
 
+pub use callback_handlers::check_callback_handler;
 pub use client_settings::{channel_of_client, setting_with_file, unused_oauth_settings};
 pub use error::{SaslProblem, SettingsError};
-pub use json_web_keys::{JsonWebKeys, KeySource};
+pub use json_web_keys::{JsonWebKeys, KeySource, missing_keys};
 pub use login_settings::LoginSettings;
 pub use outbound::{controller_channel, inter_broker_channel};
 pub use principal::{CertificateError, MappingRulesError, principal_mapper, principal_of_certificate};
 pub use sasl_listener::{KerberosRules, SaslListener};
+pub use strimzi::of_process as strimzi_variables;
 pub use tls::warn_once;
 pub use token_rules::TokenRules;
 pub use user_listener::UserListener;

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use client::{ChannelBuilder, Login};
-use config::{NodeConfig, Value};
+use config::{NodeConfig, Settings, Value};
 use security::Mechanism;
 use tls::{ClientTls, SharedConfig};
 
 use crate::sasl_listener::kerberos_login;
 use crate::sasl_settings::login_module;
 use crate::token_login::token_login;
-use crate::{SaslProblem, SettingsError};
+use crate::{SaslProblem, SettingsError, strimzi};
 
 const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
 
@@ -23,7 +23,7 @@ const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
 pub fn inter_broker_channel(shared_config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
     let config = shared_config.load_full();
     let listener = &config.listeners.inter_broker;
-    let login = match login(&config, listener, INTER_BROKER_MECHANISM) {
+    let login = match login(&config, listener, INTER_BROKER_MECHANISM, &strimzi::of_process()) {
         Err(error @ SettingsError::Sasl(_, SaslProblem::NoOption(mechanism, _))) => {
             Some(Login::Missing { mechanism, reason: error.to_string() })
         }
@@ -36,10 +36,13 @@ pub fn inter_broker_channel(shared_config: &SharedConfig) -> Result<ChannelBuild
 ///
 /// # Errors
 /// As for [`inter_broker_channel`], or the login module has no credentials.
-pub(crate) fn client_channel(shared_config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
+pub(crate) fn client_channel(
+    shared_config: &SharedConfig,
+    variables: &Settings,
+) -> Result<ChannelBuilder, SettingsError> {
     let config = shared_config.load_full();
     let listener = &config.listeners.inter_broker;
-    channel(shared_config, listener, login(&config, listener, INTER_BROKER_MECHANISM)?)
+    channel(shared_config, listener, login(&config, listener, INTER_BROKER_MECHANISM, variables)?)
 }
 
 /// Returns the channel builder for this node's connections to the controller listener.
@@ -49,7 +52,8 @@ pub(crate) fn client_channel(shared_config: &SharedConfig) -> Result<ChannelBuil
 pub fn controller_channel(shared_config: &SharedConfig) -> Result<ChannelBuilder, SettingsError> {
     let config = shared_config.load_full();
     let Some(listener) = config.listeners.controller_names.first() else { return Ok(ChannelBuilder::default()) };
-    channel(shared_config, listener, login(&config, listener, "sasl.mechanism.controller.protocol")?)
+    let login = login(&config, listener, "sasl.mechanism.controller.protocol", &strimzi::of_process())?;
+    channel(shared_config, listener, login)
 }
 
 fn channel(config: &SharedConfig, listener: &str, login: Option<Login>) -> Result<ChannelBuilder, SettingsError> {
@@ -60,7 +64,12 @@ fn channel(config: &SharedConfig, listener: &str, login: Option<Login>) -> Resul
     Ok(ChannelBuilder { tls, login, ..ChannelBuilder::default() })
 }
 
-fn login(config: &NodeConfig, listener: &str, key: &'static str) -> Result<Option<Login>, SettingsError> {
+fn login(
+    config: &NodeConfig,
+    listener: &str,
+    key: &'static str,
+    variables: &Settings,
+) -> Result<Option<Login>, SettingsError> {
     if !config.listeners.protocol(listener).has_sasl() {
         return Ok(None);
     }
@@ -68,7 +77,7 @@ fn login(config: &NodeConfig, listener: &str, key: &'static str) -> Result<Optio
     let mechanism =
         Mechanism::from_name(name).ok_or_else(|| SettingsError::LoginMechanism { key, name: name.to_owned() })?;
     match mechanism {
-        Mechanism::OAuthBearer => return Ok(Some(Login::Token(Arc::new(token_login(config, listener)?)))),
+        Mechanism::OAuthBearer => return Ok(Some(Login::Token(Arc::new(token_login(config, listener, variables)?)))),
         Mechanism::Gssapi => return Ok(Some(Login::Kerberos(kerberos_login(config, listener)?))),
         Mechanism::Plain | Mechanism::Scram(_) => {}
     }

@@ -8,6 +8,7 @@ use security::jaas::LoginModule;
 use security::{KerberosLogin, KerberosShortNamer, Mechanism};
 use sorting::Collect as _;
 
+use crate::callback_handlers::Handler;
 use crate::sasl_settings::{callback_handler, login_module};
 use crate::token_rules::{TokenRules, token_rules};
 use crate::{SaslProblem, SettingsError};
@@ -54,15 +55,13 @@ impl SaslListener {
         for name in enabled.unwrap_or_default() {
             let mechanism =
                 Mechanism::from_name(name).ok_or_else(|| SaslProblem::Mechanism(name.clone()).on(listener))?;
-            let handler = callback_handler(config, listener, mechanism);
-            if let Some(class) = handler.filter(|_| mechanism != Mechanism::OAuthBearer) {
-                return Err(
-                    SaslProblem::CallbackHandler { mechanism: name.clone(), class: class.to_owned() }.on(listener)
-                );
+            if mechanism == Mechanism::OAuthBearer && config.is_disputed(listener, config::Login::Token) {
+                continue;
             }
-            if mechanism != Mechanism::OAuthBearer || !config.is_disputed(listener, config::Login::Token) {
-                mechanisms.push(mechanism);
+            if let Some(class) = callback_handler(config, listener, mechanism) {
+                Handler::of_server(name, class).map_err(|problem| problem.on(listener))?;
             }
+            mechanisms.push(mechanism);
         }
         let plain = match mechanisms.contains(&Mechanism::Plain) {
             true => Some(login_module(config, listener, Mechanism::Plain)?),

@@ -24,8 +24,8 @@ pub(crate) fn names_issuer(options: &Settings) -> bool {
     keys.into_iter().any(|key| options.contains_key(key))
 }
 
-/// Returns the options in the environment and in the system properties. They outrank those of a login module.
-pub(crate) fn of_process() -> Settings {
+/// Returns Strimzi's options in the environment and in the system properties.
+pub fn of_process() -> Settings {
     let mut options = Settings::new();
     for (name, value) in std::env::vars_os() {
         options.insert(name.to_string_lossy().to_lowercase().replace('_', "."), value.to_string_lossy().into_owned());
@@ -54,9 +54,36 @@ pub(crate) fn validator(options: &Settings) -> Result<(KeySource, SignedTokenRul
     Ok((KeySource { endpoint, refresh_ms }, rules))
 }
 
-/// Reads where a node, a tool or a mirror gets its token. The environment does not count, since whoever defines a
-/// mirror could have the node's secret sent anywhere.
-pub(crate) fn token_source(options: &Settings) -> Result<TokenSource, SaslProblem> {
+/// Returns the `variables` that fill the gaps in the options of a login module.
+pub(crate) fn login_variables(module: &Settings, variables: &Settings) -> Settings {
+    let names_store = |options: &Settings| {
+        options.contains_key("oauth.ssl.truststore.location")
+            || options.contains_key("oauth.ssl.truststore.certificates")
+    };
+    let mut taken = variables.clone();
+    taken.retain(|name, _| options::is_login_variable(name) && !module.contains_key(name));
+    // These would replace what the module says under other names.
+    if names_store(module) && names_store(variables) {
+        taken.retain(|name, _| !name.starts_with("oauth.ssl.truststore."));
+    }
+    if read_token_source(module).is_ok() {
+        taken.remove("oauth.access.token.location");
+    }
+    taken
+}
+
+/// Reads where a node, a tool or a mirror gets its token.
+pub(crate) fn token_source(module: &Settings, variables: &Settings) -> Result<TokenSource, SaslProblem> {
+    // Beside a complete module, a variable for another kind of login is meant for another program.
+    if read_token_source(module).is_err() {
+        options::check(variables, Side::Login)?;
+    }
+    let mut options = module.clone();
+    options.extend(login_variables(module, variables));
+    read_token_source(&options)
+}
+
+fn read_token_source(options: &Settings) -> Result<TokenSource, SaslProblem> {
     options::check(options, Side::Login)?;
     let options = Options(options);
     if let Some(path) = options.text("access.token.location") {
@@ -140,5 +167,31 @@ impl Options<'_> {
             connect_timeout: self.number("connect.timeout.seconds")?.map(Duration::from_secs),
             read_timeout: self.number("read.timeout.seconds")?.map(Duration::from_secs),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn source(module: &str, variables: &str) -> Result<TokenSource, SaslProblem> {
+        let options = |text: &str| {
+            let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
+            pairs.map(|(name, value)| (format!("oauth.{name}"), value.to_owned())).collect_map()
+        };
+        token_source(&options(module), &options(variables))
+    }
+
+    #[test]
+    fn variables_fill_only_the_gaps_of_a_login() {
+        let whole = "token.endpoint.uri=u client.id=a client.secret=s ssl.truststore.location=own";
+        for (module, variables) in [
+            ("", whole),
+            ("client.id=a", &whole.replace("id=a", "id=b")),
+            (whole, "client.secret=x access.token.location=x refresh.token=x ssl.truststore.certificates=x"),
+        ] {
+            assert_eq!(source(module, variables).unwrap(), source(whole, "").unwrap(), "{variables}");
+        }
+        assert!(source("", &format!("{whole} password.grant.username=x")).is_err());
     }
 }

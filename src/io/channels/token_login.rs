@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 
 use client::{TokenLogin, TokenSource};
-use config::{NodeConfig, Value};
+use config::{NodeConfig, Settings, Value};
 use security::Mechanism;
 use security::bearer_login::{RefreshRules, TokenRequest, UnsecuredTokens};
 use tls::https::{Endpoint, LoginOptions};
 
+use crate::callback_handlers::Handler;
 use crate::sasl_settings::{duration, login_module, oauthbearer_value};
 use crate::{SaslProblem, SettingsError, strimzi};
 
-/// The configuration key for the class that retrieves tokens. Ottla cannot load Java classes, so it
-/// accepts only the names of Kafka's built-in handlers, and Strimzi's.
+/// The configuration key for the class that retrieves tokens.
 const CALLBACK_HANDLER: &str = "sasl.login.callback.handler.class";
-const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
+/// Apache Kafka declares this key only for clients.
+const URLENCODE: &str = "sasl.oauthbearer.header.urlencode";
 /// The configuration keys for logging in with a signed JWT assertion, which is not supported.
 const ASSERTIONS: [&str; 2] = ["assertion.file", "assertion.claim.iss"];
 
@@ -22,22 +23,23 @@ const ASSERTIONS: [&str; 2] = ["assertion.file", "assertion.claim.iss"];
 ///
 /// # Errors
 /// A value is missing, invalid, or not supported.
-pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLogin, SettingsError> {
+pub(crate) fn token_login(
+    config: &NodeConfig,
+    listener: &str,
+    variables: &Settings,
+) -> Result<TokenLogin, SettingsError> {
     let invalid = |problem: SaslProblem| problem.on(listener);
     let module = login_module(config, listener, Mechanism::OAuthBearer)?;
-    let handler = handler(config, listener).map(|class| class.strip_prefix(PACKAGE).unwrap_or(class));
+    let handler = handler(config, listener).map(Handler::of_login).transpose().map_err(invalid)?;
     let source = match handler {
         None if module.options.is_empty() => {
             return Err(invalid(SaslProblem::NoOption(Mechanism::OAuthBearer, "unsecuredLoginStringClaim_sub")));
         }
-        None | Some(".internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler") => TokenSource::Unsecured(
+        None | Some(Handler::Unsecured) => TokenSource::Unsecured(
             UnsecuredTokens::new(&module.options).map_err(SaslProblem::Options).map_err(invalid)?,
         ),
-        Some(".OAuthBearerLoginCallbackHandler" | ".secured.OAuthBearerLoginCallbackHandler") => {
-            source(config, listener, &module.options).map_err(invalid)?
-        }
-        Some(strimzi::LOGIN) => strimzi::token_source(&module.options).map_err(invalid)?,
-        Some(class) => return Err(invalid(SaslProblem::TokenRetriever(class.to_owned()))),
+        Some(Handler::Kafka) => source(config, listener, &module.options).map_err(invalid)?,
+        Some(Handler::Strimzi) => strimzi::token_source(&module.options, variables).map_err(invalid)?,
     };
     let refresh_value = |key: &str| config.listener_value(listener, &format!("sasl.login.refresh.{key}"));
     let rules = RefreshRules {
@@ -48,7 +50,7 @@ pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLo
     };
     let prefix = match source {
         TokenSource::Unsecured(_) => "unsecuredLoginExtension_",
-        _ if handler == Some(strimzi::LOGIN) => "oauth.sasl.extension.",
+        _ if handler == Some(Handler::Strimzi) => "oauth.sasl.extension.",
         _ => "extension_",
     };
     let mut login = TokenLogin::new(source, rules);
@@ -94,7 +96,14 @@ fn source(config: &NodeConfig, listener: &str, options: &BTreeMap<String, String
     };
     let id = required("client.credentials.client.id", "clientId")?;
     let secret = required("client.credentials.client.secret", "clientSecret")?;
-    let request = TokenRequest::new(id, secret, value("scope", "scope"));
+    let scope = value("scope", "scope");
+    let request = if config.settings().get(URLENCODE).is_some_and(|it| it.trim().eq_ignore_ascii_case("true")) {
+        // RFC 6749, 2.3.1.
+        let encode = |text: &str| String::from_iter(form_urlencoded::byte_serialize(text.trim_ascii().as_bytes()));
+        TokenRequest::new(&encode(id), &encode(secret), scope.map(encode).as_deref())
+    } else {
+        TokenRequest::new(id, secret, scope)
+    };
     let time = |key: &str| duration(config.listener_value(listener, key));
     // To Java, 0 means that there is no timeout.
     let timeout = |key: &str| time(key).filter(|timeout| !timeout.is_zero());
@@ -123,5 +132,22 @@ mod tests {
         assert_eq!(message, b"n,,\x01auth=Bearer t\x01pool=p-1\x01\x01");
         assert!(of("clientId", "a").unwrap().is_empty());
         assert!(of("extension_auth", "x").is_err() && of("extension_a", "x\x01auth=y").is_err());
+    }
+
+    #[test]
+    fn the_id_the_secret_and_the_scope_are_encoded_on_request() {
+        let request = |urlencode: &str| {
+            let mut settings = config::preset::single_node();
+            settings.insert("sasl.oauthbearer.token.endpoint.url".into(), "http://127.0.0.1/token".into());
+            settings.insert(URLENCODE.into(), urlencode.into());
+            let module =
+                security::jaas::parse(r#"M required clientId="a:b" clientSecret="c+/= " scope="d e";"#).unwrap();
+            match source(&NodeConfig::from_settings(settings).unwrap(), "PLAINTEXT", &module.options).unwrap() {
+                TokenSource::Endpoint(_, request) => request,
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!(request("true"), TokenRequest::new("a%3Ab", "c%2B%2F%3D", Some("d+e")));
+        assert_eq!(request("false"), TokenRequest::new("a:b", "c+/=", Some("d e")));
     }
 }

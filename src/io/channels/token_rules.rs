@@ -5,6 +5,7 @@ use security::Mechanism;
 use security::bearer_token::{ClaimPath, SignedTokenRules, UnsecuredTokenRules};
 use tls::https::{Endpoint, LoginOptions};
 
+use crate::callback_handlers::Handler;
 use crate::json_web_keys::KeySource;
 use crate::sasl_settings::{callback_handler, duration, login_module, oauthbearer_value};
 use crate::strimzi::{self, Side};
@@ -12,15 +13,6 @@ use crate::{SaslProblem, SettingsError, token_login};
 
 /// An option of the login module, so that it is never taken for a listener with another issuer.
 const GROUPS_CLAIM: &str = "ottla.groups.claim";
-
-/// The current and the former class name of the callback handler for signed OAUTHBEARER tokens.
-const SIGNED_TOKENS: [&str; 2] = [
-    "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
-    "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
-];
-/// The default callback handler, which accepts unsigned tokens.
-const UNSECURED_TOKENS: &str =
-    "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
 
 /// The rules for OAUTHBEARER tokens.
 #[derive(Clone, Debug)]
@@ -37,23 +29,23 @@ pub(crate) fn token_rules(config: &NodeConfig, listener: &str) -> Result<TokenRu
 }
 
 fn read(config: &NodeConfig, listener: &str, mut options: Settings) -> Result<TokenRules, SaslProblem> {
+    let class = callback_handler(config, listener, Mechanism::OAuthBearer);
+    let named = class.map(|class| Handler::of_server(Mechanism::OAuthBearer.name(), class)).transpose()?;
     // Whoever names keys or an issuer means them, even if the handler is missing.
-    let handler = match callback_handler(config, listener, Mechanism::OAuthBearer) {
-        Some(class) if class != UNSECURED_TOKENS => class,
-        _ if strimzi::names_issuer(&options) || has_strimzis_variables(&options) => strimzi::VALIDATOR,
-        _ if names_issuer(config, listener) || options.contains_key(GROUPS_CLAIM) => SIGNED_TOKENS[0],
+    let handler = match named {
+        Some(handler) if handler != Handler::Unsecured => handler,
+        _ if strimzi::names_issuer(&options) || has_strimzis_variables(&options) => Handler::Strimzi,
+        _ if names_issuer(config, listener) || options.contains_key(GROUPS_CLAIM) => Handler::Kafka,
         _ => {
             check_no_keys_are_meant(config, listener)?;
             return UnsecuredTokenRules::new(&options).map(TokenRules::Unsecured).map_err(SaslProblem::Options);
         }
     };
-    let (keys, mut rules) = if handler == strimzi::VALIDATOR {
+    let (keys, mut rules) = if handler == Handler::Strimzi {
         options.extend(strimzi::of_process());
         strimzi::validator(&options)?
-    } else if SIGNED_TOKENS.contains(&handler) {
-        validator(config, listener, &options)?
     } else {
-        return Err(SaslProblem::TokenValidator(handler.to_owned()));
+        validator(config, listener, &options)?
     };
     let groups_claim = options.get(GROUPS_CLAIM).map(|text| ClaimPath::parse(text)).transpose();
     rules.groups_claim = groups_claim.map_err(|problem| SaslProblem::Options(format!("{GROUPS_CLAIM}: {problem}")))?;
@@ -153,7 +145,7 @@ impl TokenRules {
             warnings.push(warning.to_owned());
         }
         let stores = keys.endpoint.check_stores().err();
-        warnings.extend(stores.map(|error| format!("the JWKS cannot be fetched, so all tokens are rejected: {error}")));
+        warnings.extend(stores.map(|error| format!("the JWKS cannot be fetched, so no token can log in: {error}")));
         warnings
     }
 
@@ -178,9 +170,15 @@ impl TokenRules {
                 warnings.extend(set.map(|name| format!("{name} has no effect beside Strimzi's options")));
             }
         }
-        let of_process = strimzi::unused(&strimzi::of_process(), &sides);
+        let mut variables = strimzi::of_process();
+        let has_strimzis_login = token_login::handler(config, listener) == Some(strimzi::LOGIN);
+        if has_strimzis_login {
+            let of_login = strimzi::login_variables(&module.options, &variables);
+            variables.retain(|name, _| !of_login.contains_key(name));
+        }
+        let of_process = strimzi::unused(&variables, &sides);
         warnings.extend(of_process.into_iter().map(|warning| format!("in the environment, {warning}")));
-        if token_login::handler(config, listener) == Some(strimzi::LOGIN) {
+        if has_strimzis_login {
             sides.push(Side::Login);
         }
         warnings.extend(strimzi::unused(&module.options, &sides));
@@ -200,11 +198,11 @@ mod tests {
     fn doubtful_settings_for_tokens_are_warned_about() {
         let warnings = |more: &str, options: &str| {
             let own = "listener.name.plaintext.oauthbearer.sasl";
+            let handler = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
             let text = format!(
                 "sasl.enabled.mechanisms=OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url=http://127.0.0.1/keys\n\
                  {own}.jaas.config=x.OAuthBearerLoginModule required {options};\n\
-                 {own}.server.callback.handler.class={}\n{}",
-                SIGNED_TOKENS[0],
+                 {own}.server.callback.handler.class={handler}\n{}",
                 more.split(' ').map(|setting| format!("sasl.oauthbearer.{setting}\n")).collect::<String>()
             );
             let mut settings = preset::single_node();

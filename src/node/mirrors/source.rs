@@ -82,11 +82,13 @@ impl Mirror {
             Address::parse_list(&self.definition.settings.source).map_err(|it| ClientError::Invalid(it.to_string()))?;
         let client = secrets::open(&self.all.metadata.config(), &self.definition)?;
         let client_id = client.get("client.id").map_or(CLIENT_ID, String::as_str).to_owned();
-        for warning in channels::unused_oauth_settings(&client) {
+        // With Strimzi's variables, whoever defines a mirror could have the node's secret sent anywhere.
+        let no_variables = config::Settings::new();
+        for warning in channels::unused_oauth_settings(&client, &no_variables) {
             channels::warn_once(format!("mirror {}: {warning}", self.name));
         }
-        let mut channel =
-            host::task::may_block(|| channels::channel_of_client(client)).map_err(ClientError::Invalid)?;
+        let mut channel = host::task::may_block(|| channels::channel_of_client(client, &no_variables))
+            .map_err(ClientError::Invalid)?;
         channel.cluster_id = Some(self.definition.source_cluster_id.clone()).filter(|id| !id.is_empty());
         let dialer = Dialer { client_id, ..Dialer::new(channel) };
         Ok(slot.insert(Cluster::start(addresses, dialer, TIMEOUT).await?))

@@ -19,10 +19,11 @@ pub fn build(mut client: Settings, java_options: &str) -> Result<ChannelBuilder,
         let module = client_section(&SystemProperties::new(java_options)).map_err(|error| format!("{error:#}"))?;
         client.extend(module.map(|module| (JAAS_CONFIG.to_owned(), module)));
     }
-    for warning in channels::unused_oauth_settings(&client) {
+    let variables = channels::strimzi_variables();
+    for warning in channels::unused_oauth_settings(&client, &variables) {
         crate::report::note(format!("warning: {warning}"));
     }
-    channels::channel_of_client(client)
+    channels::channel_of_client(client, &variables)
 }
 
 /// Returns the login module of the section `KafkaClient` in the JAAS file, if there is such a file

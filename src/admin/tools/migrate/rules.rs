@@ -12,9 +12,6 @@ use super::finding::{Finding, Severity};
 use crate::check_config::{StartupCheck, notes};
 use crate::cluster::features::level_name;
 
-/// The package of the only callback handlers that a node stands in for.
-const OWN_HANDLERS: &str = "org.apache.kafka.common.security.oauthbearer.";
-
 /// Finds the finalized levels that a node does not support.
 pub fn of_features(levels: &BTreeMap<String, i16>) -> Vec<Finding> {
     if !levels.contains_key(MetadataVersion::FEATURE) {
@@ -44,6 +41,8 @@ pub fn of_broker(settings: &Settings, startup_check: StartupCheck) -> Vec<(Sever
     for (name, value) in settings {
         if let Some(line) = config::without_effect([(Scope::Broker, name.as_str(), value.as_str())]) {
             found.push((Severity::Note, format!("no effect: {line}")));
+        } else if let Err(error) = channels::check_callback_handler(settings, name, value) {
+            found.push((Severity::Obstacle, error.to_string()));
         } else if let Err(message) = check_setting(name, value, startup_check) {
             found.push((Severity::Obstacle, message));
         } else {
@@ -88,8 +87,6 @@ fn check_setting(name: &str, value: &str, startup_check: StartupCheck) -> Result
     let is_refused = |key: &config::Key| name.ends_with(key.name) && matches!(key.effect(), Effect::Refused { .. });
     if name == "zookeeper.metadata.migration.enable" && value == "true" {
         Err("the migration from ZooKeeper is not finished: finalize it with Apache Kafka first".to_owned())
-    } else if name.ends_with("callback.handler.class") && !value.starts_with(OWN_HANDLERS) {
-        Err(format!("{name}: {value} is not supported; Java classes cannot be loaded"))
     } else if ["authorizer.class.name", "replica.selector.class"].contains(&name)
         || config::keys(Scope::Broker).any(is_refused)
     {
@@ -163,10 +160,30 @@ mod tests {
             |settings| config::NodeConfig::from_settings(settings).map(|_| Vec::new()).map_err(|error| error.plain());
         expect![[r#"
             Obstacle: create.topic.policy.class.name: x.Policy is not supported; Java classes cannot be loaded
-            Obstacle: listener.name.a.plain.sasl.server.callback.handler.class: x.Handler is not supported; Java classes cannot be loaded
+            Obstacle: listener A: oauthbearer.sasl.server.callback.handler.class: the class org.apache.kafka.common.security.oauthbearer.X is not supported; use org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler
+            Obstacle: listener A: PLAIN.sasl.server.callback.handler.class: the class x.Handler is not supported; use OAUTHBEARER for tokens, or SCRAM
             Note: no effect: num.io.threads (there are no thread pools to size)
             Obstacle: the migration from ZooKeeper is not finished: finalize it with Apache Kafka first
         "#]].assert_eq(&shown(of_broker(&settings, check)));
+    }
+
+    #[test]
+    fn a_handler_is_an_obstacle_only_if_a_node_needs_it_and_refuses_it() {
+        for (prefix, class, obstacles) in [
+            ("a.oauthbearer.sasl.server", "io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallbackHandler", 0),
+            ("a.oauthbearer.sasl.login", "io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler", 0),
+            ("a.oauthbearer.sasl.login", "x.Own", 1),
+            ("b.oauthbearer.sasl.login", "x.Own", 0),
+            ("b.oauthbearer.sasl.server", "x.Own", 1),
+            ("b.plain.sasl.server", "x.Own", 0),
+        ] {
+            let settings = pairs(&format!(
+                "inter.broker.listener.name=A sasl.mechanism.inter.broker.protocol=OAUTHBEARER \
+                 sasl.enabled.mechanisms=OAUTHBEARER listener.name.{prefix}.callback.handler.class={class}"
+            ));
+            let found = shown(of_broker(&settings, |_| Ok(Vec::new())));
+            assert_eq!(found.matches("Obstacle").count(), obstacles, "{prefix}: {found}");
+        }
     }
 
     #[test]

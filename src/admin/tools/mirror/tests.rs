@@ -120,7 +120,7 @@ fn stores_are_sent_as_pem_without_their_passwords() {
         "security.protocol,ssl.keystore.certificate.chain,ssl.keystore.key,ssl.keystore.type,\
          ssl.truststore.certificates,ssl.truststore.type"
     );
-    assert!(channels::channel_of_client(client).unwrap().tls.is_some());
+    assert!(channels::channel_of_client(client, &config::Settings::new()).unwrap().tls.is_some());
 }
 
 #[tokio::test]

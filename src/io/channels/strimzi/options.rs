@@ -65,6 +65,11 @@ fn is(option: &str, entry: &str) -> bool {
     option.strip_prefix("oauth.").is_some_and(|name| name == entry || (entry.ends_with('.') && name.starts_with(entry)))
 }
 
+/// Returns true if a login takes this option from the environment. Its names lose their case, which extensions need.
+pub(super) fn is_login_variable(option: &str) -> bool {
+    !is(option, "sasl.extension.") && READ_BY_BOTH.iter().chain(READ_BY_LOGIN).any(|entry| is(option, entry))
+}
+
 pub(super) fn check(options: &Settings, side: Side) -> Result<(), SaslProblem> {
     for option in options.keys() {
         if let Some((.., replacement)) = REFUSED.iter().find(|(by, entry, _)| *by == side && is(option, entry)) {
