@@ -23,6 +23,7 @@ const FIXED: &[&str] = &[
     "metadata.log.dir",
     "node.id",
     "process.roles",
+    config::CONSOLE_LISTENER,
     config::METRICS_LISTENER,
     config::REGISTRY_LISTENER,
 ];

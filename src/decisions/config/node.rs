@@ -26,7 +26,10 @@ const DEFAULT_METRICS_PORT: &str = "9404";
 /// The key that selects the metric naming scheme.
 pub const METRICS_NAMING: &str = "ottla.metrics.naming";
 
-/// The key that enables the web console, which is served on the address of [`METRICS_LISTENER`].
+/// The key for the address of the web console. Without it, the console is served on that of [`METRICS_LISTENER`].
+pub const CONSOLE_LISTENER: &str = "ottla.console.listener";
+
+/// The key that enables the web console.
 pub const CONSOLE_ENABLE: &str = "ottla.console.enable";
 
 /// The key for the URL of the schema registry that the console uses.
@@ -56,7 +59,9 @@ pub struct NodeConfig {
     /// `ottla.metrics.listener`, a key that Apache Kafka does not have: the address on which metrics are served over
     /// HTTP. `None` disables the endpoint.
     pub metrics_listener: Option<HostPort>,
-    /// True if the metrics listener also serves the console.
+    /// `ottla.console.listener`.
+    pub console_listener: Option<HostPort>,
+    /// True if the console is served.
     pub console_enable: bool,
     /// `ottla.schema.registry.url`: where the console finds the schemas of Avro values.
     pub schema_registry_url: Option<String>,
@@ -190,6 +195,11 @@ impl NodeConfig {
                 .collect::<Result<_, _>>()?,
             metrics_listener: metrics_listener(r)?,
             metrics_naming: r.raw.get(METRICS_NAMING).cloned(),
+            console_listener: r
+                .raw
+                .get(CONSOLE_LISTENER)
+                .map(|value| address::http_listener(CONSOLE_LISTENER, value))
+                .transpose()?,
             console_enable: console_enable(r)?,
             schema_registry_url: r.raw.get(SCHEMA_REGISTRY_URL).filter(|url| !url.is_empty()).cloned(),
             max_connections_per_ip_overrides: ip_overrides(r)?,
@@ -271,6 +281,7 @@ impl NodeConfig {
         const FREE: &[&str] = &[
             "super.users",
             "allow.everyone.if.no.acl.found",
+            "sasl.oauthbearer.header.urlencode",
             "listener.name.",
             "config.providers.",
             "rsm.config.",

@@ -86,6 +86,8 @@ pub struct Request {
     pub cookies: Cookies,
     /// What a login proxy has sent. Nothing has verified it.
     pub token: Option<AccessToken>,
+    /// True if the request has the header `X-Forwarded-Access-Token`.
+    pub is_from_login_proxy: bool,
 }
 
 /// The value of `X-Forwarded-Access-Token`, or else the Bearer token of `Authorization`.
@@ -191,6 +193,7 @@ impl Request {
         let token = forwarded.or_else(|| header(AUTHORIZATION)?.strip_prefix("Bearer "));
         Self {
             token: token.map(|token| AccessToken(token.to_owned())),
+            is_from_login_proxy: forwarded.is_some(),
             path: request.uri().path().to_owned(),
             parameters: form_urlencoded::parse(query.as_bytes()).into_owned().collect(),
             credentials: header(AUTHORIZATION).and_then(credentials),

@@ -10,7 +10,9 @@ keys! {
     "ottla.metrics.naming" String "strimzi" any(), Low ReadOnly,
         "The scheme of the metrics' names: strimzi, confluent, bitnami or strimzi-reporter.";
     "ottla.console.enable" Boolean "false" any(), Medium ReadOnly,
-        "Whether the web console is served, on the address of the metrics.";
+        "Whether the web console is served.";
+    "ottla.console.listener" String null any(), Low ReadOnly,
+        "An address for the console alone, as HOST:PORT or as a port on 127.0.0.1. Without it, the console shares that of the metrics, which need no login.";
     "ottla.console.cluster.name" String null any(), Low ReadOnly,
         "The name that the console shows on every page and in the browser's tab, in place of the cluster id.";
     "ottla.console.token.listener" String null any(), Low ReadOnly,
