@@ -1,8 +1,10 @@
 //! Logins with a company's identity provider: Strimzi's options, ACLs for groups, and the console behind a proxy.
 
+mod denied_groups;
 mod keycloak;
 mod local_keys;
 mod nodes;
+mod rollout;
 mod strimzi;
 
 use checks::Need;

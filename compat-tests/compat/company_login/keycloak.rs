@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use checks::cache;
 use checks::need::environment::KEYCLOAK;
 
-use super::nodes::{Company, PACKAGE, address_for_users, ottla_as};
+use super::nodes::{BY_USER_NAME, Company, PACKAGE, address_for_users, ottla_as};
 use crate::compat::clients::Installed;
 use crate::compat::harness::Harness;
 use crate::kit::process::Process;
@@ -24,7 +24,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let _keycloak = start_keycloak(&folder, keycloak_port)?;
     let server = format!("http://127.0.0.1:{keycloak_port}");
     let issuer = format!("{server}/realms/company");
-    let company = Company::start(&folder, &issuer, &format!("{issuer}/protocol/openid-connect/certs"))?;
+    let company = Company::start(&folder, &issuer, &format!("{issuer}/protocol/openid-connect/certs"), BY_USER_NAME)?;
     services(&company, &format!("{issuer}/protocol/openid-connect/token"), &folder)?;
 
     let address = format!("127.0.0.1:{}", port::free()?);
@@ -41,7 +41,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     browser.arg(format!("http://{address}")).arg(server).args(std::env::var_os("OTTLA_SCREENSHOTS"));
     cache::run(browser, &folder)?;
     let audit = company.admin("audit pay-out")?;
-    ensure!(audit.contains("User:dev@example.com"), "{audit}");
+    ensure!(audit.contains("User:sso-dev"), "{audit}");
     ensure!(!company.logs()?.contains(".eyJ"), "a token is in a log");
     Ok(String::new())
 }

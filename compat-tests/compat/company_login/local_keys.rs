@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kafka_protocol::messages::{MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 use serde_json::{Value, json};
 
-use super::nodes::{Company, address_for_users, ottla_as};
+use super::nodes::{BY_EMAIL, Company, address_for_users, http_address, ottla_as};
 use crate::compat::harness::Harness;
 use crate::differential::bearer_tokens::create_key;
 use crate::kit::jwt::SigningKey;
@@ -61,7 +61,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let folder = harness.folder(name)?;
     let keys = folder.join("keys.json");
     let key = create_key(&keys)?;
-    let company = Company::start(&folder, ISSUER, &format!("file:{}", keys.display()))?;
+    let mut company = Company::start(&folder, ISSUER, &format!("file:{}", keys.display()), BY_EMAIL)?;
     company.admin("acl add --deny-principal Group:/guests --operation All --topic *")?;
     forwarded_requests(&company, &key, &folder)?;
     reauthentication(&company, &key)?;
@@ -72,6 +72,8 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         ensure!(company.logs()?.contains(r#"groups="/payments""#));
         Ok(())
     })?;
+    super::denied_groups::check(&company, &key)?;
+    super::rollout::check(&mut company, &token(&key, &json!({}))?, &keys)?;
     ensure!(!company.logs()?.contains(".eyJ"), "a token is in a log");
     Ok(String::new())
 }
@@ -113,5 +115,9 @@ fn console(company: &Company, key: &SigningKey, folder: &Path) -> Result<()> {
         ensure!(status == 401 && !page.contains(".eyJ"), "{label}: {status} {page}");
     }
     ensure!(get("X-Forwarded-User", "ANONYMOUS")?.0 == 401, "a bare name is trusted");
+    let (_, page) = http::request(&company.console, "GET", "/metrics", &[])?;
+    ensure!(!page.contains("hr-salaries"), "the console's port has the metrics");
+    let metrics = http_address(company.cluster.nodes()[0], "metrics are served on")?;
+    ensure!(http::request(&metrics, "GET", "/metrics", &[])?.1.contains("hr-salaries"), "Prometheus gets no metrics");
     Ok(())
 }

@@ -10,7 +10,7 @@ use kafka_protocol::messages::CreateDelegationTokenRequest;
 use serde_json::json;
 
 use super::local_keys::{ISSUER, bad_tokens, log_in, token};
-use super::nodes::{address_for_users, layout};
+use super::nodes::{BY_EMAIL, address_for_users, layout};
 use crate::compat::harness::Harness;
 use crate::differential::bearer_tokens::create_key;
 use crate::kit::http::Message;
@@ -32,7 +32,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         cache::run(maven, dir).map(drop)
     })?;
     let start = |kind: Kind| {
-        let mut layout = layout(ISSUER, &url).with_listener("USERS", "SASL_PLAINTEXT", port::free()?);
+        let mut layout = layout(ISSUER, &url, BY_EMAIL).with_listener("USERS", "SASL_PLAINTEXT", port::free()?);
         layout.plug_ins = Some(jars.clone());
         Broker::start(kind, &folder.join(format!("{kind:?}")), layout.with("delegation.token.secret.key", "secret"))
     };

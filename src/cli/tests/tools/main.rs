@@ -12,6 +12,7 @@ mod files;
 mod groups;
 mod interruptions;
 mod json;
+mod logins;
 mod logs;
 mod migrate;
 mod mirror;
