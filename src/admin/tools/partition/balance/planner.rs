@@ -33,7 +33,7 @@ impl Tolerance {
 /// Returns the new replicas of each partition, the preferred leader first.
 ///
 /// 1. Replicas go from the brokers with the most to those with the fewest, until they differ by at most one. Those are
-///    chosen whose size also brings both brokers to the average disk use.
+///    chosen that make no topic less even, and whose size also brings both brokers to the average disk use.
 /// 2. If a broker's disk use is still outside the tolerance, large replicas are exchanged for small ones.
 /// 3. Replicas are reordered, so that the preferred leaders are as even as the replicas allow.
 ///
@@ -57,6 +57,13 @@ pub fn plan(
     let mut replicas = placement.into_replicas();
     leaders::even_out(partitions, &mut replicas, &brokers);
     replicas
+}
+
+/// Returns true if a partition stays in at least as many racks when its replica on `from` goes to `to`.
+pub fn keeps_racks(racks: &Brokers, replicas: &[i32], from: i32, to: i32) -> bool {
+    let rack = |id: &i32| racks.get(id).and_then(Option::as_deref);
+    let adds_rack = |id: i32| rack(&id).is_some() && !replicas.iter().any(|it| *it != from && rack(it) == rack(&id));
+    adds_rack(to) || !adds_rack(from)
 }
 
 /// How many replicas, or leaders, each broker has of each topic. The partitions of a topic tend to have the same

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::planner::{CANDIDATES, Partition, Tolerance, TopicCounts, shuffled};
+use super::planner::{CANDIDATES, Partition, Tolerance, TopicCounts, keeps_racks, shuffled};
 use crate::partition::plan::Brokers;
 
 /// An exchange must bring two brokers closer by at least this fraction of the bytes that it copies.
@@ -28,6 +28,8 @@ pub struct Placement<'a> {
 struct Held {
     /// The size, the rank and the index of each partition.
     partitions: BTreeSet<(i64, u32, usize)>,
+    /// The same by rank alone, to draw partitions of any size.
+    by_rank: BTreeSet<(u32, usize)>,
     bytes: i64,
 }
 
@@ -74,8 +76,14 @@ impl<'a> Placement<'a> {
     /// Returns the size that replicas must have, so that `from` and `to` reach the average disk use just when they
     /// reach the average count. If the two disagree, the smaller size copies less.
     fn ideal_size(&self, from: i32, to: i32) -> i64 {
-        let replicas: usize = self.brokers.values().map(|held| held.partitions.len()).sum();
-        let (count, bytes) = ((replicas / self.brokers.len()) as i64, self.average_bytes());
+        // Replicas may be unable to leave their rack, whose brokers then cannot reach the average of the cluster.
+        let mut peers = self.rack_of(from);
+        if !peers.contains(&to) {
+            peers = self.brokers.keys().copied().collect();
+        }
+        let replicas: usize = peers.iter().map(|id| self.held(*id).partitions.len()).sum();
+        let count = (replicas / peers.len()) as i64;
+        let bytes = self.average_bytes(&peers);
         let size = |id: i32, sign: i64| {
             let held = self.held(id);
             sign * (held.bytes - bytes) / (sign * (held.partitions.len() as i64 - count)).max(1)
@@ -88,19 +96,32 @@ impl<'a> Placement<'a> {
     /// It aims for half the tolerance, and must gain as much, so that partitions that go on growing do not cause new
     /// moves at once.
     pub fn with_even_disks(&self, tolerance: Tolerance) -> Option<Self> {
-        let average = self.average_bytes();
+        let all = Vec::from_iter(self.brokers.keys().copied());
+        let average = self.average_bytes(&all);
         let allowed = (average / 100).saturating_mul(tolerance.percent.into()).max(tolerance.bytes);
-        let distances = |it: &Self| it.brokers.values().map(|held| (held.bytes - average).abs()).collect::<Vec<_>>();
+        if let Some(better) = self.with_even_disks_among(&all, allowed) {
+            return Some(better);
+        }
+        // A broker that cannot reach the average of the cluster may still reach that of its rack.
+        let far = all.iter().filter(|id| (self.held(**id).bytes - average).abs() > allowed);
+        let racks = BTreeSet::from_iter(far.map(|id| self.rack_of(*id)));
+        racks.iter().find_map(|rack| self.with_even_disks_among(rack, allowed))
+    }
+
+    fn with_even_disks_among(&self, peers: &[i32], allowed: i64) -> Option<Self> {
+        let average = self.average_bytes(peers);
+        let distances = |it: &Self| Vec::from_iter(peers.iter().map(|id| (it.held(*id).bytes - average).abs()));
         if distances(self).iter().all(|distance| *distance <= allowed) {
             return None;
         }
         let mut better = self.clone();
         loop {
-            let order = better.sorted_by(|held| held.bytes);
+            let mut order = better.sorted_by(|held| held.bytes);
+            order.retain(|id| peers.contains(id));
             let is_far = |id: i32| (better.held(id).bytes - average).abs() > allowed / 2;
             let mut far = pairs(&order).filter(|(from, to)| is_far(*from) || is_far(*to));
             let Some((from, to, (large, small))) =
-                far.find_map(|(from, to)| Some((from, to, better.exchange(from, to)?)))
+                far.find_map(|(from, to)| Some((from, to, better.exchange(from, to, average)?)))
             else {
                 break;
             };
@@ -112,8 +133,9 @@ impl<'a> Placement<'a> {
     }
 
     /// Returns a partition that `from` gives to the emptier `to`, and the one that it gets back, if the counts need it.
-    fn exchange(&self, from: i32, to: i32) -> Option<(usize, Option<usize>)> {
-        let (giver, taker, average) = (self.held(from), self.held(to), self.average_bytes());
+    fn exchange(&self, from: i32, to: i32, average: i64) -> Option<(usize, Option<usize>)> {
+        let giver = self.held(from);
+        let taker = self.held(to);
         let gap = giver.bytes - taker.bytes;
         if giver.bytes <= average || taker.bytes >= average {
             return None;
@@ -132,14 +154,27 @@ impl<'a> Placement<'a> {
         sizes.min_by_key(|(size, _)| (size - wanted).abs()).map(|(_, large)| (large, small))
     }
 
-    /// Returns a partition of about this size that may go from one broker to the other.
+    /// Returns a partition of about this size that may go from one broker to the other, if possible of a topic of which
+    /// `from` has more.
     fn nearest(&self, from: i32, to: i32, ideal: i64) -> Option<usize> {
         let step = (ideal / 4).max(SMALL_BYTES);
+        let surplus = |index: usize| self.topics.surplus(self.partitions[index].topic, from, to);
         let rank = |(size, index): &(i64, usize)| {
             let distance = (size - ideal).abs();
-            (distance / step, Reverse(self.topics.surplus(self.partitions[*index].topic, from, to)), distance)
+            let surplus = surplus(*index);
+            (surplus <= 0, distance / step, Reverse(surplus), distance)
         };
-        self.around(from, to, ideal, CANDIDATES).min_by_key(rank).map(|(_, index)| index)
+        let (size, index) = self.around(from, to, ideal, CANDIDATES).min_by_key(rank)?;
+        if surplus(index) > 0 {
+            return Some(index);
+        }
+        // All partitions of about this size belong to topics that are even already.
+        let by_rank = &self.held(from).by_rank;
+        let start = (shuffled(self.held(to).partitions.len()), 0);
+        let drawn = by_rank.range(start..).chain(by_rank.range(..start)).take(2 * CANDIDATES);
+        let movable = drawn.filter(|(_, index)| self.may_move(*index, from, to));
+        let of_any_size = movable.map(|(_, index)| (self.partitions[*index].bytes, *index));
+        of_any_size.chain([(size, index)]).min_by_key(rank).map(|(_, index)| index)
     }
 
     /// Returns the size and index of up to `count` partitions on either side of `size` that may move.
@@ -156,10 +191,7 @@ impl<'a> Placement<'a> {
     /// Returns true if `to` has no replica of the partition, and the partition stays in at least as many racks.
     fn may_move(&self, index: usize, from: i32, to: i32) -> bool {
         let replicas = &self.replicas[index];
-        let rack = |id: &i32| self.racks.get(id).and_then(Option::as_deref);
-        let adds_rack =
-            |id: i32| rack(&id).is_some() && !replicas.iter().any(|it| *it != from && rack(it) == rack(&id));
-        !replicas.contains(&to) && (adds_rack(to) || !adds_rack(from))
+        !replicas.contains(&to) && keeps_racks(self.racks, replicas, from, to)
     }
 
     fn transfer(&mut self, index: usize, from: i32, to: i32) {
@@ -175,6 +207,11 @@ impl<'a> Placement<'a> {
         let entry = (partition.bytes, shuffled(index), index);
         let is_changed = if sign > 0 { held.partitions.insert(entry) } else { held.partitions.remove(&entry) };
         debug_assert!(is_changed, "a broker has at most one replica of a partition");
+        if sign > 0 {
+            held.by_rank.insert((shuffled(index), index));
+        } else {
+            held.by_rank.remove(&(shuffled(index), index));
+        }
         held.bytes += sign * partition.bytes;
         self.topics.add(broker, partition.topic, sign);
     }
@@ -183,8 +220,14 @@ impl<'a> Placement<'a> {
         &self.brokers[&broker]
     }
 
-    fn average_bytes(&self) -> i64 {
-        self.brokers.values().map(|held| held.bytes).sum::<i64>() / self.brokers.len().max(1) as i64
+    /// Returns the brokers that take part and have the same rack as `broker`.
+    fn rack_of(&self, broker: i32) -> Vec<i32> {
+        let rack = self.racks.get(&broker);
+        self.brokers.keys().copied().filter(|id| self.racks.get(id) == rack).collect()
+    }
+
+    fn average_bytes(&self, brokers: &[i32]) -> i64 {
+        brokers.iter().map(|id| self.held(*id).bytes).sum::<i64>() / brokers.len().max(1) as i64
     }
 
     fn sorted_by<K: Ord>(&self, key: impl Fn(&Held) -> K) -> Vec<i32> {

@@ -14,6 +14,10 @@ fn without_racks(count: i32) -> Brokers {
     (0..count).map(|id| (id, None)).collect()
 }
 
+fn two_in_the_first_rack() -> Brokers {
+    [(0, "a"), (1, "b"), (2, "c"), (3, "a")].map(|(id, rack)| (id, Some(rack.to_owned()))).into()
+}
+
 fn balanced(partitions: &[Partition<'static>], brokers: &Brokers, excluded: &[i32]) -> Vec<Partition<'static>> {
     let planned = plan(partitions, brokers, &excluded.iter().copied().collect(), Tolerance::DEFAULT);
     partitions.iter().zip(planned).map(|(it, replicas)| Partition { replicas, ..it.clone() }).collect()
@@ -92,10 +96,30 @@ fn nothing_is_copied_for_a_small_gain() {
 
 #[test]
 fn a_new_broker_relieves_only_its_own_rack_if_each_rack_has_one_replica() {
-    let brokers = [(0, "a"), (1, "b"), (2, "c"), (3, "a")].map(|(id, rack)| (id, Some(rack.to_owned()))).into();
+    let brokers = two_in_the_first_rack();
     let after = balanced(&topic("orders", [GIB; 12], 3, 3), &brokers, &[]);
     assert_eq!(per_broker(&after, &brokers, replicas), [6, 12, 12, 6]);
     assert_eq!(per_broker(&after, &brokers, leaders), [3; 4]);
+}
+
+#[test]
+fn a_new_broker_gets_its_share_of_each_topic_in_its_rack() {
+    let brokers = two_in_the_first_rack();
+    for unit in [0, 1 << 10, 1 << 20, GIB] {
+        let topics = [("offsets", 0, 50), ("orders", 10, 12), ("clicks", 2, 100), ("payments", 1, 6)];
+        let before = topics.map(|(name, size, count)| topic(name, vec![size * unit; count], 3, 3)).concat();
+        let after = balanced(&before, &brokers, &[]);
+        let shares = after.chunk_by(|a, b| a.topic == b.topic).map(|it| per_broker(it, &brokers, replicas)[3]);
+        assert_eq!(Vec::from_iter(shares), [25, 6, 50, 3], "{unit}");
+    }
+}
+
+#[test]
+fn disks_are_evened_out_within_a_rack_that_is_below_the_average() {
+    let on = |id, bytes, count| vec![Partition { topic: "orders", replicas: vec![id, 1, 2], bytes }; count];
+    let before = [on(0, GIB, 9), on(3, GIB, 3), on(3, 0, 6)].concat();
+    let brokers = two_in_the_first_rack();
+    assert_eq!(per_broker(&balanced(&before, &brokers, &[]), &brokers, bytes), [6, 12, 12, 6].map(|it| it * GIB));
 }
 
 #[test]
