@@ -89,6 +89,7 @@ pub struct Console {
     activity: Arc<Mutex<Activity>>,
     sessions: Sessions,
     balancing: actions::Balancing,
+    paces: replication::Paces,
     /// The time that the queries of a page wait for nodes in trouble, all in all. The first wait is a third of it.
     timeout: Duration,
     pages: Semaphore,
@@ -115,6 +116,7 @@ impl Console {
             activity: Arc::default(),
             sessions: Sessions::new(),
             balancing: actions::Balancing::default(),
+            paces: replication::Paces::default(),
             timeout: TIMEOUT,
             pages: Semaphore::new(MAX_PAGES),
             searches: Semaphore::new(MAX_SEARCHES),

@@ -1,11 +1,12 @@
 //! Offline and under-replicated partitions, ongoing reassignments, and the latest changes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 use model::acl::AclOperation;
+use parking_lot::Mutex;
 use sorting::Collect as _;
-use tools::queries::{self, PartitionState};
+use tools::queries::{self, Pace, PartitionState};
 
 use crate::failure::Failure;
 use crate::layout::table::{self, Table};
@@ -16,8 +17,17 @@ use crate::{changes, charts};
 /// The maximum number of entries under "Latest changes".
 const LATEST: usize = 20;
 
-/// A partition, with the percentage that its reassignment has copied.
-type Row = (PartitionState, Option<i64>);
+/// A partition, with the progress of its reassignment.
+type Row = (PartitionState, Option<Progress>);
+
+struct Progress {
+    percent: i64,
+    /// The rate and the time that is left.
+    forecast: Option<String>,
+}
+
+/// What recent pages have measured of each moving partition, by its name.
+pub type Paces = Mutex<BTreeMap<String, Pace>>;
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
     // Reassignments are only listed for those who may describe the cluster.
@@ -46,16 +56,29 @@ pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
 
 /// Renders a table of partitions, with the progress of their reassignments.
 pub async fn section(visit: &mut Visit<'_>, title: &str, mut partitions: Vec<PartitionState>) -> Markup {
+    let low_throttle = queries::low_throttle(&mut visit.cluster, &partitions).await;
     let filter = table::filter(visit.request, "name", &mut partitions, |partition| partition.topic.clone());
     let mut rows: Vec<Row> = partitions.into_iter().map(|partition| (partition, None)).collect();
     let shown = table::page(visit.request, rows.len());
-    let mut moving: Vec<&mut Row> = rows[shown].iter_mut().filter(|(it, _)| it.is_reassigning()).collect();
+    let moving: Vec<&mut Row> = rows[shown].iter_mut().filter(|(it, _)| it.is_reassigning()).collect();
     if !moving.is_empty() {
         let partitions: Vec<&PartitionState> = moving.iter().map(|row| &row.0).collect();
-        let copied = queries::percent_copied(&mut visit.cluster, &partitions).await;
-        moving.iter_mut().zip(copied).for_each(|(row, percent)| row.1 = percent);
+        let copied = queries::bytes_copied(&mut visit.cluster, &partitions).await;
+        let mut paces = visit.console.paces.lock();
+        let now = host::clock::monotonic();
+        paces.retain(|_, pace| !pace.is_stale(now));
+        for ((partition, progress), copied) in moving.into_iter().zip(copied) {
+            let Some(percent) = copied.percent() else { continue };
+            let forecast = paces.entry(partition.name()).or_default().forecast(now, copied);
+            *progress = Some(Progress { percent, forecast });
+        }
     }
-    layout::card_with(title, filter, table().paged(visit.request, rows))
+    html! {
+        @if let Some(low) = low_throttle {
+            (layout::notice(Tone::Warn, html! { h2 { "The throttle is too low" } p { (low.message) } p { (layout::advice(&low.advice)) } }))
+        }
+        (layout::card_with(title, filter, table().paged(visit.request, rows)))
+    }
 }
 
 /// Returns the partitions that are offline, under-replicated or being reassigned, in that order.
@@ -75,12 +98,16 @@ fn summary(partitions: &[PartitionState]) -> Markup {
         Tone::Bad
     } else if under_replicated > 0 {
         Tone::Warn
+    } else if reassigning > 0 {
+        Tone::Plain
     } else {
         Tone::Good
     };
     let text = html! {
         h2 {
-            @if tone == Tone::Good { "All replicas of " (all) " are in sync" } @else {
+            @if tone == Tone::Good { "All replicas of " (all) " are in sync" }
+            @else if tone == Tone::Plain { "Replicas are being moved" }
+            @else {
                 "Of " (all) ": " (format::count(without_leader)) " without a leader, "
                 (format::count(under_replicated)) " under-replicated"
             }
@@ -96,12 +123,13 @@ fn table() -> Table<'static, Row> {
         (_, []) => layout::badge(Tone::Plain, "moving"),
         (_, lagging) => layout::badge(Tone::Warn, format!("broker {} behind", format::ids(lagging))),
     };
-    let reassignment = |(it, percent): &Row| {
+    let reassignment = |(it, progress): &Row| {
         html! {
             @if !it.adding.is_empty() { "adds " (format::ids(&it.adding)) " " }
             @if !it.removing.is_empty() { "removes " (format::ids(&it.removing)) " " }
-            @if let Some(percent) = percent {
+            @if let Some(Progress { percent, forecast }) = progress {
                 progress max="100" value=(percent) {} " " span.quiet { (percent) " % copied" }
+                @if let Some(forecast) = forecast { span.quiet { ", " (forecast) } }
             }
         }
     };
@@ -136,7 +164,7 @@ mod tests {
         assert_eq!(summary(&all).into_string().matches("1 without a leader").count(), 1);
         let shown = incomplete(all);
         assert_eq!(shown.iter().map(|it| it.partition).collect::<Vec<_>>(), [2, 1, 3]);
-        let page = table().all(&[(shown[2].clone(), Some(43))]).into_string();
+        let page = table().all(&[(shown[2].clone(), Some(Progress { percent: 43, forecast: None }))]).into_string();
         assert!(page.contains("adds 4 removes 1 ") && page.contains("43 % copied"), "{page}");
     }
 }

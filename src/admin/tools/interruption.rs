@@ -42,6 +42,11 @@ fn state() -> Option<MutexGuard<'static, State>> {
     Some(STATE.get()?.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
+/// Returns false in the console, where stderr is the node's log.
+pub fn is_command_line() -> bool {
+    STATE.get().is_some()
+}
+
 /// Starts to watch for signals. Call it inside the runtime.
 ///
 /// # Errors

@@ -110,11 +110,13 @@ fn moves(plan: &Report) -> usize {
 fn preview(visit: &Visit<'_>, command: &Command, plan: &Report) -> Markup {
     let (moves, elections) = (moves(plan), plan.json()["elections"].as_u64().unwrap_or_default() as usize);
     let brokers = layout::card("Brokers", brokers(plan.json()["brokers"].as_array().map_or(&[], Vec::as_slice)));
+    let brokers = html! { (outcome::warnings(plan)) (brokers) };
     if moves + elections == 0 {
         let text = html! {
             h2 { "The cluster is balanced" } p { "No move would spread replicas, leaders or disk use better." }
         };
-        return html! { (layout::notice(Tone::Good, text)) (brokers) };
+        let tone = if plan.warnings().is_empty() { Tone::Good } else { Tone::Plain };
+        return html! { (layout::notice(tone, text)) (brokers) };
     }
     let start = html! {
         @if visit.may(AclOperation::Alter) {

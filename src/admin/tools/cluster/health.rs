@@ -25,6 +25,7 @@ use crate::cluster::quorum;
 use crate::configs::{self, Resource};
 use crate::connect::command_line;
 use crate::error::ToolError;
+use crate::partition::low_throttle::low_throttle;
 use crate::partition::state::{self, PartitionState};
 use crate::report::{Report, lines};
 use crate::time::parse_duration;
@@ -157,6 +158,9 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     }
     if let Some((id, reported)) = active.filter(|(id, _)| !reachable.contains(id)) {
         troubles::add(&format!("controller {id}"), reported, &mut problems, &mut warnings);
+    }
+    if let Some(low) = low_throttle(cluster, &partitions).await {
+        warnings.push(problem(Severity::Risk, "reassignments", low.message, low.advice));
     }
     dropped::merge(&mut dropped);
     warnings.extend(dropped.iter().map(dropped::DroppedRecords::warning));

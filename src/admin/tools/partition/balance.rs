@@ -1,9 +1,12 @@
-//! `ottla cluster balance`: evens out replicas, disk use and leaders between the brokers.
+//! `ottla cluster balance`: evens out replicas, disk use and leaders between the brokers, or else their traffic.
 //!
-//! This file reads the cluster and carries out the plan. The planning itself is pure: see [`planner::plan`].
+//! This file reads the cluster and carries out the plan. The planning itself is pure: see [`planner::plan`] and
+//! [`by_traffic::plan`].
 
+mod by_traffic;
 mod leaders;
 mod planner;
+mod rates;
 mod replicas;
 #[cfg(test)]
 mod tests;
@@ -11,21 +14,21 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::cluster::Cluster;
-use client::protocol::{joined, topic_name};
-use host::clock::monotonic;
-use host::task::compiled_once;
-use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
-use kafka_protocol::messages::{DescribeLogDirsRequest, ElectLeadersRequest};
+use client::protocol::joined;
+use kafka_protocol::messages::DescribeLogDirsRequest;
 use model::ErrorCode;
 use serde::Serialize;
 use sorting::Collect as _;
 
-use super::execute::{ExecuteArgs, METADATA_DELAY, POLL_INTERVAL, execute};
+use super::execute::{ExecuteArgs, Extras, execute_with};
+use super::handover::elect;
 use super::outcome::Key;
 use super::plan::{Brokers, Move};
 use super::state::{self, PartitionState};
-use crate::error::{self, ToolError};
+use crate::connect::command_line;
+use crate::error::ToolError;
 use crate::report::{DRY_RUN, Report, Table, lines, note};
+use crate::traffic::{self, TrafficScope, format_rate};
 use planner::{Partition, Tolerance};
 
 /// The options of `ottla cluster balance`.
@@ -37,21 +40,29 @@ pub struct BalanceArgs {
     /// Replicas are moved for disk use alone only if a broker is further from the average than this, and than 256 MiB.
     #[arg(long, value_name = "PERCENT", default_value_t = Tolerance::DEFAULT.percent)]
     disk_tolerance: u16,
+    /// Evens out the bytes per second that brokers exchange with clients, instead of counts and disk use.
+    #[arg(long, conflicts_with = "disk_tolerance")]
+    traffic: bool,
     #[command(flatten)]
     execute: ExecuteArgs,
 }
 
 /// What balancing would do.
-#[derive(Debug)]
-pub struct BalancePlan {
+#[derive(Debug, Default)]
+struct BalancePlan {
     /// All brokers, sorted by id.
-    pub brokers: Vec<BalancedBroker>,
+    brokers: Vec<BalancedBroker>,
     /// The partitions that get other replicas, or another preferred leader.
-    pub moves: Vec<Move>,
+    moves: Vec<Move>,
     /// The number of bytes that the new replicas have to copy.
-    pub bytes_to_copy: i64,
+    bytes_to_copy: i64,
     /// The partitions, with their preferred leaders, that another broker leads. They get an election.
-    pub elections: BTreeMap<Key, i32>,
+    elections: BTreeMap<Key, i32>,
+    /// Those of `elections` that wait for no copy.
+    early_elections: BTreeMap<Key, i32>,
+    too_young: Option<usize>,
+    too_hot: Vec<String>,
+    warnings: Vec<String>,
 }
 
 /// A broker before and after balancing.
@@ -80,6 +91,9 @@ pub struct BrokerLoad {
     pub leaders: usize,
     /// The size of its partitions in bytes, each taken at the size of its largest replica.
     pub bytes: i64,
+    /// The bytes per second to and from clients; missing unless all brokers report theirs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second: Option<i64>,
 }
 
 /// The output of `ottla cluster balance`.
@@ -93,26 +107,22 @@ pub struct Balanced {
     elections: usize,
     /// The partitions whose preferred leader could not be elected, each with the reason.
     failed_elections: Vec<String>,
+    /// With `--traffic`, the number of partitions that stay put because their rates are too young to trust.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    too_young: Option<usize>,
+    /// With `--traffic`, the partitions that alone make a broker hot.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    too_hot: Vec<String>,
     #[serde(flatten)]
     #[cfg_attr(test, schemars(with = "super::outcome::Moves"))]
     moves: serde_json::Value,
 }
 
-/// Returns what `ottla cluster balance` would do without options. A plan needs complete results, so `cluster` accepts
-/// no partial ones afterwards.
-///
-/// # Errors
-/// A reassignment is in progress, a broker with replicas is down, or the client may not describe the cluster.
-#[compiled_once]
-pub async fn balance_plan(cluster: &mut Cluster) -> Result<BalancePlan, ToolError> {
-    cluster.require_complete_results();
-    read_plan(cluster, &[], Tolerance::DEFAULT).await
-}
-
 pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, ToolError> {
-    let tolerance = Tolerance { percent: args.disk_tolerance, ..Tolerance::DEFAULT };
-    let BalancePlan { brokers, moves, bytes_to_copy, elections } = read_plan(cluster, &args.exclude, tolerance).await?;
-    let moved = execute(cluster, moves, Vec::new(), &args.execute).await?;
+    let BalancePlan { brokers, moves, bytes_to_copy, elections, early_elections, too_young, too_hot, warnings } =
+        read_plan(cluster, args).await?;
+    let extras = Extras { warnings, early_elections: if args.traffic { early_elections } else { BTreeMap::new() } };
+    let moved = execute_with(cluster, moves, Vec::new(), &args.execute, extras).await?;
     let mut failure = moved.error().cloned();
     if failure.is_none() && !args.execute.dry_run && !args.execute.no_wait && args.execute.throttle.is_none() {
         // An earlier run may have left its throttle.
@@ -121,47 +131,67 @@ pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, To
     let mut failed_elections = Vec::new();
     let mut outcome = "to elect";
     if args.execute.no_wait && !elections.is_empty() {
-        note("run the command again when the moves are done, to elect the new leaders");
+        let command = match args.traffic {
+            true => format!("`{}`", command_line(cluster, "partition elect")),
+            false => "the command again".to_owned(),
+        };
+        note(format!("run {command} when the moves are done, to elect the new leaders"));
     } else if failure.is_none() && !args.execute.dry_run && !elections.is_empty() {
         match elect(cluster, elections.clone()).await {
             Ok(failed) => (failed_elections, outcome) = (failed, "elected"),
             Err(error) => failure = Some(error),
         }
     }
+    let table = table(&brokers, args.traffic);
+    let mut summary =
+        format!("{bytes_to_copy} bytes to copy, {} leaders {outcome}", elections.len() - failed_elections.len());
+    if let Some(count @ 1..) = too_young {
+        summary += &format!("\n{count} partitions stay put: their rates have been measured for less than a minute");
+    }
+    let caveat = if moved.has_failures() { "some moves failed, so this is only what was planned:\n" } else { "" };
+    let end = if args.execute.dry_run { DRY_RUN.to_owned() } else { lines(&failed_elections) };
+    let text = format!("{}\n{caveat}{table}\n{summary}\n{end}", moved.text().trim_end_matches(DRY_RUN));
+    let has_failures = moved.has_failures() || !failed_elections.is_empty();
+    let (elections, moves) = (elections.len(), moved.json().clone());
+    Ok(Report::new(text, &Balanced { brokers, bytes_to_copy, elections, failed_elections, too_young, too_hot, moves })
+        .with_warnings(moved.warnings().to_vec())
+        .failed_if(has_failures)
+        .ended_by(failure))
+}
+
+fn table(brokers: &[BalancedBroker], with_traffic: bool) -> Table {
     let mut table = Table::new(["BROKER", "RACK", "REPLICAS", "LEADERS", "LOG-BYTES"]);
-    for BalancedBroker { id, rack, is_excluded, before, after } in &brokers {
+    if with_traffic {
+        table.add_columns(["IN+OUT"]);
+    }
+    let rate = |load: &BrokerLoad| load.bytes_per_second.map(format_rate).unwrap_or_default();
+    for BalancedBroker { id, rack, is_excluded, before, after } in brokers {
         table.row([
             if *is_excluded { format!("{id} (excluded)") } else { id.to_string() },
             rack.clone().unwrap_or_default(),
             change(before.replicas, after.replicas),
             change(before.leaders, after.leaders),
             change(before.bytes, after.bytes),
+            change(rate(before), rate(after)),
         ]);
     }
-    let summary =
-        format!("{bytes_to_copy} bytes to copy, {} leaders {outcome}", elections.len() - failed_elections.len());
-    let caveat = if moved.has_failures() { "some moves failed, so this is only what was planned:\n" } else { "" };
-    let end = if args.execute.dry_run { DRY_RUN.to_owned() } else { lines(&failed_elections) };
-    let text = format!("{}\n{caveat}{table}\n{summary}\n{end}", moved.text().trim_end_matches(DRY_RUN));
-    let has_failures = moved.has_failures() || !failed_elections.is_empty();
-    let (elections, moves) = (elections.len(), moved.json().clone());
-    Ok(Report::new(text, &Balanced { brokers, bytes_to_copy, elections, failed_elections, moves })
-        .failed_if(has_failures)
-        .ended_by(failure))
+    table
 }
 
 fn change<T: PartialEq + std::fmt::Display>(before: T, after: T) -> String {
     if before == after { before.to_string() } else { format!("{before} -> {after}") }
 }
 
-async fn read_plan(cluster: &mut Cluster, exclude: &[i32], tolerance: Tolerance) -> Result<BalancePlan, ToolError> {
+async fn read_plan(cluster: &mut Cluster, args: &BalanceArgs) -> Result<BalancePlan, ToolError> {
     let racks = super::brokers(cluster).await?;
-    if let Some(id) = exclude.iter().find(|id| !racks.contains_key(id)) {
+    if let Some(id) = args.exclude.iter().find(|id| !racks.contains_key(id)) {
         return Err(ToolError::Usage(format!("--exclude: broker {id} is not available")));
     }
     let states = state::read(cluster, None).await?;
     check_is_settled(&states, &racks)?;
-    let (mut sizes, mut excluded) = (BTreeMap::<Key, i64>::new(), exclude.iter().copied().collect_set());
+    let mut sizes = BTreeMap::<Key, i64>::new();
+    let mut excluded = BTreeSet::new();
+    let mut rooms = BTreeMap::new();
     let request = DescribeLogDirsRequest::default().with_topics(None);
     for (id, dirs) in cluster.call_each(racks.keys().copied().collect(), &request, |it| it.error_code).await {
         let dirs = dirs?;
@@ -171,34 +201,46 @@ async fn read_plan(cluster: &mut Cluster, exclude: &[i32], tolerance: Tolerance)
                 *size = replica.partition_size.max(*size);
             }
         }
-        if super::hosts::is_cordoned(cluster, id, &dirs).await? {
+        if args.exclude.contains(&id) || super::hosts::is_cordoned(cluster, id, &dirs).await? {
             excluded.insert(id);
+        } else {
+            rooms.insert(id, rates::room(&dirs));
         }
     }
-    let partitions: Vec<Partition<'_>> = states
-        .iter()
-        .map(|it| {
-            let bytes = sizes.get(&(it.topic.clone(), it.partition)).copied().unwrap_or_default();
-            Partition { topic: &it.topic, replicas: it.replicas.clone(), bytes }
-        })
-        .collect();
-    let targets = planner::plan(&partitions, &racks, &excluded, tolerance);
-    let broker = |(id, rack)| {
-        let (before, after) = Default::default();
-        BalancedBroker { id, rack, is_excluded: excluded.contains(&id), before, after }
+    let size = |it: &PartitionState| sizes.get(&(it.topic.clone(), it.partition)).copied().unwrap_or_default();
+    let sizes = Vec::from_iter(states.iter().map(size));
+    let traffic = match args.traffic {
+        true => rates::read(cluster, &racks).await?,
+        // Only a warning depends on it.
+        false => traffic::read(cluster, TrafficScope::All).await.unwrap_or_default(),
     };
-    let brokers = racks.into_iter().map(broker).collect();
-    let mut plan = BalancePlan { brokers, moves: Vec::new(), bytes_to_copy: 0, elections: BTreeMap::new() };
-    for ((state, partition), to) in states.iter().zip(&partitions).zip(targets) {
-        plan.add(state, partition.bytes, to);
+    let traffic = traffic.settled();
+    let mut plan = BalancePlan::new(&racks, &excluded);
+    let targets = if args.traffic {
+        plan.too_young = Some(states.iter().filter(|it| rates::mature_rate(&traffic, it).is_none()).count());
+        rates::targets(&states, &sizes, &traffic, &rooms, &racks)
+    } else {
+        let mut partitions = Vec::new();
+        for (state, bytes) in states.iter().zip(&sizes) {
+            partitions.push(Partition { topic: &state.topic, replicas: state.replicas.clone(), bytes: *bytes });
+        }
+        let tolerance = Tolerance { percent: args.disk_tolerance, ..Tolerance::DEFAULT };
+        planner::plan(&partitions, &racks, &excluded, tolerance).into_iter().map(Some).collect()
+    };
+    for ((state, bytes), to) in states.iter().zip(sizes).zip(targets) {
+        plan.add(state, bytes, to);
     }
+    plan.weigh(&traffic, args.traffic);
     Ok(plan)
 }
 
 /// Refuses a cluster whose replicas are about to change, or in which a move could not complete.
 fn check_is_settled(states: &[PartitionState], racks: &Brokers) -> Result<(), ToolError> {
     if let Some(moving) = states.iter().find(|it| it.is_reassigning()) {
-        let reason = format!("{} is being moved: wait with `ottla partition move --wait`", moving.name());
+        let reason = format!(
+            "{} is being moved: wait with `ottla partition move --wait`, whose `--throttle` sets a new rate",
+            moving.name()
+        );
         return Err(ToolError::kafka(ErrorCode::ReassignmentInProgress, reason));
     }
     let down: BTreeSet<i32> =
@@ -212,8 +254,20 @@ fn check_is_settled(states: &[PartitionState], racks: &Brokers) -> Result<(), To
 }
 
 impl BalancePlan {
-    fn add(&mut self, state: &PartitionState, bytes: i64, to: Vec<i32>) {
-        let leader = to.first().copied();
+    fn new(racks: &Brokers, excluded: &BTreeSet<i32>) -> Self {
+        let mut plan = Self::default();
+        let empty = BrokerLoad::default();
+        for (id, rack) in racks.clone() {
+            let is_excluded = excluded.contains(&id);
+            plan.brokers.push(BalancedBroker { id, rack, is_excluded, before: empty, after: empty });
+        }
+        plan
+    }
+
+    /// Adds a partition with its new replicas. Without any, it also keeps its leader.
+    fn add(&mut self, state: &PartitionState, bytes: i64, to: Option<Vec<i32>>) {
+        let leader = to.as_ref().map_or(state.leader, |to| to.first().copied());
+        let to = to.unwrap_or_else(|| state.replicas.clone());
         for broker in &mut self.brokers {
             let sides = [(&mut broker.before, &state.replicas, state.leader), (&mut broker.after, &to, leader)];
             for (load, _, leader) in sides.into_iter().filter(|(_, replicas, _)| replicas.contains(&broker.id)) {
@@ -222,47 +276,16 @@ impl BalancePlan {
                 load.bytes += bytes;
             }
         }
-        self.bytes_to_copy += bytes * to.iter().filter(|id| !state.replicas.contains(id)).count() as i64;
+        let copies = to.iter().filter(|id| !state.replicas.contains(id)).count();
+        self.bytes_to_copy += bytes * copies as i64;
         if let Some(leader) = leader.filter(|it| Some(*it) != state.leader) {
             self.elections.insert((state.topic.clone(), state.partition), leader);
+            if copies == 0 {
+                self.early_elections.insert((state.topic.clone(), state.partition), leader);
+            }
         }
         if to != state.replicas {
             self.moves.push(Move::new(state, to));
         }
     }
-}
-
-/// Elects the preferred leaders, and waits until the metadata shows them. Returns the partitions that failed.
-async fn elect(cluster: &mut Cluster, mut wanted: BTreeMap<Key, i32>) -> Result<Vec<String>, ToolError> {
-    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    wanted.keys().for_each(|(topic, partition)| topics.entry(topic).or_default().push(*partition));
-    let topic =
-        |(name, partitions)| TopicPartitions::default().with_topic(topic_name(name)).with_partitions(partitions);
-    let request = ElectLeadersRequest::default()
-        .with_topic_partitions(Some(topics.into_iter().map(topic).collect()))
-        .with_timeout_ms(cluster.timeout_ms());
-    let response = cluster.call_controller(&request, super::elect::needs_controller).await?;
-    error::check(response.error_code, None)?;
-    let mut failed = Vec::new();
-    for topic in &response.replica_election_results {
-        for result in topic.partition_result.iter().filter(|it| it.error_code != ErrorCode::ElectionNotNeeded.code()) {
-            if let Err(error) = error::check(result.error_code, result.error_message.as_deref()) {
-                wanted.remove(&(topic.topic.to_string(), result.partition_id));
-                failed.push(format!("{}-{}: {error}", topic.topic.as_str(), result.partition_id));
-            }
-        }
-    }
-    let deadline = monotonic().plus(METADATA_DELAY);
-    let is_stale =
-        |it: &PartitionState| wanted.get(&(it.topic.clone(), it.partition)).is_some_and(|id| Some(*id) != it.leader);
-    loop {
-        let mut stale = state::read_metadata(cluster, None).await?;
-        stale.retain(is_stale);
-        if stale.is_empty() || monotonic() >= deadline {
-            failed.extend(stale.iter().map(|it| format!("{}: the planned broker does not lead it", it.name())));
-            break;
-        }
-        host::task::sleep(POLL_INTERVAL).await;
-    }
-    Ok(failed)
 }

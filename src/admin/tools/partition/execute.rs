@@ -15,11 +15,11 @@ use super::log_dirs::{self, DirMove};
 use super::outcome::{Errors, Key, MoveState, key, report};
 use super::plan::{Move, Plan};
 use super::progress::Progress;
-use super::state;
 use super::throttle::{self, PreviousRates};
+use super::{handover, low_throttle, state};
 use crate::connect::command_line;
 use crate::error::{self, ToolError};
-use crate::report::Report;
+use crate::report::{Report, note};
 
 /// The options of commands that move replicas. The move continues if the command is interrupted.
 #[derive(Debug, clap::Args)]
@@ -40,18 +40,37 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time allowed for a metadata change to reach every broker.
 pub const METADATA_DELAY: Duration = Duration::from_secs(5);
 
+/// What balancing adds to its moves.
+#[derive(Debug, Default)]
+pub struct Extras {
+    pub warnings: Vec<String>,
+    /// The leaders to elect as soon as the moves have started.
+    pub early_elections: BTreeMap<Key, i32>,
+}
+
 /// Executes a reassignment plan and any log directory moves.
 ///
 /// # Errors
 /// The broker does not respond, or the throttle cannot be set. Per-partition errors are in the report.
 pub async fn execute(
     cluster: &mut Cluster,
-    mut plan: Plan,
+    plan: Plan,
     dir_moves: Vec<DirMove>,
     args: &ExecuteArgs,
 ) -> Result<Report, ToolError> {
+    execute_with(cluster, plan, dir_moves, args, Extras::default()).await
+}
+
+/// Works like [`execute`].
+pub async fn execute_with(
+    cluster: &mut Cluster,
+    mut plan: Plan,
+    dir_moves: Vec<DirMove>,
+    args: &ExecuteArgs,
+    extras: Extras,
+) -> Result<Report, ToolError> {
     plan.retain(|planned| planned.from != planned.to || planned.is_reassigning);
-    let mut errors = Errors::default();
+    let mut errors = Errors { warnings: extras.warnings, ..Errors::default() };
     let mut feasible = Plan::new();
     for planned in &plan {
         if let Some(why) = planned.obstacle {
@@ -60,51 +79,62 @@ pub async fn execute(
             feasible.push(planned.clone());
         }
     }
+    if let Some(rate) = args.throttle {
+        errors.warnings.extend(low_throttle::of_plan(cluster, &feasible, rate).await);
+    }
     let (mut state, mut failure) = (MoveState::Planned, None);
     if args.dry_run {
         if !plan.is_empty() || !dir_moves.is_empty() {
             crate::rights::alter_cluster(cluster).await?;
         }
-    } else {
-        let mut previous = PreviousRates::default();
-        let mut outcome = async {
-            if let Some(rate) = args.throttle {
-                throttle::set(cluster, &feasible, rate, &mut previous).await?;
-                // Only this process knows the rates, and it may be interrupted.
-                previous.note(cluster, args.no_wait);
-            }
-            errors.moves.extend(alter(cluster, &feasible, false).await?);
-            errors.dir_moves = log_dirs::start(cluster, &dir_moves).await;
-            Ok(())
+        return Ok(report(&plan, &dir_moves, state, &errors, true).with_warnings(errors.warnings));
+    }
+    // The report comes only when the moves have ended.
+    for warning in &errors.warnings {
+        note(format!("warning: {warning}"));
+    }
+    let mut previous = PreviousRates::default();
+    let mut outcome = async {
+        if let Some(rate) = args.throttle {
+            throttle::set(cluster, &feasible, rate, &mut previous).await?;
+            // Only this process knows the rates, and it may be interrupted.
+            previous.note(cluster, args.no_wait);
         }
-        .await;
+        errors.moves.extend(alter(cluster, &feasible, false).await?);
+        errors.dir_moves = log_dirs::start(cluster, &dir_moves).await;
+        Ok(())
+    }
+    .await;
+    if outcome.is_ok() {
+        state = MoveState::Started;
+        let mut hint = "the moves go on".to_owned();
+        if args.throttle.is_some() {
+            hint += &format!(", and `{}` removes their throttle", command_line(cluster, "partition move --wait"));
+        }
+        crate::interruption::record(|| report(&plan, &dir_moves, state, &errors, false).with_warnings([hint]));
+        if let Some(successor) = cluster.successor.take() {
+            *cluster = *successor;
+        }
+        if !extras.early_elections.is_empty() {
+            // The election after the moves repeats this one, and reports what fails.
+            let _ = handover::elect(cluster, extras.early_elections).await;
+        }
+    }
+    if outcome.is_err() || !args.no_wait {
         if outcome.is_ok() {
-            state = MoveState::Started;
-            let mut hint = "the moves go on".to_owned();
-            if args.throttle.is_some() {
-                hint += &format!(", and `{}` removes their throttle", command_line(cluster, "partition move --wait"));
-            }
-            crate::interruption::record(|| report(&plan, &dir_moves, state, &errors, false).with_warnings([hint]));
-            if let Some(successor) = cluster.successor.take() {
-                *cluster = *successor;
-            }
+            outcome = wait_for_all(cluster, &plan, &dir_moves, &mut errors).await;
         }
-        if outcome.is_err() || !args.no_wait {
-            if outcome.is_ok() {
-                outcome = wait_for_all(cluster, &plan, &dir_moves, &mut errors).await;
-            }
-            if outcome.is_ok() {
-                state = MoveState::Moved;
-            }
-            // Clean up the throttle even if starting or waiting failed.
-            let cleaned = if args.throttle.is_some() { finish_throttle(cluster, &previous).await } else { Ok(()) };
-            failure = outcome.and(cleaned).err();
+        if outcome.is_ok() {
+            state = MoveState::Moved;
         }
+        // Clean up the throttle even if starting or waiting failed.
+        let cleaned = if args.throttle.is_some() { finish_throttle(cluster, &previous).await } else { Ok(()) };
+        failure = outcome.and(cleaned).err();
     }
     match failure {
         Some(error) if state == MoveState::Planned => Err(error),
         // The moves go on, and only the report has the assignment to which they can be rolled back.
-        failure => Ok(report(&plan, &dir_moves, state, &errors, args.dry_run).ended_by(failure)),
+        failure => Ok(report(&plan, &dir_moves, state, &errors, false).ended_by(failure)),
     }
 }
 
@@ -219,7 +249,7 @@ pub async fn finish_throttle(cluster: &mut Cluster, previous: &PreviousRates) ->
         return throttle::remove(cluster, previous).await;
     }
     let command = command_line(cluster, "partition move --wait");
-    crate::report::note(format!("other moves are in progress: `{command}` removes the throttle when they finish"));
+    note(format!("other moves are in progress: `{command}` removes the throttle when they finish"));
     previous.note(cluster, true);
     Ok(())
 }

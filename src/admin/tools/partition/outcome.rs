@@ -23,6 +23,9 @@ pub struct Moves {
     log_dirs: Vec<DirMoveReport>,
     /// The assignment before the move. To roll back, save it and pass the file to `--reassignment-json-file`.
     previous: ReassignmentFile,
+    /// What may not go as expected, such as a throttle that is too low.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// The move of a partition, with its state.
@@ -63,11 +66,12 @@ pub enum MoveState {
     Failed,
 }
 
-/// The moves that failed.
+/// The moves that failed, and the warnings, which fail nothing.
 #[derive(Debug, Default)]
 pub struct Errors {
     pub moves: BTreeMap<Key, ToolError>,
     pub dir_moves: BTreeMap<DirMove, ToolError>,
+    pub warnings: Vec<String>,
 }
 
 /// A topic name and partition number.
@@ -118,5 +122,6 @@ pub fn report(plan: &[Move], dir_moves: &[DirMove], state: MoveState, errors: &E
     };
     let previous = ReassignmentFile::new(plan, |planned| &planned.from);
     let has_errors = !(errors.moves.is_empty() && errors.dir_moves.is_empty());
-    Report::new(text, &Moves { is_dry_run, moves, log_dirs, previous }).failed_if(has_errors)
+    Report::new(text, &Moves { is_dry_run, moves, log_dirs, previous, warnings: errors.warnings.clone() })
+        .failed_if(has_errors)
 }

@@ -66,6 +66,11 @@ impl Move {
             obstacle: None,
         }
     }
+
+    /// Returns the brokers that have to copy the partition.
+    pub fn added(&self) -> impl Iterator<Item = i32> {
+        self.to.iter().copied().filter(|id| !self.from.contains(id))
+    }
 }
 
 /// A reassignment plan, with one entry per partition. It may include partitions whose replicas do not change.

@@ -1,49 +1,128 @@
-//! Shows the progress of partition reassignments on stderr, if stderr is a terminal.
+//! Measures the progress of partition reassignments, and shows it on stderr.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{IsTerminal as _, stderr};
 
 use client::cluster::Cluster;
 use client::protocol::topic_name;
+use host::clock::{Instant, monotonic};
 use host::task::compiled_once;
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use sorting::Collect as _;
 
 use super::plan::Move;
-use super::state::PartitionState;
-use crate::report;
+use super::state::{self, PartitionState};
+use super::throttle;
+use crate::traffic::format_rate;
+use crate::{interruption, report};
+
+/// The time between two lines, if stderr is no terminal.
+const LINE_INTERVAL_MS: u64 = 10_000;
+/// The time over which a rate is averaged. A throttled replica copies in bursts, up to 11 seconds apart.
+const WINDOW_MS: u64 = 35_000;
+/// The shortest time that gives a rate.
+const MIN_WINDOW_MS: u64 = 2_000;
 
 /// The progress of a plan.
 #[derive(Debug)]
-pub struct Progress<'a> {
-    plan: &'a [Move],
-    is_shown: bool,
+pub struct Progress {
+    plan: Vec<Move>,
+    is_terminal: bool,
+    pace: Pace,
+    measured_at: Option<Instant>,
 }
 
 /// The sizes of replicas, by broker, topic and partition.
 type Sizes = BTreeMap<(i32, String, i32), i64>;
 
-impl<'a> Progress<'a> {
-    /// Creates the progress display. With an empty plan, only the number of remaining moves is shown.
-    pub fn new(plan: &'a [Move]) -> Self {
-        Self { plan, is_shown: stderr().is_terminal() }
+impl Progress {
+    /// Creates the progress display. An empty plan stands for the moves in progress.
+    pub fn new(plan: &[Move]) -> Self {
+        Self { plan: plan.to_vec(), is_terminal: stderr().is_terminal(), pace: Pace::default(), measured_at: None }
     }
 
-    /// Shows the number of partitions that are left, and the percentage copied.
-    pub async fn show(&self, cluster: &mut Cluster, left: usize) {
-        if self.is_shown {
-            let (copied, total) = copied(self.plan, &sizes(cluster, self.plan).await);
-            let bar = if total > 0 { format!("{} copied, ", bar(copied * 100 / total)) } else { String::new() };
-            report::progress(&format!("{bar}{left} partitions left"));
+    /// Shows the percentage copied, the rate, and the time and the number of partitions that are left.
+    pub async fn show(&mut self, cluster: &mut Cluster, left: usize) {
+        let is_due = self.is_terminal || self.measured_at.is_none_or(|at| at.elapsed_ms() >= LINE_INTERVAL_MS);
+        if !is_due || !interruption::is_command_line() {
+            return;
         }
+        if self.plan.is_empty() {
+            self.plan = throttle::copies(&[], &state::read(cluster, None).await.unwrap_or_default());
+        }
+        let copied = copied(&self.plan, &sizes(cluster, &self.plan).await);
+        let mut line = format!("{left} partitions left");
+        if let Some(percent) = copied.percent() {
+            let forecast = self.pace.forecast(monotonic(), copied).map(|it| format!(", {it}")).unwrap_or_default();
+            line = format!("{percent} % copied{forecast}, {line}");
+        }
+        if self.is_terminal {
+            report::progress(&line);
+        } else if self.measured_at.is_some() {
+            report::note(line);
+        }
+        self.measured_at = Some(monotonic());
     }
 
     /// Clears the progress line.
     pub fn end(&mut self) {
-        if self.is_shown {
+        if self.is_terminal {
             report::progress("");
         }
+    }
+}
+
+/// How much new replicas have, and how much they need.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Copied {
+    bytes: i64,
+    total: i64,
+}
+
+impl Copied {
+    /// Returns `None` if there is nothing to copy, or if the brokers do not respond.
+    pub fn percent(self) -> Option<i64> {
+        (self.bytes * 100).checked_div(self.total)
+    }
+}
+
+/// The recent measurements of a move.
+#[derive(Debug, Default)]
+pub struct Pace(VecDeque<(Instant, Copied)>);
+
+impl Pace {
+    /// Adds a measurement. Returns the rate and the time that is left, once there are enough.
+    pub fn forecast(&mut self, now: Instant, copied: Copied) -> Option<String> {
+        // A replica shrinks by retention, and seems to if its broker does not respond.
+        self.0.retain(|(at, earlier)| now.ms_since(*at) <= WINDOW_MS && earlier.bytes <= copied.bytes);
+        self.0.push_back((now, copied));
+        let (since, first) = self.0[0];
+        if now.ms_since(since) < MIN_WINDOW_MS {
+            return None;
+        }
+        let seconds = now.ms_since(since) as f64 / 1000.0;
+        let rate = format_rate(((copied.bytes - first.bytes) as f64 / seconds) as i64);
+        let left = copied.total - copied.bytes;
+        if left == 0 {
+            return Some(rate);
+        }
+        // Producers add to what is left, so the rate alone does not tell the end.
+        let gained = first.total - first.bytes - left;
+        if gained <= 0 {
+            return Some(format!("{rate}, not catching up"));
+        }
+        let time = match (left as f64 / gained as f64 * seconds).ceil() as u64 {
+            seconds @ ..120 => format!("{seconds} s"),
+            seconds @ 120..7200 => format!("{} min", seconds / 60),
+            seconds => format!("{} h", seconds / 3600),
+        };
+        Some(format!("{rate}, ends in about {time}"))
+    }
+
+    /// Returns true if no measurement is recent enough to be used.
+    pub fn is_stale(&self, now: Instant) -> bool {
+        self.0.back().is_none_or(|(at, _)| now.ms_since(*at) > WINDOW_MS)
     }
 }
 
@@ -51,17 +130,12 @@ pub(crate) fn bar(percent: i64) -> String {
     format!("[{:-<25}] {percent} %", "#".repeat(usize::try_from(percent / 4).unwrap_or_default()))
 }
 
-/// Returns the percentage of each partition's data that has been copied to its new replicas. An entry is `None` if
-/// there is nothing to copy, or if the brokers do not respond.
+/// Returns how much of each partition has been copied to its new replicas.
 #[compiled_once]
-pub async fn percent_copied(cluster: &mut Cluster, partitions: &[&PartitionState]) -> Vec<Option<i64>> {
+pub async fn bytes_copied(cluster: &mut Cluster, partitions: &[&PartitionState]) -> Vec<Copied> {
     let moves: Vec<Move> = partitions.iter().map(|partition| Move::new(partition, partition.target())).collect();
     let sizes = sizes(cluster, &moves).await;
-    let percent = |planned: &Move| {
-        let (copied, total) = copied(std::slice::from_ref(planned), &sizes);
-        (total > 0).then(|| copied * 100 / total)
-    };
-    moves.iter().map(percent).collect()
+    moves.iter().map(|planned| copied(std::slice::from_ref(planned), &sizes)).collect()
 }
 
 /// Returns the sizes of the replicas in a plan, skipping brokers that do not respond.
@@ -74,8 +148,11 @@ async fn sizes(cluster: &mut Cluster, plan: &[Move]) -> Sizes {
         DescribableLogDirTopic::default().with_topic(topic_name(name)).with_partitions(partitions)
     };
     let request = DescribeLogDirsRequest::default().with_topics(Some(topics.into_iter().map(topic).collect()));
-    let brokers: BTreeSet<i32> =
+    let mut brokers: BTreeSet<i32> =
         plan.iter().flat_map(|planned| planned.from.iter().chain(&planned.to)).copied().collect_set();
+    // Do not wait for a broker that is drained because it is down.
+    let running = cluster.broker_ids().await.unwrap_or_default();
+    brokers.retain(|id| running.contains(id));
     let mut sizes = Sizes::new();
     for (id, response) in cluster.call_brokers(brokers.into_iter().map(|id| (id, &request)).collect()).await {
         let Ok(response) = response else { continue };
@@ -89,15 +166,17 @@ async fn sizes(cluster: &mut Cluster, plan: &[Move]) -> Sizes {
 }
 
 /// Returns the bytes copied to new replicas so far, and the total to copy.
-fn copied(plan: &[Move], sizes: &Sizes) -> (i64, i64) {
+fn copied(plan: &[Move], sizes: &Sizes) -> Copied {
     let size = |planned: &Move, id: &i32| {
         sizes.get(&(*id, planned.topic.clone(), planned.partition)).copied().unwrap_or_default()
     };
-    let mut sum = (0, 0);
+    let mut sum = Copied::default();
     for planned in plan {
-        let full_size = planned.from.iter().map(|id| size(planned, id)).max().unwrap_or_default();
-        for id in planned.to.iter().filter(|id| !planned.from.contains(id)) {
-            sum = (sum.0 + size(planned, id).min(full_size), sum.1 + full_size);
+        // Once a move has ended, its old replicas may all be gone.
+        let full_size = planned.from.iter().chain(&planned.to).map(|id| size(planned, id)).max().unwrap_or_default();
+        for id in planned.added() {
+            sum.bytes += size(planned, &id);
+            sum.total += full_size;
         }
     }
     sum
@@ -112,6 +191,17 @@ mod tests {
         let plan =
             [Move { topic: "orders".to_owned(), partition: 0, from: vec![1, 2], to: vec![1, 3, 4], ..Move::default() }];
         let sizes = [(1, 100), (2, 90), (3, 40)].map(|(id, size)| ((id, "orders".to_owned(), 0), size));
-        assert_eq!(copied(&plan, &Sizes::from(sizes)), (40, 200));
+        assert_eq!(copied(&plan, &Sizes::from(sizes)), Copied { bytes: 40, total: 200 });
+    }
+
+    #[test]
+    fn the_end_is_forecast_from_what_a_move_has_lately_gained_on_the_producers() {
+        let start = monotonic();
+        let mut pace = Pace::default();
+        let mut at = |seconds: u64, bytes, total| pace.forecast(start.plus_ms(seconds * 1000), Copied { bytes, total });
+        assert_eq!(at(0, 0, 9000), None);
+        assert_eq!(at(30, 300, 9300).unwrap(), "10 B/s, not catching up");
+        assert_eq!(at(60, 3600, 9600).unwrap(), "110 B/s, ends in about 60 s");
+        assert_eq!(at(70, 0, 9700), None);
     }
 }

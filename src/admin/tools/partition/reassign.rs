@@ -14,14 +14,15 @@ use super::outcome::{Errors, Key, MoveState, key, report};
 use super::plan::{self, Brokers, Move, Plan};
 use super::reassignment_file::ReassignmentFile;
 use super::state::PartitionState;
-use super::{Selection, state, throttle};
+use super::{Selection, low_throttle, state, throttle};
+use crate::connect::command_line;
 use crate::error::ToolError;
-use crate::report::Report;
+use crate::report::{Report, note};
 
 /// The options of `ottla partition move`.
 #[derive(Debug, clap::Args)]
 #[group(id = "action", required = true, multiple = true,
-    args = ["broker_list", "replication_factor", "reassignment_json_file", "cancel", "wait"])]
+    args = ["broker_list", "replication_factor", "reassignment_json_file", "cancel", "wait", "throttle"])]
 pub struct MoveArgs {
     #[command(flatten)]
     pub(super) selection: Selection,
@@ -37,8 +38,9 @@ pub struct MoveArgs {
     /// Cancels moves in progress: all of them, or those selected by `--topic` or `--reassignment-json-file`.
     #[arg(long, conflicts_with_all = ["broker_list", "replication_factor", "wait"])]
     cancel: bool,
-    /// Waits for the moves already in progress, then removes the throttles that `--throttle` has set.
-    #[arg(long, conflicts_with_all = ["topic", "reassignment_json_file", "dry_run", "no_wait", "throttle"])]
+    /// Waits for the moves already in progress, then removes the throttles that `--throttle` has set. To change
+    /// their throttle, give `--throttle` with this option, or alone.
+    #[arg(long, conflicts_with_all = ["topic", "reassignment_json_file", "dry_run", "no_wait"])]
     wait: bool,
     #[command(flatten)]
     execute: ExecuteArgs,
@@ -46,14 +48,11 @@ pub struct MoveArgs {
 
 pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolError> {
     let file = args.reassignment_json_file.as_deref().map(ReassignmentFile::read).transpose()?;
-    if args.wait {
-        execute::wait(cluster, &[]).await?;
-        throttle::remove(cluster, &Default::default()).await?;
-        throttle::note_remaining(cluster).await?;
-        return Ok(report(&[], &[], MoveState::Moved, &Errors::default(), false));
-    }
     if args.cancel {
         return cancel(cluster, args, file).await;
+    }
+    if file.is_none() && args.broker_list.is_empty() && args.replication_factor.is_none() {
+        return steer(cluster, args).await;
     }
     let partitions = read_partitions(cluster, args, file.as_ref()).await?;
     let hosts = Hosts::read(cluster, &partitions).await?;
@@ -80,6 +79,37 @@ pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolE
         }
     }
     execute(cluster, plan, dir_moves, &args.execute).await
+}
+
+/// Changes the throttle of the moves in progress, waits for them, or both.
+async fn steer(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolError> {
+    if !args.selection.topic.is_empty() {
+        let reason = "--topic needs --broker-list, --replication-factor or --cancel; a throttle applies to all moves";
+        return Err(ToolError::Usage(reason.to_owned()));
+    }
+    let mut errors = Errors::default();
+    let mut moving = Vec::new();
+    if let Some(rate) = args.execute.throttle {
+        moving = throttle::copies(&[], &state::read(cluster, None).await?);
+        if let Some(warning) = low_throttle::of_plan(cluster, &[], rate).await {
+            note(format!("warning: {warning}"));
+            errors.warnings.push(warning);
+        }
+        if !args.execute.dry_run && !moving.is_empty() {
+            throttle::change(cluster, &moving, rate).await?;
+            if !args.wait {
+                let command = command_line(cluster, "partition move --wait");
+                note(format!("the throttle is changed; `{command}` removes it when the moves end"));
+            }
+        }
+    }
+    if !args.wait {
+        return Ok(report(&moving, &[], MoveState::Started, &errors, args.execute.dry_run));
+    }
+    execute::wait(cluster, &[]).await?;
+    throttle::remove(cluster, &Default::default()).await?;
+    throttle::note_remaining(cluster).await?;
+    Ok(report(&[], &[], MoveState::Moved, &errors, false))
 }
 
 /// Returns the available brokers with their racks.

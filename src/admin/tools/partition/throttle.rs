@@ -13,8 +13,9 @@ use client::protocol::joined;
 use model::ErrorCode;
 use sorting::Collect as _;
 
+use super::outcome::key;
 use super::plan::Move;
-use super::state;
+use super::state::{self, PartitionState};
 use crate::configs::{self, Configs, Resource};
 use crate::connect::command_line;
 use crate::error::ToolError;
@@ -44,6 +45,17 @@ impl PreviousRates {
     }
 }
 
+/// Returns the moves that need a throttle: those of `plan`, and those in progress, if they copy something. Any other
+/// would only use up the throttle.
+pub fn copies(plan: &[Move], partitions: &[PartitionState]) -> Vec<Move> {
+    let planned = plan.iter().map(key).collect_set();
+    let in_progress = partitions.iter().filter(|it| it.is_reassigning()).map(|it| Move::new(it, it.target()));
+    let mut moves = plan.to_vec();
+    moves.extend(in_progress.filter(|it| !planned.contains(&key(it))));
+    moves.retain(|it| it.added().next().is_some());
+    moves
+}
+
 /// Throttles the moves in `plan` to `rate` bytes per second on each broker. Also throttles the moves that are already
 /// in progress. Adds the rates that it replaces to `previous`, even if it fails later.
 ///
@@ -56,13 +68,7 @@ pub async fn set(
     previous: &mut PreviousRates,
 ) -> Result<(), ToolError> {
     // The entries of earlier moves are overwritten below, so include the moves in progress to keep them throttled.
-    let partitions = state::read(cluster, None).await?;
-    let in_progress = partitions.iter().filter(|it| it.is_reassigning()).map(|it| Move::new(it, it.target()));
-    let is_planned =
-        |it: &Move| plan.iter().any(|planned| (&planned.topic, planned.partition) == (&it.topic, it.partition));
-    let in_progress: Vec<Move> = in_progress.filter(|it| !is_planned(it)).collect();
-    let plan = [plan, &in_progress].concat();
-
+    let plan = copies(plan, &state::read(cluster, None).await?);
     let lists = lists(cluster).await?;
     let mut marked = marked_brokers(&lists);
     let mut involved = cluster.broker_ids().await?;
@@ -86,6 +92,29 @@ pub async fn set(
     Ok(())
 }
 
+/// Gives the moves in progress, `moving`, another throttle.
+///
+/// # Errors
+/// As for [`set`].
+pub async fn change(cluster: &mut Cluster, moving: &[Move], rate: u64) -> Result<(), ToolError> {
+    let mut previous = PreviousRates::default();
+    let result = set(cluster, &[], rate, &mut previous).await;
+    // These are not restored: they may be the very throttle that was to be changed.
+    for (id, rates) in previous.0.iter().filter(|(_, rates)| !rates.is_empty()) {
+        let rates = joined(rates.iter().map(|(key, value)| format!("{key}={value}")));
+        note(format!("this replaces a throttle of broker {id} that is not marked as a move's: {rates}"));
+    }
+    result?;
+    // Topics that have moved would go on using up the throttle.
+    let lists = lists(cluster).await?;
+    let marked = marked_brokers(&lists);
+    let topics = moving.iter().map(|it| &it.topic).collect_set();
+    for (topic, lists) in lists.iter().filter(|(topic, _)| !topics.contains(topic)) {
+        rewrite_marked(cluster, topic, lists, |list| Some(extended(list, &marked, Vec::new()))).await?;
+    }
+    Ok(())
+}
+
 /// Removes the throttles that moves have set, and restores the rates in `previous`.
 ///
 /// # Errors
@@ -105,17 +134,52 @@ pub async fn remove(cluster: &mut Cluster, previous: &PreviousRates) -> Result<(
         configs::alter(cluster, &Resource::broker(id), &changes, false).await?;
     }
     for (topic, lists) in &lists {
-        let marked = lists.iter().filter(|(_, list)| marks(list).next().is_some());
         let restored = |list: &str| Some(joined(foreign(list))).filter(|list| !list.is_empty());
-        let changes: Vec<_> = marked.map(|(key, list)| (key.clone(), restored(list))).collect();
-        if !changes.is_empty() {
-            match configs::alter(cluster, &Resource::topic(topic), &changes, false).await {
-                Err(error) if error.is(ErrorCode::UnknownTopicOrPartition) => {}
-                result => result?,
-            }
-        }
+        rewrite_marked(cluster, topic, lists, restored).await?;
     }
     Ok(())
+}
+
+/// Changes those of a topic's lists that have marks. The topic may have been deleted.
+async fn rewrite_marked(
+    cluster: &mut Cluster,
+    topic: &str,
+    lists: &Configs,
+    rewrite: impl Fn(&str) -> Option<String>,
+) -> Result<(), ToolError> {
+    let marked = lists.iter().filter(|(_, list)| marks(list).next().is_some());
+    let changes: Vec<_> = marked.map(|(key, list)| (key.clone(), rewrite(list))).collect();
+    if changes.is_empty() {
+        return Ok(());
+    }
+    match configs::alter(cluster, &Resource::topic(topic), &changes, false).await {
+        Err(error) if error.is(ErrorCode::UnknownTopicOrPartition) => Ok(()),
+        result => result,
+    }
+}
+
+/// Returns those of `moves` whose partitions are throttled on their leaders, by whatever tool.
+pub async fn throttled(cluster: &mut Cluster, moves: &[Move]) -> Result<Vec<Move>, ToolError> {
+    if moves.is_empty() {
+        return Ok(Vec::new());
+    }
+    let lists = lists(cluster).await?;
+    let mut listed = BTreeSet::new();
+    for (topic, lists) in &lists {
+        let Some(list) = lists.get(REPLICAS[0]) else { continue };
+        let partitions = list.split(',').filter_map(|entry| entry.trim().split(':').next());
+        listed.extend(partitions.map(|partition| (topic, partition.to_owned())));
+    }
+    let is_listed = |it: &&Move| {
+        listed.contains(&(&it.topic, it.partition.to_string())) || listed.contains(&(&it.topic, "*".to_owned()))
+    };
+    Ok(moves.iter().filter(is_listed).cloned().collect())
+}
+
+/// Returns the `[leader, follower]` rates that are set on each broker.
+pub async fn limits(cluster: &mut Cluster, ids: &[i32]) -> Result<BTreeMap<i32, [Option<i64>; 2]>, ToolError> {
+    let parsed = |rates: &Configs| RATES.map(|key| rates.get(key)?.parse().ok());
+    Ok(rates(cluster, ids).await?.iter().map(|(id, rates)| (*id, parsed(rates))).collect_map())
 }
 
 /// Tells the user about the brokers that have a rate.
@@ -205,6 +269,12 @@ mod tests {
         let plan =
             [Move { topic: "orders".to_owned(), partition: 3, from: vec![1, 2], to: vec![2, 4], ..Move::default() }];
         assert_eq!(replicas(&plan)["orders"].clone().map(joined), ["3:1,3:2", "3:4"]);
+    }
+
+    #[test]
+    fn a_move_that_copies_nothing_is_not_throttled() {
+        let plan = [vec![2, 1], vec![1], vec![1, 3]].map(|to| Move { from: vec![1, 2], to, ..Move::default() });
+        assert_eq!(copies(&plan, &[]), plan[2..]);
     }
 
     #[test]

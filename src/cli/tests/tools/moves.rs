@@ -45,3 +45,28 @@ async fn plans_pass_over_brokers_that_are_cordoned_or_down() {
     shell.until("ottla consume shared --from 0 --until end", |it| it == "x\n");
     shell.running.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_throttle_that_is_too_low_is_reported_and_can_be_raised_during_the_move() {
+    let controller = &format!("127.0.0.1:{}", super::test_port::free_port());
+    let listeners = format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}");
+    let shell = Shell::start(&[("listeners", &listeners), ("controller.quorum.bootstrap.servers", controller)]).await;
+    shell.ok("printf '%65535s\\n' {1..128} | ottla produce busy");
+    let dir = tempfile::tempdir().unwrap();
+    let second = add_broker(&shell, controller, dir.path(), 2).await;
+
+    let start = "ottla partition move --topic busy --broker-list 2 --throttle 1KiB";
+    shell.until(&format!("{start} --dry-run --json"), |it| it.contains(r#""warnings":["with a throttle of 1.0 KiB/s"#));
+    let plan = shell.ok("ottla cluster balance --traffic");
+    assert!(plan.starts_with("nothing to move") && plan.contains("1 partitions stay put"), "{plan}");
+    assert!(shell.ok(&format!("{start} --no-wait")).contains("MiB` is enough"));
+    shell.until("ottla cluster health", |it| it.contains("run `ottla partition move --throttle "));
+
+    shell.fails("ottla partition move --topic busy --throttle 1GiB", "applies to all moves");
+    shell.ok("ottla partition move --throttle 2KiB");
+    shell.until("ottla cluster health", |it| it.contains("a throttle of 2.0 KiB/s"));
+    shell.ok("ottla partition move --wait --throttle 1GiB");
+    shell.until("ottla partition move --wait", |it| it == "nothing to move\n");
+    second.stop().await.unwrap();
+    shell.running.stop().await.unwrap();
+}

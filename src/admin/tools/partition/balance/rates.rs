@@ -1,0 +1,225 @@
+//! Applies the measured traffic to balancing: which partitions may move, and which brokers a plan leaves hot.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use client::cluster::Cluster;
+use kafka_protocol::messages::DescribeLogDirsResponse;
+use model::ErrorCode;
+use sorting::Collect as _;
+
+use super::by_traffic::{self, Broker, Partition, is_hot};
+use super::{BalancePlan, BrokerLoad};
+use crate::error::ToolError;
+use crate::partition::plan::Brokers;
+use crate::partition::state::PartitionState;
+use crate::traffic::{self, Traffic, TrafficScope, format_rate};
+
+/// No copy may fill a disk beyond this percentage.
+const MAX_DISK_USAGE: i64 = 80;
+/// The time that clients get to find a new leader, which looks idle until then.
+const SETTLING_MS: i64 = 5_000;
+
+/// Reads the traffic for a plan.
+///
+/// # Errors
+/// The traffic of one of `brokers` is unknown.
+pub async fn read(cluster: &mut Cluster, brokers: &Brokers) -> Result<Traffic, ToolError> {
+    let mut traffic = traffic::read(cluster, TrafficScope::All).await?;
+    let could_move = traffic.partitions.values().any(|it| it.is_mature() && it.on_leader.total() > 0);
+    if could_move && traffic.partitions.values().any(|it| it.measured_ms < SETTLING_MS) {
+        host::task::sleep(Duration::from_millis(SETTLING_MS as u64)).await;
+        traffic = traffic::read(cluster, TrafficScope::All).await?;
+    }
+    check_is_known(&traffic, brokers)?;
+    Ok(traffic)
+}
+
+fn check_is_known(traffic: &Traffic, brokers: &Brokers) -> Result<(), ToolError> {
+    let Some(id) = brokers.keys().find(|id| !traffic.brokers.contains_key(id)) else { return Ok(()) };
+    let reason = traffic.unknown.get(id).map_or("it has not reported any", String::as_str);
+    let message = format!("cannot plan by traffic, because that of broker {id} is unknown: {reason}");
+    Err(ToolError::kafka(ErrorCode::BrokerNotAvailable, message))
+}
+
+/// Returns the bytes that may be copied to a broker. The broker chooses the log directory, so the fullest counts.
+pub fn room(dirs: &DescribeLogDirsResponse) -> i64 {
+    let working = dirs.results.iter().filter(|dir| dir.error_code == 0);
+    // An unknown size is -1, and so leaves no room.
+    working.map(|dir| dir.usable_bytes - dir.total_bytes / 100 * (100 - MAX_DISK_USAGE)).min().unwrap_or(-1)
+}
+
+/// Returns the rate of a partition on its leader, unless it is too young to trust.
+pub fn mature_rate(traffic: &Traffic, state: &PartitionState) -> Option<i64> {
+    let measured = traffic.partitions.get(&(state.topic.clone(), state.partition))?;
+    if Some(measured.leader) != state.leader || !measured.is_mature() {
+        return None;
+    }
+    Some(measured.on_leader.total())
+}
+
+/// Returns the new replicas of each partition, or `None` for one that stays as it is. `rooms` has the brokers that
+/// take part.
+pub fn targets(
+    states: &[PartitionState],
+    sizes: &[i64],
+    traffic: &Traffic,
+    rooms: &BTreeMap<i32, i64>,
+    racks: &Brokers,
+) -> Vec<Option<Vec<i32>>> {
+    let mut indexes = Vec::new();
+    let mut movable = Vec::new();
+    for (index, state) in states.iter().enumerate() {
+        let Some(rate) = mature_rate(traffic, state) else { continue };
+        let Some(leader) = state.leader else { continue };
+        if rate > 0 && rooms.contains_key(&leader) && state.lagging().is_empty() {
+            // A leader that stays must also become the preferred one, or the controller would undo the plan.
+            let mut replicas = vec![leader];
+            replicas.extend(state.replicas.iter().filter(|id| **id != leader));
+            indexes.push(index);
+            movable.push(Partition { replicas, bytes: sizes[index], rate });
+        }
+    }
+    let rate = |id: &i32| traffic.brokers.get(id).map_or(0, |it| it.total());
+    let brokers = rooms.iter().map(|(id, room)| (*id, Broker { rate: rate(id), room: *room })).collect_map();
+    let planned = by_traffic::plan(&movable, &brokers, racks).unwrap_or_default();
+    let mut targets = vec![None; states.len()];
+    for (index, replicas) in indexes.into_iter().zip(planned) {
+        targets[index] = Some(replicas);
+    }
+    targets
+}
+
+impl BalancePlan {
+    /// Fills in the brokers' traffic before and after the plan, if that of all is known, and warns of what stays hot.
+    pub(super) fn weigh(&mut self, traffic: &Traffic, is_by_traffic: bool) {
+        if self.brokers.iter().any(|it| !traffic.brokers.contains_key(&it.id)) {
+            return;
+        }
+        let mut after: BTreeMap<i32, i64> = traffic.brokers.iter().map(|(id, it)| (*id, it.total())).collect_map();
+        for (key, leader) in &self.elections {
+            let Some(measured) = traffic.partitions.get(key) else { continue };
+            *after.entry(measured.leader).or_default() -= measured.on_leader.total();
+            *after.entry(*leader).or_default() += measured.on_leader.total();
+        }
+        for broker in &mut self.brokers {
+            broker.before.bytes_per_second = Some(traffic.brokers[&broker.id].total());
+            broker.after.bytes_per_second = Some(after[&broker.id].max(0));
+        }
+        self.warn_of_hot_brokers(traffic, is_by_traffic);
+    }
+
+    fn warn_of_hot_brokers(&mut self, traffic: &Traffic, is_by_traffic: bool) {
+        let rate = |load: &BrokerLoad| load.bytes_per_second.unwrap_or_default();
+        let brokers = Vec::from_iter(self.brokers.iter().filter(|it| !it.is_excluded));
+        let mean = brokers.iter().map(|it| rate(&it.after)).sum::<i64>() / brokers.len().max(1) as i64;
+        let share =
+            |rate: i64| format!("{}, {:.2} times the brokers' mean", format_rate(rate), rate as f64 / mean as f64);
+        for broker in brokers.into_iter().filter(|it| is_hot(rate(&it.after), mean)) {
+            let id = broker.id;
+            let hot = share(rate(&broker.after));
+            if !is_by_traffic {
+                self.warnings.push(format!(
+                    "this plan ignores traffic: broker {id} has {}, and will have {hot}; see \
+                     `ottla cluster balance --traffic --dry-run`",
+                    format_rate(rate(&broker.before))
+                ));
+                continue;
+            }
+            let named = self.too_hot.len();
+            for (key, measured) in &traffic.partitions {
+                let rate = measured.on_leader.total();
+                if is_hot(rate, mean)
+                    && measured.is_mature()
+                    && *self.elections.get(key).unwrap_or(&measured.leader) == id
+                {
+                    let name = format!("{}-{}", key.0, key.1);
+                    self.warnings.push(format!(
+                        "{name} is too hot for any plan: it alone has {}; spread its records over more partitions",
+                        share(rate)
+                    ));
+                    self.too_hot.push(name);
+                }
+            }
+            if self.too_hot.len() == named {
+                self.warnings.push(format!(
+                    "broker {id} stays at {hot}: its partitions cannot move, or would gain too little; see \
+                     \"By traffic\" in docs/reference/cluster.md"
+                ));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+
+    use super::*;
+    use crate::traffic::{MATURE_MS, PartitionTraffic, Rates};
+
+    fn racks() -> Brokers {
+        [(1, None), (2, None)].into()
+    }
+
+    /// Returns partitions on two brokers, each with its leader and its MiB/s.
+    fn measured(partitions: &[(i32, i64)]) -> (Vec<PartitionState>, Traffic) {
+        let mut traffic = Traffic { brokers: [1, 2].map(|id| (id, Rates::default())).into(), ..Traffic::default() };
+        let mut states = Vec::new();
+        for (partition, &(leader, rate)) in (0..).zip(partitions) {
+            let on_leader = Rates { bytes_in: rate << 20, bytes_out: 0 };
+            let measured = PartitionTraffic { leader, on_leader, measured_ms: MATURE_MS, ..Default::default() };
+            traffic.partitions.insert(("t".to_owned(), partition), measured);
+            traffic.brokers.entry(leader).or_default().bytes_in += on_leader.bytes_in;
+            let on_both = PartitionState { replicas: vec![1, 2], isr: vec![1, 2], ..Default::default() };
+            states.push(PartitionState { topic: "t".to_owned(), partition, leader: Some(leader), ..on_both });
+        }
+        (states, traffic)
+    }
+
+    #[test]
+    fn young_lagging_and_idle_partitions_stay_put_and_other_leaders_become_preferred() {
+        let (mut states, mut traffic) = measured(&[(1, 3), (1, 3), (2, 0), (1, 2), (1, 2), (2, 1)]);
+        traffic.partitions.values_mut().next().unwrap().measured_ms -= 1;
+        states[1].isr = vec![1];
+        let planned = targets(&states, &[0; 6], &traffic, &[(1, 0), (2, 0)].into(), &racks());
+        assert_eq!(planned, [vec![None; 3], vec![Some(vec![2, 1]); 3]].concat());
+    }
+
+    #[test]
+    fn unknown_traffic_is_not_taken_for_none() {
+        let (_, mut traffic) = measured(&[]);
+        assert!(check_is_known(&traffic, &racks()).is_ok());
+        traffic.brokers.remove(&2);
+        assert!(check_is_known(&traffic, &racks()).unwrap_err().to_string().contains("broker 2 is unknown"));
+    }
+
+    #[test]
+    fn a_partition_that_is_too_hot_is_named() {
+        let mut plan = BalancePlan::new(&racks(), &Default::default());
+        plan.weigh(&measured(&[(1, 1), (1, 9), (2, 2)]).1, true);
+        assert_eq!(plan.too_hot, ["t-1"]);
+        assert!(plan.warnings.concat().starts_with("t-1 is too hot for any plan: it alone has 9.0 MiB/s, 1.50 times"));
+    }
+
+    #[test]
+    fn a_plan_by_counts_warns_if_it_makes_a_broker_hot() {
+        let (states, traffic) = measured(&[(1, 4), (2, 2), (2, 2)]);
+        let mut plan = BalancePlan::new(&racks(), &Default::default());
+        plan.weigh(&traffic, false);
+        assert!(plan.warnings.is_empty());
+        plan.add(&states[1], 0, Some(vec![1, 2]));
+        plan.weigh(&traffic, false);
+        assert!(plan.warnings.concat().contains("broker 1 has 4.0 MiB/s, and will have 6.0 MiB/s"), "{plan:?}");
+    }
+
+    #[test]
+    fn the_fullest_disk_limits_the_copies_and_an_unknown_one_takes_none() {
+        let dir =
+            |&(total, usable): &_| DescribeLogDirsResult::default().with_total_bytes(total).with_usable_bytes(usable);
+        let of = |dirs: &[(i64, i64)]| {
+            room(&DescribeLogDirsResponse::default().with_results(dirs.iter().map(dir).collect()))
+        };
+        assert_eq!([of(&[(1000, 900), (1000, 250)]), of(&[(1000, 150)]), of(&[(-1, -1)]), of(&[])], [50, -50, -1, -1]);
+    }
+}

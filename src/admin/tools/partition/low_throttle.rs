@@ -1,0 +1,138 @@
+//! Finds throttles that are too low for what producers write to the partitions that move.
+//!
+//! A leader never holds back an in-sync follower, but counts what it sends to it (KIP-73). So a new replica gains only
+//! if the throttle exceeds the producers' rate times the number of all followers, old and new.
+
+use std::collections::BTreeMap;
+
+use client::cluster::Cluster;
+use host::task::compiled_once;
+
+use super::outcome::key;
+use super::plan::Move;
+use super::state::{self, PartitionState};
+use super::throttle;
+use crate::connect::command_line;
+use crate::traffic::{self, Traffic, TrafficScope, format_rate};
+
+/// Bytes per second on each broker, as `[leader, follower]`.
+type ByBroker = BTreeMap<i32, [i64; 2]>;
+
+/// A throttle under which moves may never end.
+#[derive(Debug)]
+pub struct LowThrottle {
+    /// What is wrong.
+    pub message: String,
+    /// The command that sets a throttle which is enough.
+    pub advice: String,
+}
+
+/// Returns a warning if `rate` is too low for `plan` and the moves in progress. What cannot be read gives no warning.
+pub async fn of_plan(cluster: &mut Cluster, plan: &[Move], rate: u64) -> Option<String> {
+    let moves = throttle::copies(plan, &state::read(cluster, None).await.ok()?);
+    if moves.is_empty() {
+        return None;
+    }
+    let traffic = traffic::read(cluster, TrafficScope::All).await.ok()?;
+    let used = used(&moves, &traffic);
+    let message = shortfall(&used, &|_, _| rate.try_into().ok())?;
+    Some(format!("{message}; `--throttle {}` is enough", enough(&used)))
+}
+
+/// Judges the throttle of the moves in progress among `partitions`. What cannot be read gives no finding.
+#[compiled_once]
+pub async fn low_throttle(cluster: &mut Cluster, partitions: &[PartitionState]) -> Option<LowThrottle> {
+    let moves = throttle::copies(&[], partitions);
+    let throttled = throttle::throttled(cluster, &moves).await.ok()?;
+    if throttled.is_empty() {
+        return None;
+    }
+    let traffic = traffic::read(cluster, TrafficScope::All).await.ok()?;
+    let responsive = Vec::from_iter(traffic.brokers.keys().copied());
+    let limits = throttle::limits(cluster, &responsive).await.ok()?;
+    let message = shortfall(&used(&throttled, &traffic), &|id, side| limits.get(&id)?[side])?;
+    // The command throttles all moves.
+    let command = command_line(cluster, &format!("partition move --throttle {}", enough(&used(&moves, &traffic))));
+    Some(LowThrottle { message, advice: format!("run `{command}`") })
+}
+
+/// Returns how much of the throttle new records use up.
+fn used(moves: &[Move], traffic: &Traffic) -> ByBroker {
+    let mut used = ByBroker::new();
+    for planned in moves {
+        let Some(measured) = traffic.partitions.get(&key(planned)) else { continue };
+        // The average lags behind a load that has just risen.
+        let written = measured.on_leader.bytes_in.max(measured.recent_bytes_in);
+        let followers = planned.from.len() + planned.added().count() - 1;
+        used.entry(measured.leader).or_default()[0] += written * followers as i64;
+        for id in planned.added() {
+            used.entry(id).or_default()[1] += written;
+        }
+        // A partition that has moved counts until all have, also on an old replica that has become its leader.
+        if let Some(next) = planned.to.first().filter(|id| **id != measured.leader && planned.from.contains(id)) {
+            used.entry(*next).or_default()[0] += written * (planned.to.len() as i64 - 1);
+        }
+    }
+    used
+}
+
+/// Describes the busiest broker whose limit is not at least a tenth above what new records use.
+fn shortfall(used: &ByBroker, limit_of: &dyn Fn(i32, usize) -> Option<i64>) -> Option<String> {
+    let mut worst = None;
+    for (id, sides) in used {
+        for (side, rate) in sides.iter().enumerate() {
+            let Some(limit) = limit_of(*id, side) else { continue };
+            if limit < rate + rate / 10 {
+                worst = worst.max(Some((*rate, limit, *id)));
+            }
+        }
+    }
+    let (rate, limit, id) = worst?;
+    Some(format!(
+        "with a throttle of {} the moves may never end: replicating new records alone takes {} on broker {id}",
+        format_rate(limit),
+        format_rate(rate)
+    ))
+}
+
+/// Returns a value for `--throttle` that leaves at least a third for catching up.
+fn enough(used: &ByBroker) -> String {
+    let most = used.values().flatten().max().copied().unwrap_or_default();
+    format!("{}MiB", (most + most / 2).unsigned_abs().div_ceil(1 << 20))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::traffic::PartitionTraffic;
+
+    const MIB: i64 = 1 << 20;
+
+    /// Each partition gets 1 MiB/s.
+    fn used_by(moves: &[(&[i32], &[i32])]) -> ByBroker {
+        let mut traffic = Traffic::default();
+        let mut plan = Vec::new();
+        for (partition, (from, to)) in (0..).zip(moves) {
+            let measured = PartitionTraffic { leader: from[0], recent_bytes_in: MIB, ..Default::default() };
+            traffic.partitions.insert((String::new(), partition), measured);
+            plan.push(Move { partition, from: from.to_vec(), to: to.to_vec(), ..Move::default() });
+        }
+        used(&plan, &traffic)
+    }
+
+    #[test]
+    fn twice_the_producers_rate_is_too_low_for_three_replicas() {
+        let used = used_by(&[(&[1, 2, 3], &[1, 2, 4])]);
+        let warning = shortfall(&used, &|_, _| Some(2 * MIB)).unwrap();
+        assert!(warning.ends_with("takes 3.0 MiB/s on broker 1"), "{warning}");
+        assert_eq!(enough(&used), "5MiB");
+        assert_eq!(shortfall(&used, &|_, _| Some(5 * MIB)), None);
+        assert_eq!(shortfall(&used, &|_, _| None), None);
+    }
+
+    #[test]
+    fn moves_add_up_on_their_target_and_on_their_next_leader() {
+        let used = used_by(&[(&[1, 3], &[3, 4]), (&[2, 3], &[3, 4]), (&[3], &[4])]);
+        assert_eq!([used[&3], used[&4]], [[3 * MIB, 0], [0, 3 * MIB]]);
+    }
+}
