@@ -56,8 +56,10 @@ pub struct PartitionTraffic {
     pub leader: i32,
     /// The traffic that moves with the leadership.
     pub on_leader: Rates,
-    /// The followers that consumers read, each with its bytes per second.
-    pub on_followers: BTreeMap<i32, i64>,
+    /// The bytes per second that consumers read from followers in their racks.
+    pub on_followers: i64,
+    /// The bytes per second that other consumers read from each follower, since they still take it for the leader.
+    pub on_former_leaders: BTreeMap<i32, i64>,
     /// The bytes per second from producers in the last 15 seconds.
     pub recent_bytes_in: i64,
     /// The time over which the youngest of these rates is averaged.
@@ -80,6 +82,21 @@ pub struct BusyProducer {
     pub topics: Vec<String>,
 }
 
+impl Traffic {
+    /// Returns the traffic as it will be when all consumers have found their leaders. One that sends no leader epoch
+    /// gets no error from a former leader, and reads there until it refreshes its metadata.
+    pub fn settled(mut self) -> Self {
+        for partition in self.partitions.values_mut() {
+            for (former, rate) in std::mem::take(&mut partition.on_former_leaders) {
+                partition.on_leader.bytes_out += rate;
+                self.brokers.entry(former).and_modify(|broker| broker.bytes_out -= rate);
+                self.brokers.entry(partition.leader).and_modify(|broker| broker.bytes_out += rate);
+            }
+        }
+        self
+    }
+}
+
 impl Rates {
     /// Returns the sum of both directions.
     pub fn total(self) -> i64 {
@@ -95,7 +112,7 @@ impl PartitionTraffic {
 
     /// Returns the sums over all replicas.
     pub fn rates(&self) -> Rates {
-        let from_followers: i64 = self.on_followers.values().sum();
+        let from_followers = self.on_followers + self.on_former_leaders.values().sum::<i64>();
         Rates { bytes_out: self.on_leader.bytes_out + from_followers, ..self.on_leader }
     }
 
@@ -107,7 +124,8 @@ impl PartitionTraffic {
         Some(Self {
             leader: *leader,
             on_leader: Rates { bytes_in: led.bytes_in, bytes_out: led.bytes_out },
-            on_followers: followers.map(|(id, it)| (*id, it.bytes_out)).collect_map(),
+            on_followers: followers.clone().map(|(_, it)| it.bytes_out_by_rack).sum(),
+            on_former_leaders: followers.map(|(id, it)| (*id, it.bytes_out - it.bytes_out_by_rack)).collect_map(),
             recent_bytes_in: led.recent_bytes_in,
             measured_ms: replicas.iter().map(|(_, it)| it.measured_ms).min()?,
         })
@@ -199,6 +217,19 @@ mod tests {
         ]);
         let found = traffic.partitions.values().map(|it| (it.leader, it.rates().bytes_out, it.is_mature()));
         assert_eq!(Vec::from_iter(found), [(2, 21, false)]);
+    }
+
+    #[test]
+    fn only_consumers_with_a_rack_are_expected_to_stay_on_a_follower() {
+        let report = |is_leader, bytes_out, bytes_out_by_rack| {
+            let replica = ReplicaRates { is_leader, bytes_out, bytes_out_by_rack, ..Default::default() };
+            let topic = TopicRates { name: "orders".into(), replicas: vec![replica], ..Default::default() };
+            TrafficReport { has_totals: true, bytes_out, topics: vec![topic], ..Default::default() }
+        };
+        let traffic = combine(vec![(1, report(false, 21, 1)), (2, report(true, 300, 300))]).settled();
+        assert_eq!([traffic.brokers[&1].bytes_out, traffic.brokers[&2].bytes_out], [1, 320]);
+        let partition = traffic.partitions.values().next().unwrap();
+        assert_eq!([partition.on_leader.bytes_out, partition.rates().bytes_out], [320, 321]);
     }
 
     #[test]

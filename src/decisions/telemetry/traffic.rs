@@ -85,6 +85,7 @@ struct Measurement {
 struct Windows {
     written: Window,
     read: Window,
+    read_by_rack: Window,
 }
 
 /// The rates of a replica, in bytes per second.
@@ -94,7 +95,9 @@ pub struct MeasuredTraffic {
     pub bytes_in: i64,
     /// To consumers.
     pub bytes_out: i64,
-    /// The time over which those two are averaged.
+    /// The part of that for consumers which choose a replica by their rack.
+    pub bytes_out_by_rack: i64,
+    /// The time over which those are averaged.
     pub measured_ms: i64,
     /// From producers, in the last 15 seconds.
     pub recent_bytes_in: i64,
@@ -102,7 +105,10 @@ pub struct MeasuredTraffic {
 
 impl Measurement {
     fn windows(&mut self, now: Timestamp) -> &mut Windows {
-        self.windows.get_or_insert_with(|| Box::new(Windows { written: Window::new(now), read: Window::new(now) }))
+        self.windows.get_or_insert_with(|| {
+            let empty = Window::new(now);
+            Box::new(Windows { written: empty, read: empty, read_by_rack: empty })
+        })
     }
 }
 
@@ -131,6 +137,13 @@ impl ReplicaTraffic {
         }
     }
 
+    /// Notes that bytes of [`ReplicaTraffic::add_out`] went to a consumer which chooses a replica by its rack.
+    pub fn note_out_by_rack(&self, bytes: u64, now: Timestamp) {
+        if bytes > 0 {
+            self.0.lock().windows(now).read_by_rack.add(bytes, now);
+        }
+    }
+
     /// Returns the rates.
     pub fn rates(&self, now: Timestamp) -> MeasuredTraffic {
         let measurement = self.0.lock();
@@ -142,6 +155,7 @@ impl ReplicaTraffic {
         MeasuredTraffic {
             bytes_in: written.per_second(),
             bytes_out: windows.read.all(now).per_second(),
+            bytes_out_by_rack: windows.read_by_rack.all(now).per_second(),
             measured_ms: written.measured_ms,
             recent_bytes_in: windows.written.last(SLOT_MS, now).per_second(),
         }
@@ -157,7 +171,7 @@ mod tests {
     }
 
     fn rates(bytes_in: i64, bytes_out: i64, seconds: i64, recent_bytes_in: i64) -> MeasuredTraffic {
-        MeasuredTraffic { bytes_in, bytes_out, measured_ms: seconds * 1_000, recent_bytes_in }
+        MeasuredTraffic { bytes_in, bytes_out, bytes_out_by_rack: 0, measured_ms: seconds * 1_000, recent_bytes_in }
     }
 
     #[test]

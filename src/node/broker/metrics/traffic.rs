@@ -32,6 +32,7 @@ pub fn report(replicas: &ReplicaManager, query: &TrafficQuery, rights: &Authoriz
                     is_leader,
                     bytes_in: rates.bytes_in,
                     bytes_out: rates.bytes_out,
+                    bytes_out_by_rack: rates.bytes_out_by_rack,
                     measured_ms: rates.measured_ms,
                     recent_bytes_in: rates.recent_bytes_in,
                     ..ReplicaRates::default()

@@ -50,7 +50,9 @@ schema! {
         bytes_in: i64, 0+;
         /// The rate of reads.
         bytes_out: i64, 0+;
-        /// The time over which those two are averaged.
+        /// The part of that for consumers which choose a replica by their rack.
+        bytes_out_by_rack: i64, 0+;
+        /// The time over which those are averaged.
         measured_ms: i64, 0+;
         /// The rate of writes in the last seconds.
         recent_bytes_in: i64, 0+;

@@ -297,7 +297,7 @@ impl Node {
                 last_topic = Some(&key.topic);
             }
             if let Some(topic) = topics.last_mut() {
-                self.count_sent(topic.id, &partition, to_follower);
+                self.count_sent(topic.id, &partition, params, to_follower);
                 topic.partitions.push(partition);
             }
         }
@@ -354,12 +354,21 @@ impl Node {
 
     /// Adds the size of a partition's records to the metrics of sent bytes (`BytesOutPerSec`,
     /// `ReplicationBytesOutPerSec`).
-    fn count_sent(&self, topic: TopicId, partition: &fetch::Partition<FileSlice>, to_follower: bool) {
+    fn count_sent(
+        &self,
+        topic: TopicId,
+        partition: &fetch::Partition<FileSlice>,
+        params: &FetchParams,
+        to_follower: bool,
+    ) {
         let Some(bytes) = partition.records.as_ref().map(|records| records.size() as u64) else { return };
         if to_follower {
             self.replicas.metrics.topics.replication_bytes_out.add(bytes);
         } else if let Some(hosted) = self.replicas.partitions.get(topic, partition.index) {
             hosted.count_consumed(bytes);
+            if params.client_rack.is_some() {
+                hosted.traffic.note_out_by_rack(bytes, host::clock::uptime());
+            }
         }
     }
 
