@@ -292,6 +292,20 @@ fn users_log_in_over_tls_with_the_rights_of_the_applied_file() {
 }
 
 #[test]
+fn the_owner_of_a_topic_applies_it_without_a_denial() {
+    for on_cluster in ["IdempotentWrite", "Describe, DescribeConfigs"] {
+        let place = Place::new();
+        let mut run = place.spawn("--user a:a --acls --apply -", Some(r#"echo 'topics: [{name: t}]' | "$0" apply -"#));
+        let of_topic = "{principal: 'User:a', topic: t, allow: All}";
+        let of_cluster = format!("{{principal: 'User:a', cluster: true, allow: [{on_cluster}]}}");
+        writeln!(run.stdin.take().unwrap(), "acls: [{of_topic}, {of_cluster}]").unwrap();
+        let output = run.wait_with_output().unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.success() && !stderr.contains("Denied"), "{on_cluster}: {stderr}");
+    }
+}
+
+#[test]
 fn a_producer_is_denied_only_the_right_that_it_needs() {
     for right in ["Write", "Read"] {
         let place = Place::new();

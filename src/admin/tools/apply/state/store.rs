@@ -4,6 +4,7 @@ use std::path::Path;
 
 use client::cluster::Cluster;
 use model::ErrorCode;
+use model::acl::AclOperation;
 
 use super::history::{History, hash};
 use super::start::{Sharing, Start};
@@ -113,6 +114,11 @@ async fn record_values(cluster: &mut Cluster, applied: &State, outcomes: &[Outco
     }
     history.limit();
     if history == before {
+        return Ok(());
+    }
+    // A denied change would enter the audit log. Brokers tell its rights only to a login with Describe.
+    let rights = crate::inventory::cluster_rights(cluster).await?;
+    if rights.allow(AclOperation::Describe) && !rights.allow(AclOperation::AlterConfigs) {
         return Ok(());
     }
     // Leave no config of Ottla's in a cluster of Apache Kafka.
