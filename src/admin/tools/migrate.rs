@@ -116,8 +116,18 @@ async fn of_file(file: Option<PathBuf>, startup_check: StartupCheck) -> Result<V
 async fn of_oauth_keys(file: &Path, read_config: ReadConfig) -> Vec<Finding> {
     // Invalid settings are an obstacle already.
     let Some(config) = read_config(file) else { return Vec::new() };
-    let messages = channels::missing_keys(&config).await;
-    messages.into_iter().map(|message| Finding::obstacle(file.display().to_string(), message)).collect()
+    // Another machine need not reach what the node does.
+    let is_on_node = config.log_dirs.iter().any(|dir| host::fs::exists(Path::new(dir)));
+    let subject = file.display().to_string();
+    let mut findings = Vec::new();
+    for message in channels::missing_keys(&config).await {
+        if is_on_node {
+            findings.push(Finding::obstacle(&subject, message));
+        } else {
+            findings.push(Finding::note(&subject, format!("{message}, and run this command on the node's machine")));
+        }
+    }
+    findings
 }
 
 fn of_segments(settings: Settings) -> Vec<Finding> {

@@ -55,6 +55,18 @@ pub fn setting_with_file(client: &Settings) -> Result<Option<String>, String> {
     Ok(None)
 }
 
+/// Returns the variables that a tool's login may read: none if its login module is complete, because `OAUTH_SCOPE` and
+/// the like in a user's shell may be meant for another program.
+pub fn strimzi_variables(client: &Settings) -> Settings {
+    if let Some(text) = client.get("sasl.jaas.config")
+        && let Ok(module) = security::jaas::parse(text)
+        && strimzi::token_source(&module.options, &Settings::new()).is_ok()
+    {
+        return Settings::new();
+    }
+    strimzi::of_process()
+}
+
 /// Returns a warning for each OAuth setting of a client that its login does not read.
 pub fn unused_oauth_settings(client: &Settings, variables: &Settings) -> Vec<String> {
     const READ: [&str; 5] = [

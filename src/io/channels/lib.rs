@@ -25,14 +25,13 @@ mod token_rules;
 mod user_listener;
 
 pub use callback_handlers::check_callback_handler;
-pub use client_settings::{channel_of_client, setting_with_file, unused_oauth_settings};
+pub use client_settings::{channel_of_client, setting_with_file, strimzi_variables, unused_oauth_settings};
 pub use error::{SaslProblem, SettingsError};
 pub use json_web_keys::{JsonWebKeys, KeySource, missing_keys};
 pub use login_settings::LoginSettings;
 pub use outbound::{controller_channel, inter_broker_channel};
 pub use principal::{CertificateError, MappingRulesError, principal_mapper, principal_of_certificate};
 pub use sasl_listener::{KerberosRules, SaslListener};
-pub use strimzi::of_process as strimzi_variables;
 pub use tls::warn_once;
 pub use token_rules::TokenRules;
 pub use user_listener::UserListener;

@@ -25,7 +25,7 @@ pub(crate) fn names_issuer(options: &Settings) -> bool {
 }
 
 /// Returns Strimzi's options in the environment and in the system properties.
-pub fn of_process() -> Settings {
+pub(crate) fn of_process() -> Settings {
     let mut options = Settings::new();
     for (name, value) in std::env::vars_os() {
         options.insert(name.to_string_lossy().to_lowercase().replace('_', "."), value.to_string_lossy().into_owned());

@@ -19,7 +19,7 @@ pub fn build(mut client: Settings, java_options: &str) -> Result<ChannelBuilder,
         let module = client_section(&SystemProperties::new(java_options)).map_err(|error| format!("{error:#}"))?;
         client.extend(module.map(|module| (JAAS_CONFIG.to_owned(), module)));
     }
-    let variables = channels::strimzi_variables();
+    let variables = channels::strimzi_variables(&client);
     for warning in channels::unused_oauth_settings(&client, &variables) {
         crate::report::note(format!("warning: {warning}"));
     }

@@ -111,16 +111,21 @@ fn a_login_proxy_gets_no_metrics_from_a_shared_port() {
 
 #[test]
 fn migrate_check_fetches_the_keys() {
-    let setup = with_keys("");
+    let setup = with_keys("log.dirs=of-node");
     let node = Setup::new("");
     let running = node.start().unwrap();
-    for (keys, is_ready) in [(KEYS, true), (r#"{"keys": []}"#, false), ("<html>", false)] {
+    for (keys, is_on_node, is_ready) in
+        [("<html>", false, true), (KEYS, true, true), (r#"{"keys": []}"#, true, false), ("<html>", true, false)]
+    {
+        if is_on_node {
+            std::fs::create_dir_all(setup.dir.path().join("of-node")).unwrap();
+        }
         setup.write("keys", keys);
         let arguments = ["migrate", "check", "--config", "server.properties", "-b", &running.address];
         let output = setup.command(&arguments).output().unwrap();
         let said = String::from_utf8(output.stdout).unwrap();
         assert_eq!(output.status.success(), is_ready, "{said}");
-        assert_eq!(said.contains("listener USERS gets no OAuth keys"), !is_ready, "{said}");
+        assert_eq!(said.contains("listener USERS gets no OAuth keys"), keys != KEYS, "{said}");
     }
 }
 
@@ -147,6 +152,9 @@ async fn a_node_and_a_tool_read_strimzis_variables_and_a_mirror_does_not() {
         let said = shell.ok(&format!("{variable} {command}"));
         assert!(!said.contains("in the environment"), "{said}");
     }
+    shell.ok(r#"sed 's/required/& oauth.access.token.location="token"/' client > complete"#);
+    let said = shell.ok(&format!("OAUTH_SCOPE=x ottla topic list -b {} --command-config complete", node.address));
+    assert!(said.contains("oauth.scope has no effect"), "{said}");
     let run = "ottla run --override ottla.mirror.secret=0123456789abcdefghijklmnopqrstuv --";
     shell.fails(
         &format!("{variable} {run} ottla mirror create m --from {} --from-config client", node.address),
