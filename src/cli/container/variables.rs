@@ -86,7 +86,7 @@ pub fn container_settings(
 pub fn container_cluster_id(variables: impl IntoIterator<Item = (String, String)>) -> Option<String> {
     let variables: Variables = variables.into_iter().filter(|(_, value)| !value.is_empty()).collect_map();
     let of_bitnami = bitnami::cluster_id(&variables).filter(|_| bitnami::is_meant(&variables, &Settings::new()));
-    // An empty variable counts as unset.
+    // A blank id counts as unset too.
     variables.get("CLUSTER_ID").filter(|id| !id.trim().is_empty()).cloned().or(of_bitnami)
 }
 

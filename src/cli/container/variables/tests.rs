@@ -132,7 +132,7 @@ fn bitnamis_variables_do_not_change_a_container_that_runs_without_them() {
         super::container_cluster_id(variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
     };
     assert_eq!(cluster_id(&variables), None);
-    assert_eq!(cluster_id(&[("CLUSTER_ID", "")]), None);
+    assert_eq!(cluster_id(&[("CLUSTER_ID", " ")]), None);
     assert_eq!(cluster_id(&BITNAMI).unwrap(), "abcdefghijklmnopqrstuv");
 }
 
