@@ -36,6 +36,10 @@ pub fn known<T>(value: Option<T>, format: impl FnOnce(T) -> String) -> String {
 
 /// Formats a number with about three digits, and without trailing zeros.
 fn rounded(value: f64) -> String {
+    // The sum of no numbers is -0.0, which would be printed with its sign.
+    if value == 0.0 {
+        return "0".to_owned();
+    }
     let decimals = if value >= 100.0 {
         0
     } else if value >= 1.0 {
@@ -160,6 +164,11 @@ pub fn setting(key: &str, value: &str) -> Markup {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn zero_has_no_sign() {
+        assert_eq!([compact(-0.0), rate(-0.0), byte_rate(-0.0)], ["0", "0/s", "0 B/s"]);
+    }
 
     #[test]
     fn settings_are_explained_by_the_unit_in_their_key() {
