@@ -16,9 +16,17 @@ use crate::error::{self, ToolError};
 /// # Errors
 /// It may not, or the broker does not respond.
 pub async fn alter_cluster(cluster: &mut Cluster) -> Result<(), ToolError> {
+    on_cluster(cluster, AclOperation::Alter).await
+}
+
+/// Checks that the client may perform an operation on the cluster.
+///
+/// # Errors
+/// It may not, or the broker does not respond.
+pub async fn on_cluster(cluster: &mut Cluster, operation: AclOperation) -> Result<(), ToolError> {
     let request = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
     let operations = cluster.call(&request).await?.cluster_authorized_operations;
-    require(operations, AclOperation::Alter, ErrorCode::ClusterAuthorizationFailed, "the cluster")
+    require(operations, operation, ErrorCode::ClusterAuthorizationFailed, "the cluster")
 }
 
 /// Checks that a topic exists, and that the client may perform an operation on it.

@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 
 use client::cluster::Cluster;
 use host::task::compiled_once;
+use model::acl::AclOperation;
 
 use super::outcome::key;
 use super::plan::Move;
 use super::state::{self, PartitionState};
 use super::throttle;
 use crate::connect::command_line;
+use crate::rights;
 use crate::traffic::{self, Traffic, TrafficScope, format_rate};
 
 /// Bytes per second on each broker, as `[leader, follower]`.
@@ -43,6 +45,11 @@ pub async fn of_plan(cluster: &mut Cluster, plan: &[Move], rate: u64) -> Option<
 #[compiled_once]
 pub async fn low_throttle(cluster: &mut Cluster, partitions: &[PartitionState]) -> Option<LowThrottle> {
     let moves = throttle::copies(&[], partitions);
+    if moves.is_empty() {
+        return None;
+    }
+    // Health needs only Describe. Without this right, every broker would log a denial.
+    rights::on_cluster(cluster, AclOperation::DescribeConfigs).await.ok()?;
     let throttled = throttle::throttled(cluster, &moves).await.ok()?;
     if throttled.is_empty() {
         return None;
@@ -103,6 +110,13 @@ fn enough(used: &ByBroker) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use client::mock::{Respond, encode, mock};
+    use kafka_protocol::messages::DescribeClusterResponse;
+    use model::ErrorCode;
+    use wire::ApiKey;
+
     use super::*;
     use crate::traffic::PartitionTraffic;
 
@@ -134,5 +148,22 @@ mod tests {
     fn moves_add_up_on_their_target_and_on_their_next_leader() {
         let used = used_by(&[(&[1, 3], &[3, 4]), (&[2, 3], &[3, 4]), (&[3], &[4])]);
         assert_eq!([used[&3], used[&4]], [[3 * MIB, 0], [0, 3 * MIB]]);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_login_with_only_describe_causes_no_denial() {
+        static WAS_DENIED: AtomicBool = AtomicBool::new(false);
+        let respond: Respond = |key, version| {
+            if key == ApiKey::DescribeConfigs {
+                WAS_DENIED.store(true, Ordering::Relaxed);
+                return encode(&crate::tests::topic_configs(ErrorCode::TopicAuthorizationFailed), version);
+            }
+            let operations = 1 << AclOperation::Describe.code();
+            encode(&DescribeClusterResponse::default().with_cluster_authorized_operations(operations), version)
+        };
+        let moving = [PartitionState { replicas: vec![1, 2], adding: vec![2], ..Default::default() }];
+        assert_eq!(throttle::copies(&[], &moving).len(), 1);
+        assert!(low_throttle(&mut mock(&[1], respond).await, &moving).await.is_none());
+        assert!(!WAS_DENIED.load(Ordering::Relaxed));
     }
 }

@@ -160,9 +160,6 @@ async fn rewrite_marked(
 
 /// Returns those of `moves` whose partitions are throttled on their leaders, by whatever tool.
 pub async fn throttled(cluster: &mut Cluster, moves: &[Move]) -> Result<Vec<Move>, ToolError> {
-    if moves.is_empty() {
-        return Ok(Vec::new());
-    }
     let lists = lists(cluster).await?;
     let mut listed = BTreeSet::new();
     for (topic, lists) in &lists {
