@@ -23,6 +23,8 @@ const LINE_INTERVAL_MS: u64 = 10_000;
 const WINDOW_MS: u64 = 35_000;
 /// The shortest time that gives a rate.
 const MIN_WINDOW_MS: u64 = 2_000;
+/// A move that has gained nothing for less time may be between two bursts.
+const MIN_STALL_MS: u64 = 12_000;
 
 /// The progress of a plan.
 #[derive(Debug)]
@@ -52,7 +54,7 @@ impl Progress {
             self.plan = throttle::copies(&[], &state::read(cluster, None).await.unwrap_or_default());
         }
         let copied = copied(&self.plan, &sizes(cluster, &self.plan).await);
-        let mut line = format!("{left} partitions left");
+        let mut line = format!("{} left", report::counted(left, "partition"));
         if let Some(percent) = copied.percent() {
             let forecast = self.pace.forecast(monotonic(), copied).map(|it| format!(", {it}")).unwrap_or_default();
             line = format!("{percent} % copied{forecast}, {line}");
@@ -109,6 +111,9 @@ impl Pace {
         }
         // Producers add to what is left, so the rate alone does not tell the end.
         let gained = first.total - first.bytes - left;
+        if gained <= 0 && now.ms_since(since) < MIN_STALL_MS {
+            return None;
+        }
         if gained <= 0 {
             return Some(format!("{rate}, not catching up"));
         }
@@ -200,6 +205,7 @@ mod tests {
         let mut pace = Pace::default();
         let mut at = |seconds: u64, bytes, total| pace.forecast(start.plus_ms(seconds * 1000), Copied { bytes, total });
         assert_eq!(at(0, 0, 9000), None);
+        assert_eq!(at(10, 0, 9100), None);
         assert_eq!(at(30, 300, 9300).unwrap(), "10 B/s, not catching up");
         assert_eq!(at(60, 3600, 9600).unwrap(), "110 B/s, ends in about 60 s");
         assert_eq!(at(70, 0, 9700), None);
