@@ -1,6 +1,6 @@
 //! Applies the measured traffic to balancing: which partitions may move, and which brokers a plan leaves hot.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use client::cluster::Cluster;
@@ -13,12 +13,17 @@ use super::{BalancePlan, BrokerLoad};
 use crate::error::ToolError;
 use crate::partition::plan::Brokers;
 use crate::partition::state::PartitionState;
+use crate::report::first_few;
 use crate::traffic::{self, Traffic, TrafficScope, format_rate};
 
 /// No copy may fill a disk beyond this percentage.
 const MAX_DISK_USAGE: i64 = 80;
+/// A partition that is read more than this many times as fast as it is written may be in a replay.
+const USUAL_READERS: i64 = 5;
 /// The time that clients get to find a new leader, which looks idle until then.
 const SETTLING_MS: i64 = 5_000;
+/// A broker's rate is too young to trust if more than this percentage of it is.
+const MAX_YOUNG_SHARE: i64 = 20;
 
 /// Reads the traffic for a plan.
 ///
@@ -58,6 +63,18 @@ pub fn mature_rate(traffic: &Traffic, state: &PartitionState) -> Option<i64> {
     Some(measured.on_leader.total())
 }
 
+/// Returns the brokers whose rates are too young to trust. The first batch of a partition that has been idle shows as
+/// a high rate, which must not drive other partitions away.
+fn young_brokers(traffic: &Traffic) -> BTreeSet<i32> {
+    let mut young_rates = BTreeMap::<i32, i64>::new();
+    for partition in traffic.partitions.values().filter(|it| !it.is_mature()) {
+        *young_rates.entry(partition.leader).or_default() += partition.on_leader.total();
+    }
+    young_rates
+        .retain(|id, young| traffic.brokers.get(id).is_some_and(|all| *young * 100 > all.total() * MAX_YOUNG_SHARE));
+    young_rates.into_keys().collect_set()
+}
+
 /// Returns the new replicas of each partition, or `None` for one that stays as it is. `rooms` has the brokers that
 /// take part.
 pub fn targets(
@@ -67,12 +84,13 @@ pub fn targets(
     rooms: &BTreeMap<i32, i64>,
     racks: &Brokers,
 ) -> Vec<Option<Vec<i32>>> {
+    let young = young_brokers(traffic);
     let mut indexes = Vec::new();
     let mut movable = Vec::new();
     for (index, state) in states.iter().enumerate() {
         let Some(rate) = mature_rate(traffic, state) else { continue };
         let Some(leader) = state.leader else { continue };
-        if rate > 0 && rooms.contains_key(&leader) && state.lagging().is_empty() {
+        if rate > 0 && rooms.contains_key(&leader) && !young.contains(&leader) && state.lagging().is_empty() {
             // A leader that stays must also become the preferred one, or the controller would undo the plan.
             let mut replicas = vec![leader];
             replicas.extend(state.replicas.iter().filter(|id| **id != leader));
@@ -106,7 +124,35 @@ impl BalancePlan {
             broker.before.bytes_per_second = Some(traffic.brokers[&broker.id].total());
             broker.after.bytes_per_second = Some(after[&broker.id].max(0));
         }
+        if is_by_traffic {
+            self.warn_of_replays(traffic);
+        }
         self.warn_of_hot_brokers(traffic, is_by_traffic);
+    }
+
+    /// Only warns, because the rates do not tell a consumer that reads old records once from many that keep up.
+    fn warn_of_replays(&mut self, traffic: &Traffic) {
+        let brokers = self.brokers.iter().filter(|it| !it.is_excluded);
+        let rates: BTreeMap<i32, i64> = brokers.map(|it| (it.id, traffic.brokers[&it.id].total())).collect_map();
+        let mut lasting = rates.clone();
+        let mut replayed = BTreeMap::<i32, Vec<String>>::new();
+        for ((topic, partition), measured) in &traffic.partitions {
+            let Some(rate) = lasting.get_mut(&measured.leader) else { continue };
+            if measured.on_leader.bytes_out > measured.on_leader.bytes_in * USUAL_READERS {
+                *rate -= measured.on_leader.bytes_out;
+                replayed.entry(measured.leader).or_default().push(format!("{topic}-{partition}"));
+            }
+        }
+        let mean = |rates: &BTreeMap<i32, i64>| rates.values().sum::<i64>() / rates.len() as i64;
+        for (id, names) in replayed {
+            if is_hot(rates[&id], mean(&rates)) && !is_hot(lasting[&id], mean(&lasting)) {
+                self.warnings.push(format!(
+                    "broker {id} is hot only because of reads from {} that far exceed the writes; if a consumer is \
+                     replaying old records, plan again three minutes after it has caught up",
+                    first_few(names)
+                ));
+            }
+        }
     }
 
     fn warn_of_hot_brokers(&mut self, traffic: &Traffic, is_by_traffic: bool) {
@@ -115,6 +161,7 @@ impl BalancePlan {
         let mean = brokers.iter().map(|it| rate(&it.after)).sum::<i64>() / brokers.len().max(1) as i64;
         let share =
             |rate: i64| format!("{}, {:.2} times the brokers' mean", format_rate(rate), rate as f64 / mean as f64);
+        let young = young_brokers(traffic);
         for broker in brokers.into_iter().filter(|it| is_hot(rate(&it.after), mean)) {
             let id = broker.id;
             let hot = share(rate(&broker.after));
@@ -123,6 +170,12 @@ impl BalancePlan {
                     "this plan ignores traffic: broker {id} has {}, and will have {hot}; see \
                      `ottla cluster balance --traffic --dry-run`",
                     format_rate(rate(&broker.before))
+                ));
+                continue;
+            }
+            if young.contains(&id) {
+                self.warnings.push(format!(
+                    "broker {id} stays at {hot}: much of that is too young to trust; try again in a minute"
                 ));
                 continue;
             }
@@ -179,11 +232,38 @@ mod tests {
 
     #[test]
     fn young_lagging_and_idle_partitions_stay_put_and_other_leaders_become_preferred() {
-        let (mut states, mut traffic) = measured(&[(1, 3), (1, 3), (2, 0), (1, 2), (1, 2), (2, 1)]);
+        let (mut states, mut traffic) = measured(&[(1, 1), (1, 5), (2, 0), (1, 2), (1, 2), (2, 1)]);
         traffic.partitions.values_mut().next().unwrap().measured_ms -= 1;
         states[1].isr = vec![1];
         let planned = targets(&states, &[0; 6], &traffic, &[(1, 0), (2, 0)].into(), &racks());
         assert_eq!(planned, [vec![None; 3], vec![Some(vec![2, 1]); 3]].concat());
+    }
+
+    #[test]
+    fn a_young_burst_drives_no_partition_away() {
+        let (states, mut traffic) = measured(&[(1, 4), (1, 1), (1, 1), (2, 2)]);
+        let rooms = [(1, 0), (2, 0)].into();
+        assert_eq!(targets(&states, &[0; 4], &traffic, &rooms, &racks())[1], Some(vec![2, 1]));
+        traffic.partitions.values_mut().next().unwrap().measured_ms = SETTLING_MS;
+        assert_eq!(targets(&states, &[0; 4], &traffic, &rooms, &racks()), vec![None; 4]);
+        let mut plan = BalancePlan::new(&racks(), &Default::default());
+        plan.weigh(&traffic, true);
+        assert!(plan.warnings.concat().ends_with("try again in a minute"), "{plan:?}");
+    }
+
+    #[test]
+    fn a_broker_that_is_hot_only_by_a_replay_gets_a_warning() {
+        let warning = |written: i64, read: i64| {
+            let (_, mut traffic) = measured(&[(1, 1), (1, written), (2, 2)]);
+            traffic.partitions.values_mut().next().unwrap().on_leader.bytes_out = read << 20;
+            traffic.brokers.entry(1).or_default().bytes_out = read << 20;
+            let mut plan = BalancePlan::new(&racks(), &Default::default());
+            plan.weigh(&traffic, true);
+            plan.warnings.concat()
+        };
+        assert!(warning(1, 6).contains("broker 1 is hot only because of reads from t-0"));
+        assert!(!warning(1, 3).contains("hot only"));
+        assert!(!warning(9, 6).contains("hot only"));
     }
 
     #[test]
