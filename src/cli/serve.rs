@@ -56,7 +56,9 @@ pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) ->
     let name = config.layers().file.get("ottla.console.cluster.name").filter(|name| !name.is_empty()).cloned();
     let (has_console, schema_registry) = (config.console_enable, config.schema_registry_url.clone());
     let node_id = config.node_id.0;
-    let runtime = host::task::NodeRuntime::new(config.log_dirs.len()).context("the runtime cannot be started")?;
+    let max_workers = usize::try_from(config.server.max_worker_threads).ok().and_then(std::num::NonZeroUsize::new);
+    let runtime =
+        host::task::NodeRuntime::new(config.log_dirs.len(), max_workers).context("the runtime cannot be started")?;
     runtime.block_on(async {
         let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
         let mut node = start(config).await?;

@@ -75,6 +75,7 @@ sections! {
         early_start_listeners: Option<Vec<String>> = "early.start.listeners",
         max_request_partition_size_limit: i32 = "max.request.partition.size.limit",
         telemetry_max_bytes: i32 = "telemetry.max.bytes",
+        max_worker_threads: i32 = "ottla.max.worker.threads",
     }
 
     /// Defaults for new topics, automatic topic creation and topic deletion.

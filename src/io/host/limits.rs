@@ -60,10 +60,14 @@ pub fn reserved_for_peers(limit: u64) -> u64 {
     (limit / 16).min(1_024)
 }
 
-/// Returns the number of processors this process may use, at least 1.
-pub fn processors() -> usize {
+/// Returns the number of processors this process may use, at least 1, as it was at the first call.
+pub(crate) fn processors() -> usize {
     if_simulated!(_ => crate::simulation::PROCESSORS);
-    std::thread::available_parallelism().map_or(1, usize::from)
+    static COUNT: LazyLock<usize> = LazyLock::new(|| {
+        let whole = std::thread::available_parallelism().map_or(1, usize::from);
+        cgroup::round_up_processors("/".as_ref(), whole)
+    });
+    *COUNT
 }
 
 /// Returns the memory limit of this process's control group in bytes, as it was at the first call.

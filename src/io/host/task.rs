@@ -23,14 +23,14 @@ mod worker;
 use std::io;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 pub use background::{background, blocking};
 pub use condition::{wait_for, wait_for_until};
 pub use control_plane::{NodeRuntime, on_control_plane, on_data_plane};
 #[cfg(feature = "simulation")]
 pub(crate) use cpu_bound::outside_cpu_bound;
-pub use cpu_bound::{TimeSlice, cpu_bound, cpu_bound_at_once};
+pub use cpu_bound::{CpuQueue, TimeSlice, cpu_bound, cpu_bound_at_once, cpu_bound_in};
 pub use errands::Errands;
 #[cfg(feature = "simulation")]
 pub(crate) use essential::panic_message;
@@ -61,11 +61,13 @@ pub fn runtime() -> io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("ottla").build()
 }
 
-/// Returns the number of processors that this process may use.
+/// Set by [`NodeRuntime::new`].
+static MAX_WORKERS: OnceLock<NonZeroUsize> = OnceLock::new();
+
+/// Returns the number of processors that this process may use, or the node's limit on its workers if that is lower.
 pub fn processors() -> usize {
-    if_simulated!(_ => crate::simulation::PROCESSORS);
-    static COUNT: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, NonZeroUsize::get));
-    *COUNT
+    let available = crate::limits::processors();
+    MAX_WORKERS.get().map_or(available, |max| available.min(max.get()))
 }
 
 /// Starts a task on the runtime. A panic in it is visible only through the handle: for a long-lived task that is never

@@ -91,7 +91,7 @@ impl<M: CoordinatorShard> Runtime<M> {
         if let Some((_, permits)) = loads.iter().find(|(known, _)| Arc::ptr_eq(known, disk)) {
             return permits.clone();
         }
-        let permits = Arc::new(Semaphore::new(host::limits::processors()));
+        let permits = Arc::new(Semaphore::new(host::task::processors()));
         loads.push((disk.clone(), permits.clone()));
         permits
     }

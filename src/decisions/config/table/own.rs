@@ -31,6 +31,8 @@ keys! {
         "Memory for the batches and indexes that are read from remote storage.";
     "ottla.remote.storage.timeout.ms" Int "10000" at_least(1), Low ReadOnly,
         "Time for which a request to remote storage may make no progress. An upload gets more, and its completion 30 times as much.";
+    "ottla.max.worker.threads" Int "0" at_least(0), Low ReadOnly,
+        "Limit for the threads that serve clients. The node sizes its other pools as if it had no more processors than this. 0 means one thread for each processor, or the CPU quota rounded up.";
     "ottla.log.write.back.bytes" Long "2097152" at_least(0), Low ReadOnly,
         "Whenever a segment has grown by this much, the system is asked to write that part to the disk. This is no sync. 0 leaves the time to the system.";
     "ottla.disk.min.free.bytes" Long "-1" at_least(-1), Medium ClusterWide,

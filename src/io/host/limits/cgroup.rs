@@ -1,33 +1,67 @@
-//! The memory limit of this process's control group: what a container or a systemd unit may use.
+//! The limits of this process's control group: what a container or a systemd unit may use.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Version 1 shows the absence of a limit as a number close to 2^63.
 const UNLIMITED: u64 = 1 << 62;
 
 /// Returns the lowest memory limit of the process's group and its ancestors. `root` is the root of the file system.
 pub(super) fn memory_limit(root: &Path) -> Option<u64> {
-    let groups = std::fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
-    let limit_of = |line: &str| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-        let (mount, file) = match controllers {
-            "" => ("sys/fs/cgroup", "memory.max"),
-            _ if controllers.split(',').any(|name| name == "memory") => {
-                ("sys/fs/cgroup/memory", "memory.limit_in_bytes")
-            }
-            _ => return None,
-        };
-        // In a container without a cgroup namespace, the group's own directory is mounted as the topmost one.
-        let read = |group: &Path| std::fs::read_to_string(root.join(mount).join(group).join(file)).ok();
-        let groups = Path::new(group.trim_start_matches('/')).ancestors();
-        groups.filter_map(|group| read(group)?.trim().parse::<u64>().ok()).min()
+    let limit_of = |group: &PathBuf| number(group, "memory.max").or_else(|| number(group, "memory.limit_in_bytes"));
+    directories(root, "memory").iter().filter_map(limit_of).min().filter(|limit| *limit < UNLIMITED)
+}
+
+/// Adds the processor that the standard library drops when it rounds a CPU quota down to `whole` processors. With a
+/// quota of 1.9, one worker could use only about half of it.
+pub(super) fn round_up_processors(root: &Path, whole: usize) -> usize {
+    let quota = directories(root, "cpu").iter().filter_map(|group| cpu_quota(group)).min();
+    let has_fraction = quota == Some(whole as u64 + 1);
+    if has_fraction && allowed_processors(root) > Some(whole) { whole + 1 } else { whole }
+}
+
+/// Returns a group's CPU quota in processors, rounded up.
+fn cpu_quota(group: &Path) -> Option<u64> {
+    let (quota, period): (u64, u64) = match std::fs::read_to_string(group.join("cpu.max")) {
+        Ok(text) => {
+            let (quota, period) = text.trim().split_once(' ')?;
+            (quota.parse().ok()?, period.parse().ok()?)
+        }
+        Err(_) => (number(group, "cpu.cfs_quota_us")?, number(group, "cpu.cfs_period_us")?),
     };
-    groups.lines().filter_map(limit_of).min().filter(|limit| *limit < UNLIMITED)
+    Some(quota.div_ceil(period.max(1)))
+}
+
+/// Returns the number of processors in the process's affinity mask.
+fn allowed_processors(root: &Path) -> Option<usize> {
+    let status = std::fs::read_to_string(root.join("proc/self/status")).ok()?;
+    let mask = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed:"))?;
+    Some(mask.chars().filter_map(|digit| digit.to_digit(16)).map(|bits| bits.count_ones() as usize).sum())
+}
+
+/// Returns the directories of the process's group and its ancestors, in version 2 and for `controller` in version 1.
+fn directories(root: &Path, controller: &str) -> Vec<PathBuf> {
+    let groups = std::fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
+    let mut directories = Vec::new();
+    for (controllers, group) in groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':')) {
+        let mut mount = root.join("sys/fs/cgroup");
+        if controllers.split(',').any(|name| name == controller) {
+            mount.push(controller);
+        } else if !controllers.is_empty() {
+            continue;
+        }
+        // In a container without a cgroup namespace, the group's own directory is mounted as the topmost one.
+        directories.extend(Path::new(group.trim_start_matches('/')).ancestors().map(|group| mount.join(group)));
+    }
+    directories
+}
+
+fn number(group: &Path, file: &str) -> Option<u64> {
+    std::fs::read_to_string(group.join(file)).ok()?.trim().parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
-    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<u64> {
+    fn root_with(groups: &str, files: &[(&str, &str)]) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
         let files = files.iter().map(|(name, text)| (format!("sys/fs/cgroup/{name}"), *text));
         for (name, text) in files.chain([("proc/self/cgroup".to_owned(), groups)]) {
@@ -35,7 +69,11 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         }
-        super::memory_limit(root.path())
+        root
+    }
+
+    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<u64> {
+        super::memory_limit(root_with(groups, files).path())
     }
 
     #[test]
@@ -54,5 +92,23 @@ mod tests {
         let unlimited = ("memory/memory.limit_in_bytes", "9223372036854771712\n");
         assert_eq!(limit(groups, &[unlimited]), None);
         assert_eq!(limit(groups, &[unlimited, ("memory/docker/id/memory.limit_in_bytes", "4096\n")]), Some(4096));
+    }
+
+    #[test]
+    fn a_cpu_quota_is_rounded_up_within_the_affinity_mask() {
+        let processors = |groups: &str, files: &[(&str, &str)], whole| {
+            let root = root_with(groups, files);
+            std::fs::write(root.path().join("proc/self/status"), "Name:\tx\nCpus_allowed:\t01,0000000e\n").unwrap();
+            super::round_up_processors(root.path(), whole)
+        };
+        for (quota, whole, expected) in [("50", 1, 1), ("190", 1, 2), ("200", 2, 2), ("450", 4, 4), ("max", 4, 4)] {
+            let quota = format!("{quota} 100\n");
+            let files = [("a/cpu.max", quota.as_str()), ("a/b/cpu.max", "900 100\n")];
+            assert_eq!(processors("0::/a/b\n", &files, whole), expected, "{quota}");
+        }
+        for (quota, expected) in [("250\n", 3), ("-1\n", 2)] {
+            let files = [("cpu/cpu.cfs_quota_us", quota), ("cpu/cpu.cfs_period_us", "100\n")];
+            assert_eq!(processors("5:cpu,cpuacct:/x\n", &files, 2), expected);
+        }
     }
 }

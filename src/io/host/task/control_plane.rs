@@ -6,13 +6,15 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::num::NonZeroUsize;
 use std::pin::pin;
 use std::sync::OnceLock;
 
 use tokio::runtime::Handle;
 
+use super::cpu_bound::max_computations;
 use super::watchdog::{Plane, Runtime};
-use super::{Turns, processors};
+use super::{MAX_WORKERS, Turns, processors};
 
 /// Stand-ins for long computations, and for the few calls that take no turn at a disk.
 const OTHERS: usize = 8;
@@ -36,10 +38,13 @@ pub struct NodeRuntime {
 }
 
 impl NodeRuntime {
-    /// Starts both. The data plane has one thread per processor, and may start enough others for all reads and writes
-    /// of `disks` disks to wait at once.
-    pub fn new(disks: usize) -> io::Result<Self> {
-        let waiting = disks * 2 * Turns::per_disk() + processors() / 2 + OTHERS;
+    /// Starts both. The data plane has one worker per processor, up to `max_workers`, and may start enough other threads
+    /// for all reads and writes of `disks` disks to wait at once.
+    pub fn new(disks: usize, max_workers: Option<NonZeroUsize>) -> io::Result<Self> {
+        if let Some(max) = max_workers {
+            MAX_WORKERS.get_or_init(|| max);
+        }
+        let waiting = disks * 2 * Turns::per_disk() + max_computations() + OTHERS;
         let data = Runtime::new(Plane::Data, processors(), waiting.min(MAX_WAITING))?;
         let control = Runtime::new(Plane::Control, CONTROL_WORKERS, OTHERS)?;
         let handles = Handles { data: data.handle().clone(), control: control.handle().clone() };

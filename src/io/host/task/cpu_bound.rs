@@ -21,6 +21,43 @@ use crate::system::PerProcess;
 static PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super::processors().div_ceil(2)));
 /// The control plane does not queue behind clients.
 static CONTROL_PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(1));
+/// Producers may use all processors. One more permit keeps them busy while a permit is passed on.
+static PRODUCE_PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super::processors() + 1));
+static CLIENT_HELLO_PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super::processors()));
+static HANDSHAKE_PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super::processors().div_ceil(2)));
+
+/// Returns how many permits the data plane has in all its queues.
+pub(super) fn max_computations() -> usize {
+    3 * super::processors() + 2
+}
+
+/// Where a computation waits for its permit. It never waits for those of another queue.
+#[derive(Clone, Copy, Debug)]
+pub enum CpuQueue {
+    /// Long requests, and all other work.
+    General,
+    /// Produce requests with much to validate.
+    Produce,
+    /// The first step of TLS handshakes, in which the server signs.
+    ClientHello,
+    /// Their other steps. A handshake that has cost a signature must not expire behind those that have cost nothing.
+    Handshake,
+}
+
+impl CpuQueue {
+    /// Returns `None` if the work stays on its worker.
+    fn permits(self) -> Option<&'static PerProcess<Semaphore>> {
+        match (super::watchdog::plane(), self) {
+            // Votes and heartbeats wait for these handshakes, and a client's request may hold the plane's permit.
+            (Plane::Control, Self::ClientHello | Self::Handshake) => None,
+            (Plane::Control, Self::General | Self::Produce) => Some(&CONTROL_PERMITS),
+            (Plane::Data, Self::General) => Some(&PERMITS),
+            (Plane::Data, Self::Produce) => Some(&PRODUCE_PERMITS),
+            (Plane::Data, Self::ClientHello) => Some(&CLIENT_HELLO_PERMITS),
+            (Plane::Data, Self::Handshake) => Some(&HANDSHAKE_PERMITS),
+        }
+    }
+}
 
 thread_local! {
     /// True while this thread is polling a future passed to [`cpu_bound`].
@@ -56,9 +93,14 @@ pub(crate) fn outside_cpu_bound(wait: impl FnOnce()) {
 /// permit, which limits the number of concurrent computations. During the poll, the runtime moves this thread's other
 /// tasks to another thread. The future should await [`TimeSlice::yield_if_over`] now and then, to release its permit to
 /// others. It also loses the permit if a call in [`may_block`](super::may_block) lasts. Calls may be nested.
-pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
+pub fn cpu_bound<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    cpu_bound_in(CpuQueue::General, work)
+}
+
+/// As [`cpu_bound`], with the permits of `queue`.
+pub async fn cpu_bound_in<F: Future>(queue: CpuQueue, work: F) -> F::Output {
     let mut work = pin!(work);
-    let mut computation = Computation::default();
+    let mut computation = Computation { queue, acquiring: None };
     poll_fn(|cx| {
         let mut polled = Poll::Pending;
         computation.step(cx, &mut |cx| polled = work.as_mut().poll(cx));
@@ -77,8 +119,8 @@ pub fn cpu_bound_at_once(work: &mut dyn FnMut()) {
 }
 
 /// The part of [`cpu_bound`] that is the same for all futures.
-#[derive(Default)]
 struct Computation {
+    queue: CpuQueue,
     /// The wait for the permit of the next step.
     acquiring: Option<BoxFuture<'static, Result<OwnedSemaphorePermit, AcquireError>>>,
 }
@@ -86,14 +128,12 @@ struct Computation {
 impl Computation {
     /// Calls `poll_work` if there is a permit. Otherwise the task is woken when there is one.
     fn step(&mut self, cx: &mut Context<'_>, poll_work: &mut dyn FnMut(&mut Context<'_>)) {
-        if IS_CPU_BOUND.get() {
+        let permits = if IS_CPU_BOUND.get() { None } else { self.queue.permits() };
+        let Some(permits) = permits else {
             self.acquiring = None;
             return poll_work(cx);
-        }
-        let acquiring = self.acquiring.get_or_insert_with(|| {
-            let permits = if super::watchdog::plane() == Plane::Control { &CONTROL_PERMITS } else { &PERMITS };
-            Box::pin(permits.get().into_owned().acquire_owned())
-        });
+        };
+        let acquiring = self.acquiring.get_or_insert_with(|| Box::pin(permits.get().into_owned().acquire_owned()));
         if let Poll::Ready(permit) = acquiring.as_mut().poll(cx) {
             self.acquiring = None;
             // `acquire_owned` fails only on a closed semaphore, and this one is never closed.
@@ -154,7 +194,8 @@ impl TimeSlice {
 mod tests {
     use std::time::Duration;
 
-    use super::super::{sleep, spawn};
+    use super::super::watchdog::Runtime;
+    use super::super::{processors, sleep, spawn, timeout};
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -186,5 +227,27 @@ mod tests {
             cpu_bound_at_once(&mut || released.recv_timeout(Duration::from_secs(30)).unwrap());
         });
         long.await.unwrap();
+    }
+
+    #[test]
+    fn a_storm_of_handshakes_delays_no_other_queue_and_no_handshake_of_the_control_plane() {
+        let data = Runtime::new(Plane::Data, 1, 4).unwrap();
+        let control = Runtime::new(Plane::Control, 1, 4).unwrap();
+        let start = |queue| spawn(cpu_bound_in(queue, async {}));
+        let run = async |queue| timeout(Duration::from_secs(60), start(queue)).await.unwrap().unwrap();
+        let storm = CLIENT_HELLO_PERMITS.get().into_owned().try_acquire_many_owned(processors() as u32).unwrap();
+        control.handle().block_on(async {
+            let _long_request = CONTROL_PERMITS.get().into_owned().acquire_owned().await;
+            run(CpuQueue::ClientHello).await;
+            run(CpuQueue::Handshake).await;
+        });
+        data.handle().block_on(async {
+            let mut queued = start(CpuQueue::ClientHello);
+            run(CpuQueue::Handshake).await;
+            run(CpuQueue::Produce).await;
+            assert!(timeout(Duration::ZERO, &mut queued).await.is_err());
+            drop(storm);
+            queued.await.unwrap();
+        });
     }
 }

@@ -1,14 +1,19 @@
-//! Keeps a light load on one thread. Tokio wakes another worker whenever two tasks are ready, which costs more than
-//! most tasks do.
+//! Keeps a load on as few threads as it needs. Tokio wakes another worker whenever two tasks are ready, which costs more
+//! than most tasks do, and each thread that runs tasks keeps memory of its own.
 //!
-//! | load | workers | [watchdog](super::watchdog) | ends when |
+//! A worker is either *active* or a *spare*. A spare sleeps inside a task, so tokio takes it for busy.
+//!
+//! | load | active workers | [watchdog](super::watchdog) | ends when |
 //! |---|---|---|---|
-//! | light | all but one are *spares*: they sleep inside a task, so tokio takes them for busy | sleeps on a timer | the worker has not parked for 8 ms, or was busy for half of a period |
-//! | heavy | all run tasks | ticks | together they were busy for less than a third of a period |
+//! | light | one | sleeps on a timer | the worker has not parked for 8 ms, or was busy for half of a period; or a computation makes a file call |
+//! | heavy | double whenever they were busy for three quarters of a tick, or for half of a period | ticks | together they were busy for less than a third of a period |
+//!
+//! Tasks must never wait for good while a spare sleeps. They cannot: a worker that is stuck counts as busy.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 
 use crate::clock::{Instant, monotonic};
 use crate::os::Timer;
@@ -21,25 +26,36 @@ const MIN_PATIENCE: Duration = Duration::from_millis(7);
 /// At this distance between wake-ups, the timer is not worth stopping: the next one sets it again in time.
 const SHORT_SLEEP: Duration = Duration::from_millis(6);
 
+/// Active workers that are busy for more than this share of a period are too few.
+const BUSY_PERIOD: f64 = 0.5;
+/// The same for a tick of the watchdog.
+const BUSY_TICK: f64 = 0.75;
+
 /// The load of one runtime.
 #[derive(Debug)]
 pub(super) struct Load {
     workers: usize,
     state: Mutex<State>,
     timer: Timer,
-    became_heavy: Condvar,
 }
 
 #[derive(Debug)]
 struct State {
     is_heavy: bool,
     is_closed: bool,
-    spares: usize,
+    /// The number of workers that should not be spares.
+    active: usize,
+    /// What each spare waits for. The last to fall asleep wakes first, so that the same few threads run all tasks.
+    spares: Vec<Arc<OnceLock<()>>>,
     /// The workers that tokio has not parked. That includes the spares.
     unparked: usize,
     /// The sum of the times for which workers were awake, up to `counted_at`.
     busy: Duration,
     counted_at: Instant,
+    /// The time of computations that have left their workers.
+    computed: Duration,
+    ticked_at: Instant,
+    busy_at_tick: Duration,
     period: Period,
     /// True if the worker woke often in the last period.
     wakes_often: bool,
@@ -60,15 +76,19 @@ impl Load {
         let state = State {
             is_heavy: true,
             is_closed: false,
-            spares: 0,
+            active: workers.min(2),
+            spares: Vec::new(),
             unparked: workers,
             busy: Duration::ZERO,
             counted_at: now,
+            computed: Duration::ZERO,
+            ticked_at: now,
+            busy_at_tick: Duration::ZERO,
             period: Period { start: now, busy_before: Duration::ZERO, wake_ups: 0 },
             wakes_often: false,
             timer_due: None,
         };
-        Self { workers, state: Mutex::new(state), timer: Timer::new(), became_heavy: Condvar::new() }
+        Self { workers, state: Mutex::new(state), timer: Timer::new() }
     }
 
     /// Called by a worker that has tasks again.
@@ -87,65 +107,92 @@ impl Load {
         self.note_asleep(&mut state, now);
     }
 
-    /// Blocks the calling worker while the load is light, unless it is the last one.
+    /// Returns the number of workers that should call [`Load::sleep_as_spare`].
+    pub(super) fn missing_spares(&self) -> usize {
+        let state = self.state.lock();
+        self.workers - state.active - state.spares.len()
+    }
+
+    /// Blocks the calling worker until the load needs it.
     pub(super) fn sleep_as_spare(&self) {
         let mut state = self.state.lock();
-        if state.spares + 1 == self.workers {
+        if state.spares.len() + state.active == self.workers {
             return;
         }
         let now = state.count_busy_time();
-        state.spares += 1;
+        let needed = Arc::new(OnceLock::new());
+        state.spares.push(needed.clone());
         self.note_asleep(&mut state, now);
-        self.became_heavy.wait_while(&mut state, |state| !state.is_heavy);
-        state.count_busy_time();
-        state.spares -= 1;
+        drop(state);
+        needed.wait();
     }
 
-    /// Ends a period of heavy load. If one worker would have done, the load is light from now on, and the result is the
-    /// number of workers that should call [`Load::sleep_as_spare`].
-    pub(super) fn try_to_lighten(&self, needs_ticks: impl FnOnce() -> bool) -> Option<usize> {
+    /// Wakes spares if the active workers were busy since the last tick.
+    pub(super) fn on_tick(&self) {
         let mut state = self.state.lock();
         let now = state.count_busy_time();
-        if state.end_period(now) >= 1.0 / 3.0 || state.is_closed || needs_ticks() {
-            return None;
+        // Workers that are about to become spares are awake, but not for the load.
+        let available = self.workers - state.spares.len();
+        if state.end_tick(now) > BUSY_TICK * available as f64 {
+            self.double_workers(&mut state);
         }
-        state.is_heavy = false;
-        self.set_timer(&mut state, now);
-        Some(self.workers - 1)
     }
 
-    /// Blocks the watchdog while the load is light.
-    pub(super) fn wait_until_heavy(&self) {
+    /// Ends a period of heavy load. Returns true if one worker would have done: the load is light from then on.
+    pub(super) fn try_to_lighten(&self, needs_ticks: impl FnOnce() -> bool) -> bool {
+        let mut state = self.state.lock();
+        let now = state.count_busy_time();
+        let busy_workers = state.end_period(now);
+        if busy_workers > BUSY_PERIOD * state.active as f64 {
+            self.double_workers(&mut state);
+        }
+        if busy_workers >= 1.0 / 3.0 || state.is_closed || needs_ticks() {
+            return false;
+        }
+        state.is_heavy = false;
+        state.active = 1;
+        self.set_timer(&mut state, now);
+        true
+    }
+
+    /// Blocks the watchdog while the load is light. Returns true if the worker has not parked for all of the timer's time.
+    pub(super) fn wait_until_heavy(&self) -> bool {
         loop {
             self.timer.wait();
             let mut state = self.state.lock();
+            if state.is_heavy {
+                return false;
+            }
             let has_expired = state.timer_due.is_some_and(|due| due <= monotonic());
             if has_expired && state.awake() > 0 {
-                self.wake_all(&mut state);
-            }
-            if state.is_heavy {
-                return;
+                self.double_workers(&mut state);
+                return true;
             }
         }
     }
 
-    /// Wakes the spares and the watchdog.
-    pub(super) fn make_heavy(&self) {
-        self.wake_all(&mut self.state.lock());
+    /// Wakes the watchdog, but no spare.
+    pub(super) fn start_ticks(&self) {
+        self.make_heavy(&mut self.state.lock());
     }
 
-    /// Wakes them for good.
+    /// Wakes the watchdog and all spares for good.
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
         state.is_closed = true;
-        self.wake_all(&mut state);
+        self.activate(&mut state, self.workers);
     }
 
-    /// Returns the mean time for which a worker has been awake.
+    /// Counts a computation towards [`Load::busy_time`]. It needs no worker, so it wakes no spare.
+    pub(super) fn add_computation(&self, time: Duration) {
+        self.state.lock().computed += time;
+    }
+
+    /// Returns the time for which workers have been awake or computations have run, divided by the number of workers.
     pub(super) fn busy_time(&self) -> Duration {
         let mut state = self.state.lock();
         state.count_busy_time();
-        state.busy / self.workers as u32
+        (state.busy + state.computed) / self.workers as u32
     }
 
     fn note_awake(&self, state: &mut State, now: Instant) {
@@ -160,15 +207,15 @@ impl Load {
     }
 
     fn note_asleep(&self, state: &mut State, now: Instant) {
+        // A stand-in with a stale offer has taken over from a spare, and has parked. The spares are chosen anew.
+        if state.unparked < state.spares.len() {
+            return self.activate(state, self.workers);
+        }
         if state.is_heavy {
             return;
         }
-        // A stand-in with a stale offer has taken over from a spare, and has parked. The spares are chosen anew.
-        if state.unparked < state.spares {
-            return self.wake_all(state);
-        }
-        if now.duration_since(state.period.start) >= PERIOD && state.end_period(now) > 0.5 {
-            self.wake_all(state);
+        if now.duration_since(state.period.start) >= PERIOD && state.end_period(now) > BUSY_PERIOD {
+            self.double_workers(state);
         } else if state.awake() == 0 && !state.wakes_often {
             state.timer_due = None;
             self.timer.stop();
@@ -180,27 +227,43 @@ impl Load {
         self.timer.set(PATIENCE);
     }
 
-    fn wake_all(&self, state: &mut State) {
+    fn double_workers(&self, state: &mut State) {
+        let active = self.workers.min(2 * state.active);
+        self.activate(state, active);
+    }
+
+    /// Wakes spares until `active` workers run tasks.
+    fn activate(&self, state: &mut State, active: usize) {
+        self.make_heavy(state);
+        state.count_busy_time();
+        state.active = active;
+        let left_asleep = state.spares.len().min(self.workers - active);
+        for needed in state.spares.drain(left_asleep..) {
+            needed.get_or_init(|| ());
+        }
+    }
+
+    fn make_heavy(&self, state: &mut State) {
         if state.is_heavy {
             return;
         }
         state.is_heavy = true;
         let now = state.count_busy_time();
         state.end_period(now);
+        state.end_tick(now);
         self.timer.set(Duration::ZERO);
-        self.became_heavy.notify_all();
     }
 
     #[cfg(test)]
     pub(super) fn has_only_one_worker(&self) -> bool {
         let state = self.state.lock();
-        !state.is_heavy && state.spares + 1 == self.workers
+        !state.is_heavy && state.spares.len() + 1 == self.workers
     }
 }
 
 impl State {
     fn awake(&self) -> u32 {
-        self.unparked.saturating_sub(self.spares) as u32
+        self.unparked.saturating_sub(self.spares.len()) as u32
     }
 
     /// Returns the current time.
@@ -209,6 +272,14 @@ impl State {
         self.busy += now.duration_since(self.counted_at) * self.awake();
         self.counted_at = now;
         now
+    }
+
+    /// Returns the mean number of workers that were awake since the last tick.
+    fn end_tick(&mut self, now: Instant) -> f64 {
+        let awake = (self.busy - self.busy_at_tick).div_duration_f64(now.duration_since(self.ticked_at));
+        self.ticked_at = now;
+        self.busy_at_tick = self.busy;
+        awake
     }
 
     /// Returns the mean number of workers that were awake in the period.
@@ -222,8 +293,6 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
 
     #[test]
@@ -232,6 +301,7 @@ mod tests {
         {
             let mut state = load.state.lock();
             state.is_heavy = false;
+            state.active = 1;
             state.period.start = monotonic().plus_ms(3_600_000);
         }
         let shared = load.clone();
@@ -244,5 +314,32 @@ mod tests {
         assert!(load.state.lock().is_heavy);
         spare.join().unwrap();
         assert_eq!(load.state.lock().awake(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn spares_wake_only_while_the_active_workers_are_busy_and_the_last_one_first() {
+        let load = Load::new(8);
+        let spares = [(); 7].map(|()| Arc::new(OnceLock::new()));
+        {
+            let mut state = load.state.lock();
+            state.is_heavy = false;
+            state.active = 1;
+            state.spares = spares.to_vec();
+        }
+        let asleep = || spares.iter().take_while(|needed| needed.get().is_none()).count();
+        let asleep_after_tick = async || {
+            tokio::time::advance(Duration::from_millis(4)).await;
+            load.on_tick();
+            asleep()
+        };
+        load.start_ticks();
+        assert_eq!(asleep(), 7);
+        assert_eq!(asleep_after_tick().await, 6);
+        load.on_park();
+        assert_eq!(asleep_after_tick().await, 6, "one long task needs no third worker");
+        load.on_unpark();
+        assert_eq!(asleep_after_tick().await, 4);
+        assert_eq!(asleep_after_tick().await, 0);
+        assert_eq!(asleep_after_tick().await, 0);
     }
 }

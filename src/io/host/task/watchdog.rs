@@ -192,10 +192,12 @@ fn run_watched(kind: Wait, call: &mut dyn FnMut()) {
 /// Runs a call that is known to last, while another thread goes on with the other tasks. Needs a runtime with several
 /// threads.
 pub(super) fn blocks(call: &mut dyn FnMut()) {
-    match with_member(|_| ()) {
-        Some(()) => offer_tasks(true, call),
-        None => block_in_place(call),
+    if with_member(|_| ()).is_none() {
+        return block_in_place(call);
     }
+    let start = monotonic();
+    offer_tasks(true, call);
+    with_member(|member| member.watchdog.load.add_computation(monotonic().duration_since(start)));
 }
 
 /// Runs a call while this thread's tasks are on offer. Without a stand-in, they wait for the call, unless other workers
@@ -222,7 +224,8 @@ pub(super) fn runtime_start() -> Option<Instant> {
     with_member(|member| member.watchdog.started)
 }
 
-/// Returns the mean time for which the workers of the caller's runtime have been busy; zero outside a node's runtimes.
+/// Returns the mean time for which the workers of the caller's runtime have been busy, with the computations that
+/// have left them; zero outside a node's runtimes.
 pub fn busy_time() -> Duration {
     with_member(|member| member.watchdog.load.busy_time()).unwrap_or_default()
 }
@@ -252,7 +255,7 @@ impl Call {
             calls.count.fetch_add(1, SeqCst);
             // This thread computes, and is no worker meanwhile. So no timer runs for it, but it holds a permit.
             if is_offering.get() {
-                watchdog.load.make_heavy();
+                watchdog.load.start_ticks();
             }
             Some(Self { is_likely_to_last: watchdog.stuck_kinds.load(Relaxed) & kind as u8 != 0 })
         };
@@ -322,25 +325,35 @@ impl Watchdog {
 
     #[allow(clippy::disallowed_methods, reason = "the watchdog measures real time, on a thread of its own")]
     fn watch(self: &Arc<Self>, runtime: &Handle) {
+        self.add_spares(runtime);
         while !self.stand_ins.is_closed() {
             let start = monotonic();
             while monotonic() < start.plus(PERIOD) {
                 thread::sleep(TICK);
                 self.tick();
+                self.load.on_tick();
             }
-            let Some(spares) = self.load.try_to_lighten(|| self.is_in_call()) else { continue };
+            if !self.load.try_to_lighten(|| self.is_in_call()) {
+                continue;
+            }
             self.stuck_kinds.store(0, Relaxed);
-            for _ in 0..spares {
-                runtime.spawn(self.clone().be_spare());
-            }
-            self.load.wait_until_heavy();
-            // The worker may have been in a call for all of the timer's time.
+            self.add_spares(runtime);
+            let is_worker_overdue = self.load.wait_until_heavy();
             self.note_calls();
-            self.tick();
+            // The worker may have been in a call for all of the timer's time.
+            if is_worker_overdue {
+                self.tick();
+            }
         }
     }
 
-    /// Puts the worker that runs this task to sleep while the load is light.
+    fn add_spares(self: &Arc<Self>, runtime: &Handle) {
+        for _ in 0..self.load.missing_spares() {
+            runtime.spawn(self.clone().be_spare());
+        }
+    }
+
+    /// Puts the worker that runs this task to sleep until the load needs it.
     #[allow(clippy::disallowed_methods, reason = "the task does nothing")]
     async fn be_spare(self: Arc<Self>) {
         let entered = self.no_pool.enter();
