@@ -819,6 +819,8 @@ SECTIONS {
 .text._ZN6broker8handlers7records7produce17has_transactional17h*
 .text._ZN6broker8handlers7records7produce36_$LT$impl$u20$broker..node..Node$GT$15answer_producer17h*
 .text._ZN6broker8handlers7records7produce36_$LT$impl$u20$broker..node..Node$GT$6append17h*
+.text._ZN6broker8handlers7records7produce36_$LT$impl$u20$broker..node..Node$GT$7produce28_$u7b$$u7b$closure$u7d$$u7d$17h*
+.text._ZN6broker8handlers7records7produce36_$LT$impl$u20$broker..node..Node$GT$7produce28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
 .text._ZN6broker8handlers7records7produce36_$LT$impl$u20$broker..node..Node$GT$7resolve17h*
 .text._ZN6broker8handlers7records7produce7traffic14RequestTraffic6record17h*
 .text._ZN6broker8security8Security13authorization17h*

@@ -15,7 +15,7 @@ use model::batch::{Compression, TimestampType, patch_max_timestamp};
 use model::{ErrorCode, SchemaDemand, Timestamp, TransactionCheck};
 
 pub use info::BatchInfo;
-pub use quick::validate_if_quick;
+pub use quick::{Thread, WORKER_TIME, validate_if_quick};
 
 /// The source of an append, which decides how much is validated (`AppendOrigin`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

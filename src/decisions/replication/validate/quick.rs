@@ -1,4 +1,6 @@
-//! Tells the batches whose validation takes about a millisecond or less from those that need a thread of their own.
+//! Estimates how long a validation takes, and so on which thread it belongs.
+
+use std::time::Duration;
 
 use bytes::Bytes;
 use model::batch::{Batch, Compression};
@@ -11,13 +13,58 @@ const USUAL_RATIO: usize = 3;
 /// The default of `compression.zstd.level`. Higher levels spend milliseconds on their tables alone.
 const QUICK_ZSTD_LEVEL: i32 = 3;
 
+/// How long a worker may validate without polling its sockets.
+pub const WORKER_TIME: Duration = Duration::from_micros(300);
+/// A worker takes on batches that are this many times smaller than those of a request with its own thread.
+const WORKER_DIVISOR: usize = 3;
+/// A rough time for parsing one record.
+const NANOS_PER_RECORD: u64 = 10;
+
+/// The thread that handles a Produce request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Thread {
+    /// A worker, for which other clients wait.
+    Worker,
+    /// A thread that has passed its other tasks on.
+    Own,
+}
+
+impl Thread {
+    /// Chooses by the headers of a request's batches. Their records may turn out to be larger, or need another codec.
+    pub fn for_batches<'a>(batches: impl Iterator<Item = &'a [u8]>) -> Self {
+        let expected: Duration = batches.map(expected_time).sum();
+        if expected > WORKER_TIME { Self::Own } else { Self::Worker }
+    }
+}
+
+/// Returns roughly how long it takes to read a batch of typical records.
+fn expected_time(bytes: &[u8]) -> Duration {
+    let Ok(batch) = Batch::first(bytes) else { return Duration::ZERO };
+    let nanos_per_kilobyte = match batch.compression().unwrap_or(Compression::None) {
+        Compression::None => 100,
+        Compression::Lz4 | Compression::Snappy => 2_000,
+        Compression::Zstd => 5_000,
+        Compression::Gzip => 12_000,
+    };
+    let records = u64::try_from(batch.count()).unwrap_or(0);
+    Duration::from_nanos(bytes.len() as u64 * nanos_per_kilobyte / 1_000 + records * NANOS_PER_RECORD)
+}
+
 /// Does the same as [`validate()`] for a client's batch, or returns `None` as soon as that turns out to take long.
-pub fn validate_if_quick(bytes: &Bytes, rules: &Rules, now: Timestamp) -> Option<Result<Validated, ValidationError>> {
+pub fn validate_if_quick(
+    bytes: &Bytes,
+    rules: &Rules,
+    now: Timestamp,
+    thread: Thread,
+) -> Option<Result<Validated, ValidationError>> {
     let source = Batch::first(bytes).and_then(|batch| batch.compression()).unwrap_or(Compression::None);
-    let budget = match rules.compression {
+    let mut budget = match rules.compression {
         TargetCompression::Codec { codec, level } if codec != source => quick_to_write(codec, level),
         _ => quick_to_read(source),
     };
+    if thread == Thread::Worker {
+        budget /= WORKER_DIVISOR;
+    }
     let expected = if source == Compression::None { bytes.len() } else { bytes.len() * USUAL_RATIO };
     if expected > budget {
         return None;
@@ -29,7 +76,7 @@ pub fn validate_if_quick(bytes: &Bytes, rules: &Rules, now: Timestamp) -> Option
     }
 }
 
-/// Returns how many bytes of records a codec decompresses quickly.
+/// Returns how many bytes of records a codec decompresses in about a millisecond.
 fn quick_to_read(codec: Compression) -> usize {
     match codec {
         Compression::None | Compression::Lz4 | Compression::Snappy => 4 << 20,
@@ -38,7 +85,7 @@ fn quick_to_read(codec: Compression) -> usize {
     }
 }
 
-/// Returns how many bytes of records are quickly rebuilt with a codec.
+/// Returns how many bytes of records are rebuilt with a codec in about a millisecond.
 fn quick_to_write(codec: Compression, level: Option<i32>) -> usize {
     match codec {
         Compression::None | Compression::Lz4 | Compression::Snappy => 256 << 10,

@@ -302,8 +302,32 @@ fn a_validation_is_quick_unless_it_compresses_or_decompresses_much() {
         let batch = Bytes::from(batch);
         let rules = Rules { compression, ..Rules::default() };
         let expected = is_quick.then(|| Ok(validate(&batch, &rules, NOW).unwrap()));
-        assert!(validate_if_quick(&batch, &rules, NOW) == expected, "{bytes} bytes, {source:?} to {compression:?}");
+        assert!(
+            validate_if_quick(&batch, &rules, NOW, Thread::Own) == expected,
+            "{bytes} bytes, {source:?} to {compression:?}"
+        );
     }
+}
+
+#[test]
+fn a_worker_keeps_only_what_is_quick_to_validate() {
+    let batch = |compression, value: &[u8]| {
+        Bytes::from(built(BatchSettings { compression, ..BatchSettings::default() }, Some(value)))
+    };
+    let value = Vec::from_iter((0..1_250u32).flat_map(|it| it.wrapping_mul(2_654_435_761).to_be_bytes()));
+    for (codec, count, expected) in [
+        (Compression::None, 200, Thread::Worker),
+        (Compression::Lz4, 16, Thread::Worker),
+        (Compression::Lz4, 200, Thread::Own),
+        (Compression::Gzip, 1, Thread::Worker),
+        (Compression::Gzip, 16, Thread::Own),
+    ] {
+        let batch = batch(codec, &value);
+        assert_eq!(Thread::for_batches(std::iter::repeat_n(&batch[..], count)), expected, "{count} of {codec:?}");
+    }
+    let looks_small = batch(Compression::Gzip, &vec![0; 400_000]);
+    assert!(validate_if_quick(&looks_small, &Rules::default(), NOW, Thread::Worker).is_none());
+    assert!(validate_if_quick(&looks_small, &Rules::default(), NOW, Thread::Own).is_some());
 }
 
 #[test]

@@ -2,18 +2,30 @@
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{ListOffsetsRequest, MetadataRequest};
+use model::batch::Compression;
 use model::{ProducerEpoch, ProducerId, Sequence};
 
 use super::*;
 
 fn idempotent(topic: &'static str, sequence: i32, acks: i16) -> ProduceRequest {
+    idempotent_with(topic, sequence, acks, Compression::None, b"value")
+}
+
+fn idempotent_with(
+    topic: &'static str,
+    sequence: i32,
+    acks: i16,
+    compression: Compression,
+    value: &[u8],
+) -> ProduceRequest {
     let mut batch = BatchBuilder::new(BatchSettings {
+        compression,
         producer_id: ProducerId(7),
         producer_epoch: ProducerEpoch(0),
         base_sequence: Sequence(sequence),
         ..BatchSettings::default()
     });
-    batch.append(None, Some(b"value"), &[], host::clock::now());
+    batch.append(None, Some(value), &[], host::clock::now());
     let data = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
     let topic = TopicProduceData::default().with_name(StrBytes::from(topic).into()).with_partition_data(vec![data]);
     ProduceRequest::default().with_acks(acks).with_timeout_ms(60_000).with_topic_data(vec![topic])
@@ -35,6 +47,26 @@ async fn a_request_sees_the_records_that_were_sent_before_it() {
         client.read::<ProduceRequest>(PRODUCE, PRODUCE).await;
     }
     assert_eq!(client.read::<ListOffsetsRequest>(7, 7).await.topics[0].partitions[0].offset, 2);
+    pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn batches_stay_in_order_whichever_thread_validates_them() {
+    let pair = Pair::with(&[], [&[], &[]]).await;
+    let mut client = TestClient::connect(pair.leader.addresses()[0]).await;
+    let for_own_thread = Vec::from_iter((0..10_000u32).flat_map(|it| it.wrapping_mul(2_654_435_761).to_be_bytes()));
+    let for_background = vec![0; 200_000];
+    let mut requests = Vec::new();
+    for (sequence, value) in (0..).zip([&for_own_thread[..], b"small", &for_background[..], b"small"]) {
+        requests.push(idempotent_with(TOPIC, sequence, 1, Compression::Gzip, value));
+    }
+    for request in &requests {
+        client.write(PRODUCE, PRODUCE, request).await;
+    }
+    for offset in 0..4 {
+        let response = client.read::<ProduceRequest>(PRODUCE, PRODUCE).await;
+        assert_eq!(response.responses[0].partition_responses[0].base_offset, offset);
+    }
     pair.stop().await;
 }
 

@@ -59,7 +59,8 @@ fn only(mut result: FetchResult) -> Result<Found, ReadFailure> {
 
 impl TestBroker {
     fn produce(&self, partition: &Arc<Partition>, records: usize) -> LeaderAppend {
-        let validation = super::validation::Validation::if_quick(partition, &batch(records), true).unwrap();
+        let thread = replication::validate::Thread::Own;
+        let validation = super::validation::Validation::if_quick(partition, &batch(records), true, thread).unwrap();
         self.replicas.append(&partition.try_write_turn().unwrap(), partition, validation, ACKS_ALL).unwrap()
     }
 

@@ -1,11 +1,13 @@
 //! Validates a producer's records before they take a turn at the disk. A long validation holds no worker thread either.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use host::clock::monotonic;
 use host::system::PerProcess;
 use model::ErrorCode;
-use replication::validate::{Rules, Validated, ValidationError, validate, validate_if_quick};
+use replication::validate::{Rules, Thread, Validated, ValidationError, WORKER_TIME, validate, validate_if_quick};
 use tokio::sync::Semaphore;
 
 use super::append::ProduceError;
@@ -21,20 +23,40 @@ pub struct Validation {
     pub(super) outcome: Result<Validated, ProduceError>,
 }
 
-impl Validation {
-    /// Validates records by the partition's rules, and gives them its `compression.type`.
-    pub async fn of(partition: &Partition, records: &Bytes, allows_zstd: bool) -> Self {
-        match Self::if_quick(partition, records, allows_zstd) {
-            Some(validation) => validation,
-            None => {
-                let outcome = validate_in_background(records.clone(), rules_of(partition, allows_zstd)).await;
-                Self::new(partition, records, outcome)
-            }
-        }
+/// Validates the batches of one request.
+pub struct Validator {
+    thread: Thread,
+    allows_zstd: bool,
+    /// The time spent on validation since the request has last yielded here.
+    spent: Duration,
+}
+
+impl Validator {
+    /// `thread` is the one that handles the request.
+    pub fn new(thread: Thread, allows_zstd: bool) -> Self {
+        Self { thread, allows_zstd, spent: Duration::ZERO }
     }
 
-    pub(super) fn if_quick(partition: &Partition, records: &Bytes, allows_zstd: bool) -> Option<Self> {
-        let outcome = validate_if_quick(records, &rules_of(partition, allows_zstd), host::clock::now())?;
+    /// Validates records by the partition's rules, and gives them its `compression.type`.
+    pub async fn validate(&mut self, partition: &Partition, records: &Bytes) -> Validation {
+        // The request takes longer than its headers suggested. Let the worker poll its sockets.
+        if self.thread == Thread::Worker && self.spent > WORKER_TIME {
+            host::task::yield_now().await;
+            self.spent = Duration::ZERO;
+        }
+        let start = monotonic();
+        if let Some(validation) = Validation::if_quick(partition, records, self.allows_zstd, self.thread) {
+            self.spent += monotonic().duration_since(start);
+            return validation;
+        }
+        let outcome = validate_in_background(records.clone(), rules_of(partition, self.allows_zstd)).await;
+        Validation::new(partition, records, outcome)
+    }
+}
+
+impl Validation {
+    pub(super) fn if_quick(partition: &Partition, records: &Bytes, allows_zstd: bool, thread: Thread) -> Option<Self> {
+        let outcome = validate_if_quick(records, &rules_of(partition, allows_zstd), host::clock::now(), thread)?;
         Some(Self::new(partition, records, outcome))
     }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use host::task::{TimeSlice, Turn};
+use host::task::{CpuQueue, TimeSlice, Turn, cpu_bound_in};
 use indexmap::IndexMap;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::{
@@ -22,8 +22,9 @@ use model::batch::{Batch, BatchError};
 use model::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use replicas::append::{AppendParams, ProduceError};
 use replicas::delayed_produce::{DelayedProduce, wait_for_isr};
-use replicas::validation::Validation;
+use replicas::validation::{Validation, Validator};
 use replicas::{Acks, LeaderAppend, Partition};
+use replication::validate::Thread;
 use requests::Authorization;
 use requests::FileSlice;
 use requests::refusals::{self, Refusal};
@@ -48,6 +49,23 @@ struct PreparedAppend {
 
 impl Handle<ProduceRequest> for Node {
     async fn handle(&self, context: &Context, request: ProduceRequest) -> HandlerResponse<ProduceResponse, FileSlice> {
+        let thread = Thread::for_batches(batches(&request));
+        // The connection's next request waits for this one on either thread, so batches stay in order.
+        let producing = std::pin::pin!(self.produce(context, request, Validator::new(thread, context.knows_zstd())));
+        match thread {
+            Thread::Worker => producing.await,
+            Thread::Own => cpu_bound_in(CpuQueue::Produce, producing).await,
+        }
+    }
+}
+
+impl Node {
+    async fn produce(
+        &self,
+        context: &Context,
+        request: ProduceRequest,
+        mut validator: Validator,
+    ) -> HandlerResponse<ProduceResponse, FileSlice> {
         let acks = request.acks;
         let transactional = has_transactional(&request);
         let is_transactional = matches!(transactional, Ok(true));
@@ -100,8 +118,9 @@ impl Handle<ProduceRequest> for Node {
                         let topic_id = resolved.as_ref().map(|(_, id)| *id).map_err(|error| *error);
                         let led = topic_id.and_then(|id| self.replicas.partitions.led(id, PartitionIndex(index)));
                         time_slice.yield_if_over().await;
+                        let records = partition.records.unwrap_or_default();
                         let prepared = match led {
-                            Ok(led) => self.prepare_append(context, led, &partition.records.unwrap_or_default()).await,
+                            Ok(led) => self.prepare_append(context, led, &records, &mut validator).await,
                             Err(error) => Err(error.into()),
                         };
                         in_sequence(context, key, range, || {
@@ -255,6 +274,7 @@ impl Node {
         context: &Context,
         partition: Arc<Partition>,
         records: &Bytes,
+        validator: &mut Validator,
     ) -> Result<PreparedAppend, ProduceError> {
         if !partition.rules.load().schemas.is_none() {
             Box::pin(check_schemas(self.registry.as_deref(), &partition, records)).await?;
@@ -273,7 +293,7 @@ impl Node {
                 "only the built-in schema registry writes to this topic: a second writer could give an id twice";
             return Err(ProduceError { message: Some(message.to_owned()), ..ErrorCode::InvalidTopicException.into() });
         }
-        let validation = Validation::of(&partition, records, context.knows_zstd()).await;
+        let validation = validator.validate(&partition, records).await;
         let turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
         Ok(PreparedAppend { partition, validation, turn })
     }
@@ -400,12 +420,17 @@ fn are_distinct<T: Ord>(mut all: Vec<T>) -> bool {
     all.is_sorted_by(|a, b| a < b)
 }
 
+/// Returns the records of each partition.
+fn batches(request: &ProduceRequest) -> impl Iterator<Item = &[u8]> {
+    let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    partitions.filter_map(|partition| partition.records.as_deref())
+}
+
 /// Returns true if the first batch of any partition is transactional. Checks the partitions in order, up to the first
 /// match. Fails on a batch header with an invalid length or magic; the caller then rejects the whole request
 /// (`RequestUtils.hasTransactionalRecords`, `ByteBufferLogInputStream`).
 fn has_transactional(request: &ProduceRequest) -> Result<bool, BatchError> {
-    let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
-    for records in partitions.filter_map(|partition| partition.records.as_deref()) {
+    for records in batches(request) {
         match Batch::first(records) {
             Ok(batch) if batch.is_transactional() => return Ok(true),
             Err(error @ BatchError::Length(..14)) => return Err(error),
