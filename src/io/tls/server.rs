@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use config::NodeConfig;
 use host::net::Stream;
-use host::task::compiled_once;
+use host::task::{CpuQueue, compiled_once, cpu_bound_in};
 use rustls::pki_types::UnixTime;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{ServerConfig, ServerConnection};
@@ -52,7 +52,8 @@ impl ServerTls {
         &self,
         stream: Stream,
     ) -> io::Result<(impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin + use<>, Option<Vec<u8>>)> {
-        let stream = tokio_rustls::TlsAcceptor::from(self.current().await?).accept(stream.into_io()).await?;
+        let handshake = tokio_rustls::TlsAcceptor::from(self.current().await?).accept(stream.into_io());
+        let stream = cpu_bound_in(CpuQueue::Handshake, handshake).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(|it| it.to_vec());
         Ok((stream, certificate))
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, BytesMut};
 use host::net::{Shutdown, Stream};
+use host::task::{CpuQueue, cpu_bound_in};
 use parking_lot::Mutex;
 use rustls::Connection;
 
@@ -71,7 +72,11 @@ pub(crate) async fn handshake(stream: Stream, connection: Connection) -> io::Res
         if read.receive().await? == 0 {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        if let Err(error) = read.decrypt() {
+        let processed = match session.handshake_queue() {
+            Some(queue) => cpu_bound_in(queue, async { read.decrypt() }).await,
+            None => read.decrypt(),
+        };
+        if let Err(error) = processed {
             // Send the alert, so that the peer learns why the handshake failed.
             let _ = session.send_alert().await;
             return Err(error);
@@ -82,6 +87,16 @@ pub(crate) async fn handshake(stream: Stream, connection: Connection) -> io::Res
 }
 
 impl TlsSession {
+    /// Returns the queue for the next step of the handshake, which may sign or verify for milliseconds. A node's own
+    /// connections are few, and must not wait for those of its clients: they take no queue.
+    fn handshake_queue(&self) -> Option<CpuQueue> {
+        match &*self.tls.lock() {
+            Connection::Client(_) => None,
+            Connection::Server(server) if server.negotiated_cipher_suite().is_none() => Some(CpuQueue::ClientHello),
+            Connection::Server(_) => Some(CpuQueue::Handshake),
+        }
+    }
+
     /// Flushes all pending TLS records, in order.
     async fn send(&self) -> io::Result<()> {
         let _sending = self.sending.lock().await;
