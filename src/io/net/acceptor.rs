@@ -17,6 +17,7 @@ use host::net::{Listener, Stream};
 use host::refusals::{Client, Refusal};
 use host::task::JoinSet;
 use host::troubles::Trouble;
+use tokio::sync::Notify;
 
 use crate::connection::{self, Shared};
 use crate::connection_rates::Admission;
@@ -42,6 +43,8 @@ struct PendingConnections {
     /// Connections that wait for a handshake slot, with their arrival times. If they were left in the listener's
     /// backlog, they would hold up clients from other addresses.
     queued: VecDeque<(Stream, Instant)>,
+    /// Asks one silent connection of this address to give up its slot for the queue.
+    slot_wanted: Arc<Notify>,
 }
 
 /// A bound listener, and the connections whose handshake is in progress.
@@ -57,6 +60,8 @@ pub(crate) struct Acceptor {
     /// `None`.
     handshakes: JoinSet<Option<(IpAddr, Option<Transport>)>>,
     pending: BTreeMap<IpAddr, PendingConnections>,
+    /// Asks one silent connection to give up its slot for the listener's backlog.
+    slot_wanted: Arc<Notify>,
     /// The time until which accepting is paused by the connection rate limit.
     paused_until: Option<Instant>,
     trials: Trials,
@@ -73,6 +78,7 @@ impl Acceptor {
             listener,
             handshakes: JoinSet::new(),
             pending: BTreeMap::new(),
+            slot_wanted: Arc::default(),
             paused_until: None,
             // Leave most of the reserve to connections that are known to need it.
             trials: Trials::new((reserved_for_peers(open_files()) as usize / 4).max(1)),
@@ -94,6 +100,9 @@ impl Acceptor {
     async fn next<S: Service>(&mut self, registry: &Arc<Registry>, service: &Arc<S>) -> Transport {
         loop {
             let has_room = self.handshakes.len() < 2 * registry.limits.load().max_handshakes.max(1);
+            if !has_room {
+                self.slot_wanted.notify_one();
+            }
             tokio::select! {
                 biased;
                 Some(ended) = self.handshakes.join_next() => {
@@ -134,7 +143,7 @@ impl Acceptor {
             (Reserved::ForPeers, Callers::Mixed) => true,
             (Reserved::ForPeers, Callers::Clients) | (Reserved::ForOwnUse, _) => {
                 // Do not pause: a peer or a probe may be next in the backlog.
-                self.report_shortage();
+                self.on_shortage();
                 return None;
             }
         };
@@ -157,7 +166,7 @@ impl Acceptor {
             }
         }
         if needs_trial {
-            self.report_shortage();
+            self.on_shortage();
             self.start_trial(stream, registry.clone(), service.clone()).await;
             return None;
         }
@@ -177,10 +186,14 @@ impl Acceptor {
         if registry.connections_from(ip) as usize + started + queued >= limits.for_ip(&ip) as usize {
             refuse(Refusal::Connection, &self.name, peer, &"max.connections.per.ip is reached");
         } else if self.has_slot(started, limits) {
-            self.pending.entry(ip).or_default().started += 1;
-            self.start_handshake(stream, limits);
+            let pending = self.pending.entry(ip).or_default();
+            pending.started += 1;
+            let slot_wanted = pending.slot_wanted.clone();
+            self.start_handshake(stream, slot_wanted, limits);
         } else if self.may_queue(queued, limits) {
-            self.pending.entry(ip).or_default().queued.push_back((stream, monotonic()));
+            let pending = self.pending.entry(ip).or_default();
+            pending.queued.push_back((stream, monotonic()));
+            pending.slot_wanted.notify_one();
         } else {
             refuse(Refusal::Connection, &self.name, peer, &"too many handshakes from this IP");
         }
@@ -207,23 +220,45 @@ impl Acceptor {
             // clients at the same address.
             if arrived.elapsed_ms() < limits.handshake_ms / 20 || stream.has_unread_bytes() {
                 pending.started += 1;
-                self.start_handshake(stream, limits);
+                self.start_handshake(stream, pending.slot_wanted.clone(), limits);
             }
+        }
+        if !pending.queued.is_empty() {
+            pending.slot_wanted.notify_one();
         }
         if pending.started > 0 {
             self.pending.insert(ip, pending);
         }
     }
 
-    fn start_handshake(&mut self, stream: Stream, limits: &Limits) {
+    /// A real client that is cut off comes back, and keeps the listener busy. So a connection is closed early only if it
+    /// is silent and another one needs its slot: a client that is short of CPU may be silent for seconds.
+    fn start_handshake(&mut self, stream: Stream, wanted_by_queue: Arc<Notify>, limits: &Limits) {
         let is_busy = self.handshakes.len() > limits.max_handshakes / 2;
-        let time_limit = Duration::from_millis(if is_busy { limits.handshake_ms / 10 } else { limits.handshake_ms });
-        let (listener, peer) = (Arc::clone(&self.name), stream.peer_addr());
-        let (channel_builder, deadline) = (self.channel_builder.clone(), monotonic().plus(time_limit));
+        let silence_ms = if is_busy { limits.handshake_ms / 10 } else { limits.handshake_ms };
+        let evictable_at = monotonic().plus_ms(silence_ms);
+        let wanted_by_backlog = self.slot_wanted.clone();
+        let evicted = async move {
+            host::task::sleep_until(evictable_at).await;
+            tokio::select! {
+                biased;
+                () = wanted_by_queue.notified() => {}
+                () = wanted_by_backlog.notified() => {}
+            }
+        };
+        let deadline = monotonic().plus_ms(limits.handshake_ms);
+        let listener = Arc::clone(&self.name);
+        let peer = stream.peer_addr();
+        let channel_builder = self.channel_builder.clone();
         self.handshakes.spawn(async move {
             let ip = peer.ip().to_canonical();
+            let has_sent = tokio::select! {
+                biased;
+                has_sent = host::task::timeout_at(deadline, stream.has_first_byte()) => has_sent.unwrap_or(false),
+                () = evicted => false,
+            };
             // A connection that sends nothing is a liveness probe, not a client that has failed.
-            if !host::task::timeout_at(deadline, stream.has_first_byte()).await.unwrap_or(false) {
+            if !has_sent {
                 tracing::debug!(%listener, %peer, "connection closed: the client has sent nothing");
                 return Some((ip, None));
             }
@@ -254,7 +289,9 @@ impl Acceptor {
         self.trials.start(serve).await;
     }
 
-    fn report_shortage(&mut self) {
+    /// Reports that descriptors are short, and asks a silent connection to free one.
+    fn on_shortage(&mut self) {
+        self.slot_wanted.notify_one();
         let cause = format!("the limit of {} open files is nearly reached", open_files());
         Trouble::Accept.recurs(&self.name, &cause, ACCEPT_PAUSE);
         if self.warned_at.is_none_or(|at| at.elapsed_ms() >= WARNING_INTERVAL_MS) {

@@ -62,8 +62,8 @@ pub struct Limits {
     /// address may still have a few handshakes in progress: up to 1% of the limit. At twice the limit, the listener
     /// stops accepting connections until a handshake ends.
     pub max_handshakes: usize,
-    /// Maximum duration of a handshake. A new handshake gets only a tenth of this time if more than
-    /// `max_handshakes / 2` are in progress. That way, silent clients cannot keep others from connecting.
+    /// Maximum duration of a handshake. If more than `max_handshakes / 2` are in progress, a client that is silent for a
+    /// tenth of this time loses its slot to one that waits. That way, silent clients cannot keep others from connecting.
     pub handshake_ms: u64,
     /// Time that a client has to authenticate after connecting to a SASL listener.
     pub login_ms: u64,

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::*;
-use crate::transport::scrambled::{HELLO, scramble};
+use crate::transport::scrambled::{BEGIN, HELLO, scramble};
 use crate::{Caller, Chunk, Frame, RequestOutcome, Response};
 
 /// Responds to an empty request with these chunks, and echoes any other request.
@@ -98,6 +98,42 @@ async fn a_client_in_the_handshake_does_not_count_as_connected_or_delay_others()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_slow_client_gets_the_full_time_if_it_has_begun_or_nobody_waits() {
+    for (first_bytes, count) in [(&[BEGIN][..], 6), (&[][..], 4)] {
+        let server = serve(Limits { max_handshakes: 4, ..Limits::default() }, vec![]);
+        let mut slow = Vec::new();
+        for _ in 0..count {
+            slow.push(server.client(first_bytes).await);
+        }
+        for _ in 0..30 {
+            host::task::sleep(Duration::from_millis(100)).await;
+        }
+        // This one has found over half of the slots taken.
+        slow[3].write_all(&[HELLO]).await.unwrap();
+        send(&mut slow[3], b"hello").await;
+        assert_eq!(receive(&mut slow[3], 9).await, b"\0\0\0\x05hello");
+        assert!(is_closed(&mut slow[0]).await);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
+async fn silent_clients_of_many_addresses_make_room_for_the_backlog() {
+    let start = monotonic();
+    let server = serve(Limits { max_handshakes: 4, ..Limits::default() }, vec![]);
+    let mut silent = Vec::new();
+    for host in 2..13 {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind((Ipv4Addr::new(127, 0, 0, host), 0).into()).unwrap();
+        silent.push(socket.connect(server.address).await.unwrap());
+    }
+    let mut honest = server.client(&[HELLO]).await;
+    send(&mut honest, b"hello").await;
+    assert_eq!(receive(&mut honest, 9).await, b"\0\0\0\x05hello");
+    assert!((1_000..3_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
+}
+
+#[tokio::test(start_paused = true)]
 async fn silent_clients_cannot_keep_others_out() {
     let start = monotonic();
     let server = serve(Limits { max_handshakes: 4, ..Limits::default() }, vec![]);
@@ -108,7 +144,7 @@ async fn silent_clients_cannot_keep_others_out() {
     let mut honest = server.client(&[HELLO]).await;
     send(&mut honest, b"hello").await;
     assert_eq!(receive(&mut honest, 9).await, b"\0\0\0\x05hello");
-    // Expect a delay of about 1 s. While over half the handshake slots are taken, new handshakes time out after 1 s
+    // Expect a delay of about 1 s. While over half the handshake slots are taken, silent clients time out after 1 s
     // instead of 10 s. The fourth silent client gets this shorter timeout, so its slot is the first to become free.
     assert!((1_000..3_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
 }

@@ -12,6 +12,8 @@ use super::WriteHalf as AnyWriteHalf;
 
 /// The byte that a client must send first to complete the handshake.
 pub(crate) const HELLO: u8 = b'!';
+/// A client may send this byte before [`HELLO`], to begin the handshake without completing it.
+pub(crate) const BEGIN: u8 = b'.';
 /// Every byte on the wire is XORed with this.
 const KEY: u8 = 0x55;
 /// Maximum number of bytes that are scrambled and sent at once, as in a TLS record.
@@ -36,7 +38,14 @@ pub(super) async fn handshake(
     write: host::net::WriteHalf,
 ) -> io::Result<(AnyReadHalf, AnyWriteHalf)> {
     let mut received = BytesMut::new();
-    if read.read(&mut received).await? == 0 || received.get_u8() != HELLO {
+    read.read(&mut received).await?;
+    if received.first() == Some(&BEGIN) {
+        received.advance(1);
+        if received.is_empty() {
+            read.read(&mut received).await?;
+        }
+    }
+    if received.is_empty() || received.get_u8() != HELLO {
         return Err(ErrorKind::InvalidData.into());
     }
     scramble(&mut received);
