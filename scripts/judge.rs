@@ -20,12 +20,7 @@ pub fn build_and_run(suite: &Suite, args: &[&str]) -> Result<Tally> {
         }
         _ => release(false)?,
     };
-    let mut judge = command(&build, args)?;
-    if let Suite::Soak(_) = suite {
-        // The soak looks for leaks in live memory. jemalloc's thread caches hold more than that, and vary.
-        judge.env("_RJEM_MALLOC_CONF", "tcache:false");
-    }
-    tally_of(judge)
+    tally_of(command(&build, args)?)
 }
 
 /// Installs Kerberos, and builds the release binary with it.

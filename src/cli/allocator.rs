@@ -7,9 +7,9 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 /// A block above the threshold is returned at once. With the default of 8 MiB, each full fetch of a follower or a mirror
 /// would need fresh pages.
 ///
-/// By default, a thread trims its cache after each 64 KiB that it allocates, and has to fill it again for the next batch.
-const OPTIONS: &std::ffi::CStr =
-    c"background_thread:true,dirty_decay_ms:200,oversize_threshold:33554432,tcache_gc_incr_bytes:16777216";
+/// By default there are four arenas for each processor of the host. Each thread would get its own, which takes memory
+/// even while the thread sleeps.
+const OPTIONS: &std::ffi::CStr = c"background_thread:true,dirty_decay_ms:200,oversize_threshold:33554432,narenas:8";
 
 /// jemalloc's `const char *malloc_conf`. Unlike an option of the build, it holds however the program is installed.
 #[expect(unsafe_code, reason = "jemalloc declares this symbol as weak, for programs to define")]
