@@ -17,6 +17,7 @@ mod full_disks;
 mod groups;
 mod harness;
 mod health;
+mod hot_broker;
 mod idle;
 mod installation;
 mod kcat;

@@ -40,6 +40,7 @@ pub fn entries(part: SystemPart, options: &Options) -> Result<Vec<Entry>> {
                 open_files::entries(),
                 stalls::entries(),
                 full_disks::entries(),
+                hot_broker::entries(),
             ]
         }
         SystemPart::Applications => {
