@@ -71,10 +71,15 @@ impl ChannelBuilder {
                 (ReadHalf::Tls(stream.read), WriteHalf::Tls(stream.write))
             }
         };
-        let (requests, mut responses) = (
-            RequestSender { write, metrics: self.metrics.clone() },
-            ResponseReceiver { read, peer, response: BytesMut::new(), last_length: 0, metrics: self.metrics.clone() },
-        );
+        let requests = RequestSender { write, metrics: self.metrics.clone() };
+        let mut responses = ResponseReceiver {
+            read,
+            peer,
+            response: BytesMut::new(),
+            last_length: 0,
+            buffers: None,
+            metrics: self.metrics.clone(),
+        };
         let reauthenticate_at = match &self.login {
             Some(login) => login.authenticate(host, &requests, &mut responses).await?,
             None => None,

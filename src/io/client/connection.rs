@@ -1,6 +1,7 @@
 //! A connection with one request in flight.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use model::{ErrorCode, NodeId};
 use wire::client::{self, AnyRequest, AnyResponse, ClientRequest, Identity, PeerVersions};
 
 use crate::frames::{RequestSender, ResponseReceiver, open};
-use crate::{ChannelBuilder, Login};
+use crate::{ChannelBuilder, Login, ResponseBuffers};
 
 /// The least time for which a connection is kept although its peer may be the wrong one.
 const UNCONFIRMED_MS: u64 = 10_000;
@@ -171,6 +172,11 @@ impl Connection {
     /// Sends this version of an API from now on, if the peer serves it.
     pub fn pin_version(&mut self, key: i16, version: i16) {
         self.pinned = self.serves(key, version).then_some((key, version));
+    }
+
+    /// Reads large responses into these buffers from now on.
+    pub fn reuse_buffers(&mut self, buffers: Arc<ResponseBuffers>) {
+        self.responses.buffers = Some(buffers);
     }
 
     /// Returns true if the connection cannot be used any more.

@@ -11,11 +11,11 @@ use host::net::{SocketOptions, Stream, names};
 use host::task::compiled_once;
 use telemetry::ChannelMetrics;
 
-use crate::ChannelBuilder;
 use crate::channel::{ReadHalf, WriteHalf};
+use crate::{ChannelBuilder, ResponseBuffers};
 
 /// The maximum number of bytes reserved for a response up front, whatever its length prefix says, unless the last one was
-/// longer. The buffer grows as bytes arrive.
+/// longer or its buffer is reused. The buffer grows as bytes arrive.
 const INITIAL_BUFFER: usize = 64 << 10;
 /// The least room for the first read of a response.
 const MIN_READ: usize = 512;
@@ -40,6 +40,7 @@ pub struct ResponseReceiver {
     pub(crate) response: BytesMut,
     /// The length of the last response, from which that of the next is guessed.
     pub(crate) last_length: usize,
+    pub(crate) buffers: Option<Arc<ResponseBuffers>>,
     pub(crate) metrics: Option<Arc<ChannelMetrics>>,
 }
 
@@ -158,6 +159,14 @@ impl ResponseReceiver {
         let length = usize::try_from(length).map_err(|_| {
             io::Error::new(io::ErrorKind::InvalidData, format!("a response has a negative length prefix: {length}"))
         })?;
+        let buffers = self.buffers_for(length).cloned();
+        // After a cancelled call, the response has its buffer already.
+        if let Some(buffers) = &buffers
+            && self.response.capacity() < PREFIX + length
+        {
+            let start = std::mem::replace(&mut self.response, buffers.take(PREFIX + length));
+            self.response.extend_from_slice(&start);
+        }
         self.fill(PREFIX + length, idle_timeout).await?;
         let rest = BytesMut::from(self.response.get(PREFIX + length..).unwrap_or_default());
         let mut response = std::mem::replace(&mut self.response, rest);
@@ -167,8 +176,26 @@ impl ResponseReceiver {
             metrics.responses.increment();
             metrics.incoming_bytes.add(response.len() as u64);
         }
+        let mut response = match buffers {
+            Some(buffers) => buffers.freeze(response),
+            None => response.freeze(),
+        };
         response.advance(PREFIX);
-        Ok(response.freeze())
+        Ok(response)
+    }
+
+    /// Returns the shared buffers if a response of this length is read into one of them.
+    fn buffers_for(&self, length: usize) -> Option<&Arc<ResponseBuffers>> {
+        self.buffers.as_ref().filter(|buffers| buffers.is_reused(PREFIX + length))
+    }
+
+    /// Returns the room for the first read of a response.
+    fn first_read(&self) -> usize {
+        if self.buffers_for(self.last_length).is_some() {
+            // These bytes will probably be copied to a shared buffer.
+            return MIN_READ;
+        }
+        (2 * self.last_length).clamp(MIN_READ, INITIAL_BUFFER)
     }
 
     /// Returns false if the peer has closed the connection, or sent anything since the last response.
@@ -182,7 +209,7 @@ impl ResponseReceiver {
         while self.response.len() < length {
             let received = self.response.len();
             if received == 0 {
-                self.response.reserve((2 * self.last_length).clamp(MIN_READ, INITIAL_BUFFER));
+                self.response.reserve(self.first_read());
             } else if received == self.response.capacity() {
                 let trusted = received.max(self.last_length + INITIAL_BUFFER);
                 self.response.reserve(trusted.min(length - received + 1));

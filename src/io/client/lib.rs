@@ -29,6 +29,7 @@ pub mod mock;
 mod pool;
 pub mod producer;
 pub mod protocol;
+mod response_buffers;
 #[cfg(test)]
 mod tests;
 mod token_login;
@@ -39,4 +40,5 @@ pub use connection::Connection;
 pub use error::ClientError;
 pub use frames::{RequestSender, ResponseReceiver, connect, open};
 pub use pool::{Address, Pool};
+pub use response_buffers::ResponseBuffers;
 pub use token_login::{TokenLogin, TokenSource};

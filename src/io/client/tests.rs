@@ -3,6 +3,7 @@
 mod cluster;
 mod connection;
 mod pool;
+mod response_buffers;
 
 use std::net::Ipv4Addr;
 

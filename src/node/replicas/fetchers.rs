@@ -1,4 +1,4 @@
-//! Replica fetchers: up to `num.replica.fetchers` tasks, each with a connection, for each leader that this broker
+//! Replica fetchers: one or more tasks (`sizing.rs`), each with a connection, for each leader that this broker
 //! follows (`ReplicaFetcherManager`, `ReplicaFetcherThread`). Each log directory has its own, so that a stalled disk
 //! holds up no other.
 //!
@@ -9,6 +9,7 @@ mod fetcher_task;
 mod link;
 mod mirrored_tails;
 pub mod request;
+mod sizing;
 mod space;
 mod tier;
 mod truncation;
@@ -17,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::ChannelBuilder;
+use client::{ChannelBuilder, ResponseBuffers};
 use host::sync::Mutex;
 use host::task::Worker;
 use host::troubles::Trouble;
@@ -46,6 +47,8 @@ const HANDOVER_PATIENCE: Duration = Duration::from_millis(5);
 pub struct Fetchers {
     local: Arc<LocalReplicas>,
     tasks: Mutex<BTreeMap<(NodeId, u32), FetcherTask>>,
+    /// The buffers for the responses of all leaders.
+    pub buffers: Arc<ResponseBuffers>,
 }
 
 /// The parts of this broker that its fetchers use.
@@ -93,6 +96,7 @@ struct LeaderFetcher {
     unstored: Mutex<BTreeSet<TopicIdPartition>>,
     sizes: space::LeaderSizes,
     link: link::Link,
+    buffers: Arc<ResponseBuffers>,
 }
 
 /// How a follower's log is truncated.
@@ -118,7 +122,8 @@ impl Fetchers {
     }
 
     pub(crate) fn new(local: LocalReplicas) -> Self {
-        Self { local: Arc::new(local), tasks: Mutex::default() }
+        let buffers = ResponseBuffers::new(sizing::free_buffer_bytes(host::limits::memory()));
+        Self { local: Arc::new(local), tasks: Mutex::default(), buffers: Arc::new(buffers) }
     }
 
     /// Fetches these partitions from their leaders from now on (`addFetcherForPartitions`). Partitions that are already
@@ -140,8 +145,17 @@ impl Fetchers {
             }
             let task = tasks.entry(id).or_insert_with(|| {
                 let (fetcher, changed, held, unstored, sizes, link) = Default::default();
-                let state =
-                    Arc::new(LeaderFetcher { node: id.0, number: id.1, fetcher, changed, held, unstored, sizes, link });
+                let state = Arc::new(LeaderFetcher {
+                    node: id.0,
+                    number: id.1,
+                    fetcher,
+                    changed,
+                    held,
+                    unstored,
+                    sizes,
+                    link,
+                    buffers: self.buffers.clone(),
+                });
                 let (weak, task_state) = (Arc::downgrade(local), state.clone());
                 let run = move |stop| fetcher_task::run(weak.clone(), task_state.clone(), stop);
                 FetcherTask { leader: state, worker: Worker::restarted("fetcher", run) }
@@ -167,7 +181,7 @@ impl Fetchers {
     }
 
     fn count(&self) -> u32 {
-        self.local.metadata.config().replication.fetchers.unsigned_abs().max(1)
+        sizing::fetchers(&self.local.metadata.config(), host::task::processors(), host::limits::memory())
     }
 
     /// Stops fetching the partition (`removeFetcherForPartitions`).

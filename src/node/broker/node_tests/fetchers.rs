@@ -1,4 +1,4 @@
-//! `num.replica.fetchers` sets the connections to a leader, and may change while records are copied.
+//! The connections of a follower to its leader, and its buffers for responses.
 
 use metadata::records::ConfigRecord;
 
@@ -29,5 +29,23 @@ async fn partitions_change_fetchers_under_load() {
     }
     set_fetchers(1).await;
     until("the second fetcher has disconnected", || has(1)).await;
+    pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_follower_keeps_the_buffer_of_a_large_response_until_it_is_idle() {
+    let patient: &[_] = &[("replica.lag.time.max.ms", "600000"), ("broker.session.timeout.ms", "600000")];
+    let pair = Pair::with(&[("min.insync.replicas", "2")], [patient, patient]).await;
+    pair.publish_to_follower().await;
+    let buffers = node(&pair.follower).replicas.fetchers.buffers.clone();
+    let value = vec![7; 100_000];
+    let mut writes = 0;
+    // On a busy machine, the buffer may be idle before the write is acknowledged.
+    while buffers.free_bytes() == 0 {
+        assert!(writes < 10, "no buffer is kept");
+        assert_eq!(pair.produce_to(0, &value, -1, 20_000).await, (ErrorCode::None, writes));
+        writes += 1;
+    }
+    until("the buffer is dropped", || buffers.free_bytes() == 0).await;
     pair.stop().await;
 }

@@ -122,6 +122,7 @@ impl Housekeeping {
                     );
                 }
             }
+            self.replicas.fetchers.buffers.drop_idle();
             warnings.update(&metadata.published().image);
             moves.check(&self.replicas);
             let failed = logs.offline_dirs();

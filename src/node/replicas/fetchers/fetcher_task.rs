@@ -185,6 +185,7 @@ pub(super) async fn connect(local: &LocalReplicas, leader: &LeaderFetcher) -> io
     let mut connection =
         Connection::connect(&host, port, &local.channel, receive_buffer_bytes, client_id, deadline).await?;
     connection.expect_node(leader.node, deadline).await?;
+    connection.reuse_buffers(leader.buffers.clone());
     Ok(connection)
 }
 
