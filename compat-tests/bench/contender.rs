@@ -200,14 +200,7 @@ impl Running {
     pub fn delete_topic(&self, topic: &str) -> Result<()> {
         admin::delete(&mut Connection::open(&self.address())?, topic)?;
         let log_dir = self.site.log_dir().context("the broker has no log directory")?;
-        let prefix = format!("{topic}-");
-        wait::eventually(&format!("the files of {topic} are gone"), || {
-            for entry in std::fs::read_dir(&log_dir)? {
-                let name = entry?.file_name();
-                ensure!(!name.to_string_lossy().starts_with(&prefix), "{} is left", name.display());
-            }
-            Ok(())
-        })
+        wait_until_deleted(&log_dir, topic)
     }
 
     /// Shuts the broker down (SIGTERM). Returns its site and how long the shutdown took.
@@ -224,4 +217,19 @@ impl Running {
         self.process.kill();
         self.site.clone()
     }
+}
+
+/// Waits until a log directory has no files of a deleted topic.
+///
+/// # Errors
+/// The files stay.
+pub fn wait_until_deleted(log_dir: &Path, topic: &str) -> Result<()> {
+    let prefix = format!("{topic}-");
+    wait::eventually(&format!("the files of {topic} are gone"), || {
+        for entry in std::fs::read_dir(log_dir)? {
+            let name = entry?.file_name();
+            ensure!(!name.to_string_lossy().starts_with(&prefix), "{} is left", name.display());
+        }
+        Ok(())
+    })
 }

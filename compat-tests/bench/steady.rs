@@ -20,6 +20,7 @@ use crate::kit::{Layout, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};
 use crate::wait::{self, eventually, ready_if};
+pub use clients::payloads;
 use clients::{Clients, Load};
 
 const PLAIN: Load =

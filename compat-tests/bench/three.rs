@@ -19,7 +19,7 @@ use crate::wait::{self, ready_if};
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Maps each node id to the partitions that the node leads.
-type Led = BTreeMap<i32, Vec<i32>>;
+pub type Led = BTreeMap<i32, Vec<i32>>;
 
 /// A cluster of three nodes. Dropping it kills the running ones.
 pub struct Three {
@@ -108,13 +108,21 @@ impl Three {
     /// Time limit exceeded.
     pub fn create(&self, topic: &str, partitions: i32) -> Result<Led> {
         self.make(topic, partitions)?;
+        self.wait_until_ready(topic, partitions, IDS.len())
+    }
+
+    /// Waits as [`Three::create`] does, for a topic with this number of replicas.
+    ///
+    /// # Errors
+    /// Time limit exceeded.
+    pub fn wait_until_ready(&self, topic: &str, partitions: i32, replicas: usize) -> Result<Led> {
         let mut connection = self.nodes.any()?;
         wait::until(TIMEOUT, || {
             let mut led = Led::new();
             for ((_, partition), placed) in
                 state::partitions(&mut connection)?.iter().filter(|((it, _), _)| it == topic)
             {
-                if placed.in_sync.len() == IDS.len() {
+                if placed.in_sync.len() == replicas {
                     led.entry(placed.leader).or_default().push(*partition);
                 }
             }
@@ -157,6 +165,10 @@ impl Three {
     }
 }
 
-fn ended<T>(thread: std::thread::ScopedJoinHandle<'_, Result<T>>) -> Result<T> {
+/// Waits for a thread.
+///
+/// # Errors
+/// It has failed or panicked.
+pub fn ended<T>(thread: std::thread::ScopedJoinHandle<'_, Result<T>>) -> Result<T> {
     thread.join().unwrap_or_else(|_| anyhow::bail!("a thread panicked"))
 }

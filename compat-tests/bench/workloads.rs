@@ -9,8 +9,8 @@ use super::plan::Plan;
 use super::sheet::Sheet;
 use super::three::Three;
 use super::{
-    aged, beside, connections, crowd, hung, idle, java_tools, load, mirror, sizing, small_batches, stall, start,
-    steady, sustained, throttled, wide,
+    aged, beside, connections, crowd, hung, idle, java_tools, large_host, load, mirror, neighbours, replicated, sizing,
+    small_batches, stall, start, steady, sustained, throttled, wide,
 };
 
 pub struct Workload {
@@ -32,7 +32,7 @@ pub enum Brokers {
     Own(fn(&Path, &Plan, &[Contender], &mut Sheet) -> Result<()>),
 }
 
-pub static ALL: [Workload; 22] = [
+pub static ALL: [Workload; 25] = [
     Workload {
         name: "steady-plain",
         minutes: 7,
@@ -77,6 +77,13 @@ pub static ALL: [Workload; 22] = [
         about: "The load of `steady-plain` on a new cluster, with TLS for the clients and for replication.",
     },
     Workload {
+        name: "replicated",
+        minutes: 8,
+        brokers: Brokers::Own(replicated::rounds),
+        about: "The writes of `load` go to a new cluster of three nodes, first with three replicas and then with one.\n\
+                CPU is that of all three nodes, for a GiB that the clients send. Nobody reads.",
+    },
+    Workload {
         name: "tools",
         minutes: 12,
         brokers: Brokers::Node(java_tools::at_full_speed),
@@ -116,6 +123,14 @@ pub static ALL: [Workload; 22] = [
         about: "The writes of `load`, until they are on the disk, with only 1 GiB left for the page cache. In a\n\
                 virtual machine, the first use of a page can cost more than all else in an append. Only this\n\
                 workload is free of that.",
+    },
+    Workload {
+        name: "neighbours",
+        minutes: 7,
+        brokers: Brokers::Own(neighbours::rounds),
+        about: "Each millisecond, a record of 1 KiB is written to one node. Another client sends 20 requests a second,\n\
+                each with 16 gzip batches of 80 kB of JSON. Then one makes 100 TLS handshakes a second, with RSA-2048.\n\
+                It needs `openssl` and `python3`.",
     },
     Workload {
         name: "mirror",
@@ -164,6 +179,13 @@ pub static ALL: [Workload; 22] = [
         minutes: 2,
         brokers: Brokers::Own(connections::rounds),
         about: "Each connection to a new node writes one record and stays open.",
+    },
+    Workload {
+        name: "large-host",
+        minutes: 6,
+        brokers: Brokers::Own(large_host::rounds),
+        about: "A preloaded library shows a new node 2 or 64 processors, unless a CPU quota is lower. For 20 seconds,\n\
+                50 clients each write 10 records a second, and one sends two gzip requests of `neighbours` a second.",
     },
     Workload {
         name: "sizing",

@@ -97,7 +97,7 @@ fn settings(load: &Load) -> String {
 }
 
 /// Returns lines of JSON, each an order of about 400 bytes.
-fn payloads() -> String {
+pub fn payloads() -> String {
     let mut dice = Dice::new(1);
     let mut text = String::new();
     for _ in 0..PAYLOADS {
