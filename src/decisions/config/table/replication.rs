@@ -26,9 +26,7 @@ keys! {
     "replica.fetch.response.max.bytes" Int "10485760" at_least(0), Medium ReadOnly,
         "Maximum bytes in a response to a follower's fetch.";
     "num.replica.fetchers" Int "1" at_least(1), High ClusterWide,
-        "Connections of a follower to each leader, for each log directory. If it is not set, the directories share one \
-         for each 8 processors, up to 4, and at most one for each GiB of a memory limit. A dynamic update can at most \
-         halve or double the described value.";
+        "Connections of a follower to each leader. If it is not set, one for each 8 processors, up to 4. A dynamic update can at most halve or double the described value.";
     "replica.high.watermark.checkpoint.interval.ms" Long "5000" any(), High ReadOnly,
         "Interval at which the high watermarks are written to disk.";
     "fetch.purgatory.purge.interval.requests" Int "1000" any(), Medium ReadOnly,
