@@ -4,13 +4,14 @@
 mod add_partitions_to_txn_manager;
 pub(crate) mod markers;
 mod producer_ids;
+mod retries;
 mod shard;
 mod verification;
 
 use std::sync::{Arc, Weak};
 
 use config::NodeConfig;
-use coordinator_runtime::{Coordinator, Coordinators, Pending, Runtime, RuntimeConfig};
+use coordinator_runtime::{Coordinator, Coordinators, Pending, Runtime, RuntimeConfig, coordinator_result};
 use kafka_protocol::messages::AddPartitionsToTxnRequest;
 use machine::Call;
 use metadata::Image;
@@ -18,13 +19,16 @@ use model::ErrorCode;
 use model::batch::Compression;
 use parking_lot::Mutex;
 use replicas::ReplicaManager;
-use transactions::{Describe, Event, Request, Response, Settings, TransactionVersion, Transactions};
+use transactions::{
+    AddPartitions, Describe, Event, Partitions, Request, Response, Settings, TransactionVersion, Transactions,
+};
 use wire::Context;
 use wire::txn_markers::WriteTxnMarkersRequest;
 
 use self::add_partitions_to_txn_manager::AddPartitionsToTxnManager;
 use self::markers::MarkerSender;
 use self::producer_ids::ProducerIds;
+pub use self::retries::Retries;
 use self::shard::Services;
 pub use self::shard::TransactionShard;
 pub use self::verification::TransactionalAppend;
@@ -108,6 +112,22 @@ impl TransactionCoordinators {
             return Err(ErrorCode::NotCoordinator);
         }
         coordinator.call(request)
+    }
+
+    /// Adds partitions for a client, and waits briefly for the markers of its previous transaction.
+    ///
+    /// librdkafka takes its transaction for begun even after CONCURRENT_TRANSACTIONS. If it aborts before its retry, it
+    /// seems to abort the committed one, and gets the fatal INVALID_TXN_STATE. Await this before the connection's next
+    /// request, which may be that abort.
+    pub async fn add_for_client(&self, request: Partitions, mut retries: Retries) -> ErrorCode {
+        loop {
+            let reply = self.send(&request.id, AddPartitions(request.clone()));
+            let error = coordinator_result(reply).await.unwrap_or_else(|error| error);
+            if error != ErrorCode::ConcurrentTransactions || retries.are_over() {
+                return error;
+            }
+            retries.pause().await;
+        }
     }
 
     /// Asks for the state of a transaction. Unlike [`Self::send`], this also works on a broker that is cut off.

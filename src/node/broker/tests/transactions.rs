@@ -25,6 +25,7 @@ async fn node(dir: &tempfile::TempDir) -> Running {
     let mut settings = preset::single_node();
     settings.insert("listeners".into(), "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0".into());
     settings.insert("log.dirs".into(), dir.path().display().to_string());
+    settings.insert("add.partitions.to.txn.retry.backoff.max.ms".into(), "60000".into());
     Running::start(NodeConfig::from_settings(settings).unwrap()).await.unwrap()
 }
 
@@ -84,13 +85,7 @@ impl Client {
             .with_v3_and_below_producer_id(producer.id.into())
             .with_v3_and_below_producer_epoch(producer.epoch)
             .with_v3_and_below_topics(vec![topic.with_partitions((0..PARTITIONS).collect())]);
-        let response = until(
-            || self.send(version, &request),
-            |response| {
-                let results = &response.results_by_topic_v3_and_below[0].results_by_partition;
-                !results.iter().any(|result| is_retriable(result.partition_error_code))
-            },
-        );
+        let response = self.send(version, &request);
         let results = &response.results_by_topic_v3_and_below[0].results_by_partition;
         results.iter().map(|result| result.partition_error_code).collect()
     }
@@ -236,6 +231,32 @@ async fn a_transaction_may_follow_the_previous_one_immediately() {
             let errors = until(|| client.produce(12, producer, 0, "value"), is_final);
             assert_eq!(errors, [0; PARTITIONS as usize], "transaction {number}");
             producer = client.end(5, producer, true).unwrap();
+        }
+    })
+    .await;
+    node.stop().await.unwrap();
+}
+
+/// librdkafka aborts without retrying the request that has begun its transaction.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_begins_a_transaction_right_after_a_commit_without_a_retry() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(&dir).await;
+    with_client(&node, |client| {
+        client.create_topic();
+        let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![text("readers")]);
+        until(|| client.send(4, &find), |response| response.coordinators[0].error_code == 0);
+        let producer = client.init(4);
+        let add_offsets = AddOffsetsToTxnRequest::default()
+            .with_transactional_id(text(ID).into())
+            .with_producer_id(producer.id.into())
+            .with_producer_epoch(producer.epoch)
+            .with_group_id(text("readers").into());
+        for _ in 0..50 {
+            assert_eq!(client.add_partitions(0, producer, TOPIC), [0; PARTITIONS as usize]);
+            client.end(1, producer, true).unwrap();
+            assert_eq!(client.send(0, &add_offsets).error_code, 0);
+            client.end(1, producer, false).unwrap();
         }
     })
     .await;

@@ -22,7 +22,7 @@ use transactions::{AddPartitions, Partitions, TransactionVersion, VerifyPartitio
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
-use crate::transactions::{PendingTransactionReply, client_error};
+use crate::transactions::{PendingTransactionReply, Retries, client_error};
 
 /// How long a batched request from another broker waits for the coordinator's results. One transaction may have to wait
 /// until its state change is replicated. Without this limit, it would hold up the other transactions in the request.
@@ -34,6 +34,7 @@ type Results = BTreeMap<TopicPartition, ErrorCode>;
 /// The results of one transaction, known or pending.
 enum Pending {
     Rejected(Results),
+    Answered(BTreeSet<TopicPartition>, ErrorCode),
     Adding(BTreeSet<TopicPartition>, PendingTransactionReply<AddPartitions>),
     Verifying(BTreeSet<TopicPartition>, PendingTransactionReply<VerifyPartitions>),
 }
@@ -60,13 +61,11 @@ impl Handle<AddPartitionsToTxnRequest> for Node {
             vec![transaction.with_topics(request.v3_and_below_topics)]
         };
         let version = if is_batched { TransactionVersion::V2 } else { TransactionVersion::V0 };
-        let pending: Vec<_> = transactions
-            .into_iter()
-            .map(|transaction| {
-                let id = transaction.transactional_id.clone();
-                (id, self.add_partitions(transaction, version, (!is_batched).then_some(&rights)))
-            })
-            .collect();
+        let mut pending = Vec::with_capacity(transactions.len());
+        for transaction in transactions {
+            let id = transaction.transactional_id.clone();
+            pending.push((id, self.add_partitions(transaction, version, (!is_batched).then_some(&rights)).await));
+        }
         let context = context.clone();
         let deadline = is_batched.then(|| monotonic().plus(MAX_BATCH_WAIT));
         HandlerResponse::from_future(async move {
@@ -83,7 +82,7 @@ impl Handle<AddPartitionsToTxnRequest> for Node {
 impl Node {
     /// Asks the coordinator to add or verify the partitions of one transaction. Sends nothing if the client is not
     /// authorized, or if any partition does not exist. `rights` is `None` for brokers, which may add any partition.
-    fn add_partitions(
+    async fn add_partitions(
         &self,
         transaction: AddPartitionsToTxnTransaction,
         version: TransactionVersion,
@@ -127,6 +126,11 @@ impl Node {
             partitions: partitions.clone(),
             version,
         };
+        let is_from_client = rights.is_some();
+        if is_from_client {
+            let retries = Retries::new(&self.config());
+            return Pending::Answered(partitions, self.transactions.add_for_client(request, retries).await);
+        }
         let id = &transaction.transactional_id;
         match transaction.verify_only {
             true => Pending::Verifying(partitions, self.transactions.send(id, VerifyPartitions(request))),
@@ -140,6 +144,7 @@ impl Pending {
     async fn results(self, context: &Context, deadline: Option<Instant>) -> Results {
         let (partitions, error) = match self {
             Self::Rejected(results) => return results,
+            Self::Answered(partitions, error) => (partitions, error),
             Self::Adding(partitions, reply) => {
                 (partitions, until(deadline, coordinator_result(reply)).await.unwrap_or_else(|error| error))
             }

@@ -2,7 +2,6 @@
 //! (KIP-890, `ReplicaManager.handleProduceAppend`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use kafka_protocol::messages::produce_request::TopicProduceData;
 use model::batch::Batch;
@@ -12,10 +11,7 @@ use wire::Context;
 
 use super::ProduceError;
 use crate::node::Node;
-use crate::transactions::TransactionalAppend;
-
-/// Initial backoff between attempts to add a partition to a transaction. It doubles with each attempt.
-const FIRST_BACKOFF: Duration = Duration::from_millis(1);
+use crate::transactions::{Retries, TransactionalAppend};
 
 /// The verification result of each partition. The key is the partition's place in the request: its topic's position in
 /// the topic list, and its own position within that topic. Only partitions with transactional records have an entry.
@@ -74,18 +70,14 @@ impl Node {
             (Some(_), false) => return Err(ErrorCode::InvalidProducerIdMapping),
         };
         let append = TransactionalAppend { transactional_id: transactional_id.to_owned(), producer, partitions };
-        let config = self.config();
-        let ms = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
-        let deadline = host::clock::monotonic().plus(ms(config.transactions.verification_retry_backoff_max_ms));
-        let mut backoff = FIRST_BACKOFF;
+        let mut retries = Retries::new(&self.config());
         let results = loop {
             let results = self.transactions.verifier.verify(context, &append).await;
             let is_previous_ending = results.contains(&Err(ErrorCode::ConcurrentTransactions));
-            if !is_previous_ending || !context.lets_leaders_add_partitions() || host::clock::monotonic() >= deadline {
+            if !is_previous_ending || !context.lets_leaders_add_partitions() || retries.are_over() {
                 break results;
             }
-            host::task::sleep(backoff.min(ms(config.transactions.verification_retry_backoff_ms))).await;
-            backoff = backoff.saturating_mul(2);
+            retries.pause().await;
         };
         let results = results.into_iter().map(|result| result.map_err(|error| produce_error(context, error)));
         verified.extend(positions.into_iter().zip(results));
