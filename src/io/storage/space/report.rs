@@ -9,7 +9,7 @@ use host::troubles::{Held, Trouble};
 
 use super::{Level, Status, Volume, Work};
 
-const NO_INODES: &str = "; it refuses all producers, because too few inodes are left (`df -i`): trim or delete a topic \
+const NO_INODES: &str = "it refuses all producers, because too few inodes are left (`df -i`); trim or delete a topic \
                          with many segments, and raise its segment.ms or segment.bytes";
 
 /// Work cannot begin or go on for lack of space. The disk has not failed.
@@ -85,17 +85,29 @@ impl Status {
     }
 }
 
+/// Says what the shortage does, what causes it, and how to end it.
 fn describe(status: &Status, remedy: Option<&str>) -> String {
-    let free = Size(status.balance.max(0).unsigned_abs());
-    let mut text = format!("{free} of {} are free", Size(status.capacity));
-    // The size is 0 until the logs are loaded.
-    if status.log_bytes > 0 {
-        let _ = write!(text, ", and topics take {}", Size(status.log_bytes));
-    }
-    let level = status.shortage.level;
     if status.lacks_inodes && remedy.is_none() {
-        return text + NO_INODES;
+        return NO_INODES.to_owned();
     }
+    let mut text = effect(status);
+    // The size is 0 until the logs are loaded.
+    let is_filled_by_other_files = status.log_bytes > 0 && status.log_bytes < status.capacity / 2;
+    if is_filled_by_other_files {
+        let _ = write!(text, "; topics take only {} of {}", Size(status.log_bytes), Size(status.capacity));
+    }
+    for (place, topic) in status.growing.iter().enumerate() {
+        text += if place == 0 { "; it is filled by " } else { ", " };
+        let _ = write!(text, "{} ({})", topic.name, Size(topic.size));
+    }
+    if let Some(remedy) = remedy {
+        let _ = write!(text, "; {remedy}");
+    }
+    text
+}
+
+fn effect(status: &Status) -> String {
+    let level = status.shortage.level;
     if status.refuses_clients() {
         let refused = match level {
             Level::Exhausted => "all records and offset commits".to_owned(),
@@ -106,18 +118,14 @@ fn describe(status: &Status, remedy: Option<&str>) -> String {
             }
         };
         let lacking = Size(status.thresholds.end_of(Level::Tight).abs_diff(status.balance));
-        let _ = write!(text, "; it refuses {refused}, and needs {lacking} more");
-    } else if let Some(time) = status.full_in {
+        return format!("it refuses {refused}, and needs {lacking} more");
+    }
+    let free = Size(status.balance.max(0).unsigned_abs());
+    let mut text = format!("{free} of {} are free", Size(status.capacity));
+    if let Some(time) = status.full_in {
         let _ = write!(text, "; at this rate it refuses producers in {}", in_words(time));
     } else if level > Level::Ample {
         text += "; repairs, moves and mirrors wait";
-    }
-    for (place, topic) in status.growing.iter().enumerate() {
-        text += if place == 0 { "; it is filled by " } else { ", " };
-        let _ = write!(text, "{} ({}, {:.0} % of the growth)", topic.name, Size(topic.size), topic.share * 100.0);
-    }
-    if let Some(remedy) = remedy {
-        let _ = write!(text, "; {remedy}");
     }
     text
 }
@@ -151,10 +159,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_size_of_topics_is_left_out_until_it_is_known() {
+    fn the_size_of_topics_is_named_if_other_files_fill_the_disk() {
         let text =
             |log_bytes| describe(&Status { balance: 1024, capacity: 4096, log_bytes, ..Status::default() }, None);
         assert_eq!(text(0), "1 KiB of 4 KiB are free");
-        assert_eq!(text(2048), "1 KiB of 4 KiB are free, and topics take 2 KiB");
+        assert_eq!(text(3072), "1 KiB of 4 KiB are free");
+        assert_eq!(text(1024), "1 KiB of 4 KiB are free; topics take only 1 KiB of 4 KiB");
     }
 }

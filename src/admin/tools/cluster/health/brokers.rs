@@ -49,7 +49,7 @@ pub fn down(
 /// Returns the problem of a broker that does not respond although it is not fenced.
 pub fn silent(id: i32, error: &ClientError, partitions: &[PartitionState]) -> Problem {
     let led = partitions.iter().filter(|partition| partition.leader == Some(id)).count();
-    let message = format!("does not respond, and leads {led} partitions ({error})");
+    let message = format!("does not respond, and leads {led} partitions: {error}");
     let severity = if led > 0 { Outage } else { Degraded };
     problem(severity, format!("broker {id}"), message, "check its log and its connection")
 }
@@ -66,7 +66,7 @@ pub fn log_dirs(id: i32, response: &DescribeLogDirsResponse, max_usage: u8) -> V
             problems.push(problem(Degraded, &subject, message, advice));
         } else if let Some(usage) = usage(dir.total_bytes, dir.usable_bytes).filter(|usage| *usage > max_usage.into()) {
             let message = format!("the disk of {path} is {usage} % full");
-            let advice = "move partitions away, or give old records up by a shorter retention";
+            let advice = "move partitions away, or shorten a topic's retention";
             problems.push(problem(Risk, &subject, message, advice));
         }
     }

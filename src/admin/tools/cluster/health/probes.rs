@@ -28,7 +28,7 @@ pub async fn leaders(
     }
     let problems = by_cause.into_iter().map(|((topic, cause), ids)| {
         let noun = if ids.len() == 1 { "partition" } else { "partitions" };
-        let message = format!("{noun} {}: the leader serves no reader ({cause})", joined(&ids));
+        let message = format!("{noun} {}: the leader serves no reader: {cause}", joined(&ids));
         problem(Severity::Outage, format!("topic {topic}"), message, "see the problems and the log of its broker")
     });
     let served = results.iter().filter(|(_, result)| result.is_ok()).map(|(partition, _)| partition.clone());
