@@ -59,8 +59,8 @@ fn with_recording(harness: &Harness, name: &str) -> Result<String> {
     if let Some((count, words)) = row.difference
         && harness.judges_ottla()
     {
-        let limits = std::fs::read_to_string(paths::checkout()?.join("docs/limits.md"))?;
-        ensure!(limits.contains(words), "docs/limits.md does not list `{words}`");
+        let page = std::fs::read_to_string(paths::checkout()?.join("docs/reference/differences.md"))?;
+        ensure!(page.contains(words), "docs/reference/differences.md does not list `{words}`");
         ensure!(worse.contains(&count), "the listed difference is gone: {ours}; Apache Kafka: {theirs}");
         worse.retain(|other| *other != count);
     }

@@ -46,7 +46,7 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
         let duplicate = draft(&[1, 2]).producer(3, 0, 4 + round * 6).bytes()?;
         let (label, duplicate) = (format!("{round} a duplicate from before the restart"), produce("o", 1, duplicate));
         let first = client.send(&label, 9, &duplicate)?;
-        // The producer has expired, so Ottla has it retry once: see docs/limits.md.
+        // The producer has expired, so Ottla has it retry once: see docs/reference/differences.md.
         let mut partitions = first.iter().flat_map(|it| &it.responses).flat_map(|it| &it.partition_responses);
         if partitions.any(|it| it.error_code == NOT_ENOUGH_REPLICAS) {
             client.discard_last_step();

@@ -75,7 +75,7 @@ pub struct Row {
     pub replicas: i32,
     pub record_bytes: usize,
     pub tier: Tier,
-    /// A count in which Ottla is worse, and the words with which `docs/limits.md` lists that.
+    /// A count in which Ottla is worse, and the words with which `docs/reference/differences.md` lists that.
     pub difference: Option<(Count, &'static str)>,
 }
 
