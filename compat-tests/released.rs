@@ -39,6 +39,10 @@ pub enum Size {
 }
 
 impl Release {
+    pub fn is_latest(&self) -> bool {
+        RELEASES.iter().all(|other| other.format <= self.format)
+    }
+
     pub fn has_transactions_and_security(&self) -> bool {
         self.format >= 2
     }

@@ -18,7 +18,7 @@ use crate::kit::go::go;
 use crate::kit::{jars, paths};
 
 /// The pages whose commands are for a machine with the Debian package.
-const OPERATOR_PAGES: [&str; 4] = ["operations", "everyday-tasks", "recovery", "controllers"];
+const OPERATOR_PAGES: [&str; 5] = ["production", "operations", "everyday-tasks", "recovery", "controllers"];
 /// Makes the failures that those pages are about, and runs their blocks by name.
 const SCENARIO: &str = include_str!("manual.sh");
 /// The pages use fixed ports, so they get a network of their own. Their processes end with the script.
@@ -46,8 +46,15 @@ pub fn entries() -> Vec<Entry> {
             run_page(&harness.folder(name)?, "docs/schema-registry.md")
         })
         .needs(&[Need::Manual]),
-        Entry::isolated("recipe of the manual first application", first_application)
-            .needs(&[Need::Python, Need::Manual]),
+        Entry::isolated("recipe of the manual first application", |harness, name| {
+            run_python_page(&harness.folder(name)?, "docs/first-application.md")
+        })
+        .needs(&[Need::Python, Need::Manual]),
+        Entry::isolated("recipe of the manual transactions", |harness, name| {
+            run_python_page(&harness.folder(name)?, "docs/transactions.md")
+        })
+        .needs(&[Need::Python, Need::Manual]),
+        Entry::isolated("recipe of the manual Kafka Connect", connect).needs(&[Need::Java, Need::Manual]),
     ];
     for (title, needs, _) in RECIPES {
         entries.push(Entry::isolated(format!("recipe of the manual {title}"), recipe).needs(needs));
@@ -91,11 +98,21 @@ fn operations(harness: &Harness, name: &str) -> Result<String> {
     Ok(format!("{} blocks", script.len()))
 }
 
-fn first_application(harness: &Harness, name: &str) -> Result<String> {
-    let (folder, page) = (harness.folder(name)?, "docs/first-application.md");
+fn run_python_page(folder: &Path, page: &str) -> Result<String> {
     // The first block downloads the client, which it cannot do in the page's own network.
-    bash(&folder, &[], blocks(&read(page)?)?.first().context("the page has no commands")?)?;
-    run_page(&folder, page)
+    bash(folder, &[], blocks(&read(page)?)?.first().context("the page has no commands")?)?;
+    run_page(folder, page)
+}
+
+fn connect(harness: &Harness, name: &str) -> Result<String> {
+    let classpath = jars::Release::AllTools.jars()?.classpath();
+    let libs = checks::kafka::libs(jars::Release::AllTools.version())?;
+    let home = libs.parent().context("the jars have no folder")?.display();
+    let main = "org.apache.kafka.connect.cli.ConnectDistributed";
+    let stand_in = format!("connect-distributed.sh() {{ exec java -Xmx256m -cp '{classpath}' {main} \"$@\"; }}");
+    let blocks = blocks(&read("docs/connect.md")?)?;
+    run_isolated(&harness.folder(name)?, &format!("KAFKA_HOME='{home}'\n{stand_in}\n{}", blocks.concat()))?;
+    Ok(format!("{} blocks", blocks.len()))
 }
 
 fn recipe(harness: &Harness, name: &str) -> Result<String> {

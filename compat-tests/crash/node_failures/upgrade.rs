@@ -21,7 +21,8 @@ use crate::wait::eventually;
 const LONG_CONFIGS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
 /// Upgrades a cluster that runs a release. The active controller comes last, and restarts once before its
-/// upgrade. So new nodes work under an old controller, and then an old node under a new one.
+/// upgrade. So new nodes work under an old controller, and then an old node under a new one. If the release
+/// is the latest, all nodes then go back to it.
 ///
 /// # Errors
 /// A node does not come back, a change does not reach every node, or something is lost, duplicated or moved.
@@ -88,7 +89,28 @@ fn upgrade(cluster: &mut UnderLoad<'_>, release: &Release, source: Option<&Broke
             mirrored = check_and_add_to_mirrors(mirrors, &mirrored, round).with_context(when)?;
         }
     }
+    if release.is_latest() {
+        go_back(cluster, release, &mut stored)?;
+        if let Some(mirrors) = &mirrors {
+            let round = cluster.nodes.ids().len() + 1;
+            check_and_add_to_mirrors(mirrors, &mirrored, round).context("after the way back")?;
+        }
+    }
     Ok(())
+}
+
+/// Returns the nodes to the release one by one, as docs/rollback.md does.
+fn go_back(
+    cluster: &mut UnderLoad<'_>,
+    release: &Release,
+    stored: &mut Vec<(QueuesAndTiers, Vec<String>)>,
+) -> Result<()> {
+    let old = release.program()?;
+    for id in cluster.nodes.ids() {
+        cluster.nodes.set_program(id, Some(&old));
+        cluster.kill_node(id, Act::Term).with_context(|| format!("while node {id} goes back"))?;
+    }
+    check_and_add_state(cluster, stored).context("after the way back")
 }
 
 /// Checks that the nodes serve what they have stored at each earlier stage, and has them store the same anew.
