@@ -230,7 +230,7 @@ async fn read_plan(cluster: &mut Cluster, args: &BalanceArgs) -> Result<BalanceP
     for ((state, bytes), to) in states.iter().zip(sizes).zip(targets) {
         plan.add(state, bytes, to);
     }
-    plan.weigh(&traffic, args.traffic);
+    plan.weigh(&traffic, args.traffic, &command_line(cluster, "cluster balance --traffic --dry-run"));
     Ok(plan)
 }
 

@@ -31,6 +31,10 @@ const HOT_FOR_COPIES: i64 = 150;
 const LEFT_BY_LEADERS: i64 = 120;
 /// ...and above this percentage of what copies reach.
 const MIN_GAIN_OF_COPIES: i64 = 105;
+/// A partition is small if a broker's mean is at least this many times its rate.
+const SMALL: i64 = 8;
+/// The rates of small partitions are similar if they differ by less than this factor.
+const SIMILAR: i64 = 4;
 /// The number of brokers that are asked to make way for a large partition.
 const TAKERS: usize = 8;
 
@@ -184,16 +188,28 @@ impl<'a> Search<'a> {
 
     /// Returns the partitions that `from` may give away, the best first. It keeps those that are nearly idle, which
     /// together have at most a twentieth of its rate.
+    ///
+    /// The rates of small partitions are noisy, so similar ones count as equal. A broker that gave away those that
+    /// measured highest would keep those that measured too low, and stay hot.
     fn offers(&self, from: i32, means: Means) -> Vec<usize> {
         let led = &self.led[&from];
         let idle = self.rate(from) / 20 / led.len().max(1) as i64;
         let busy = led.iter().take_while(|(Reverse(rate), _)| *rate > idle);
-        let mut offers = Vec::from_iter(busy.map(|(_, index)| *index));
-        if means == Means::Copies {
-            // The hours of traffic that a copy costs. Among equals, the busiest stay first.
-            offers.order_by_key(|index| self.partitions[*index].bytes / self.partitions[*index].rate / 3600);
+        let mut offers = Vec::new();
+        let mut rough_rate = i64::MAX;
+        for (Reverse(rate), index) in busy {
+            let is_similar = rough_rate <= self.mean / SMALL && *rate > rough_rate / SIMILAR;
+            if !is_similar {
+                rough_rate = *rate;
+            }
+            let hours_of_traffic_to_copy = match means {
+                Means::Leaders => 0,
+                Means::Copies => self.partitions[*index].bytes / rough_rate / 3600,
+            };
+            offers.push((hours_of_traffic_to_copy, Reverse(rough_rate), *index));
         }
-        offers
+        offers.order();
+        offers.into_iter().map(|(_, _, index)| index).collect()
     }
 
     /// Returns the other brokers that may lead a partition and whose rate is at most `limit`, the quietest first.

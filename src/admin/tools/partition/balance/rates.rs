@@ -110,7 +110,8 @@ pub fn targets(
 
 impl BalancePlan {
     /// Fills in the brokers' traffic before and after the plan, if that of all is known, and warns of what stays hot.
-    pub(super) fn weigh(&mut self, traffic: &Traffic, is_by_traffic: bool) {
+    /// `preview` is the command line that shows a plan by traffic.
+    pub(super) fn weigh(&mut self, traffic: &Traffic, is_by_traffic: bool, preview: &str) {
         if self.brokers.iter().any(|it| !traffic.brokers.contains_key(&it.id)) {
             return;
         }
@@ -127,7 +128,7 @@ impl BalancePlan {
         if is_by_traffic {
             self.warn_of_replays(traffic);
         }
-        self.warn_of_hot_brokers(traffic, is_by_traffic);
+        self.warn_of_hot_brokers(traffic, is_by_traffic, preview);
     }
 
     /// Only warns, because the rates do not tell a consumer that reads old records once from many that keep up.
@@ -155,7 +156,7 @@ impl BalancePlan {
         }
     }
 
-    fn warn_of_hot_brokers(&mut self, traffic: &Traffic, is_by_traffic: bool) {
+    fn warn_of_hot_brokers(&mut self, traffic: &Traffic, is_by_traffic: bool, preview: &str) {
         let rate = |load: &BrokerLoad| load.bytes_per_second.unwrap_or_default();
         let brokers = Vec::from_iter(self.brokers.iter().filter(|it| !it.is_excluded));
         let mean = brokers.iter().map(|it| rate(&it.after)).sum::<i64>() / brokers.len().max(1) as i64;
@@ -167,8 +168,7 @@ impl BalancePlan {
             let hot = share(rate(&broker.after));
             if !is_by_traffic {
                 self.warnings.push(format!(
-                    "this plan ignores traffic: broker {id} has {}, and will have {hot}; see \
-                     `ottla cluster balance --traffic --dry-run`",
+                    "this plan ignores traffic: broker {id} has {}, and will have {hot}; see `{preview}`",
                     format_rate(rate(&broker.before))
                 ));
                 continue;
@@ -247,7 +247,7 @@ mod tests {
         traffic.partitions.values_mut().next().unwrap().measured_ms = SETTLING_MS;
         assert_eq!(targets(&states, &[0; 4], &traffic, &rooms, &racks()), vec![None; 4]);
         let mut plan = BalancePlan::new(&racks(), &Default::default());
-        plan.weigh(&traffic, true);
+        plan.weigh(&traffic, true, "preview");
         assert!(plan.warnings.concat().ends_with("try again in a minute"), "{plan:?}");
     }
 
@@ -258,7 +258,7 @@ mod tests {
             traffic.partitions.values_mut().next().unwrap().on_leader.bytes_out = read << 20;
             traffic.brokers.entry(1).or_default().bytes_out = read << 20;
             let mut plan = BalancePlan::new(&racks(), &Default::default());
-            plan.weigh(&traffic, true);
+            plan.weigh(&traffic, true, "preview");
             plan.warnings.concat()
         };
         assert!(warning(1, 6).contains("broker 1 is hot only because of reads from t-0"));
@@ -277,7 +277,7 @@ mod tests {
     #[test]
     fn a_partition_that_is_too_hot_is_named() {
         let mut plan = BalancePlan::new(&racks(), &Default::default());
-        plan.weigh(&measured(&[(1, 1), (1, 9), (2, 2)]).1, true);
+        plan.weigh(&measured(&[(1, 1), (1, 9), (2, 2)]).1, true, "preview");
         assert_eq!(plan.too_hot, ["t-1"]);
         assert!(plan.warnings.concat().starts_with("t-1 is too hot for any plan: it alone has 9.0 MiB/s, 1.50 times"));
     }
@@ -286,10 +286,10 @@ mod tests {
     fn a_plan_by_counts_warns_if_it_makes_a_broker_hot() {
         let (states, traffic) = measured(&[(1, 4), (2, 2), (2, 2)]);
         let mut plan = BalancePlan::new(&racks(), &Default::default());
-        plan.weigh(&traffic, false);
+        plan.weigh(&traffic, false, "preview");
         assert!(plan.warnings.is_empty());
         plan.add(&states[1], 0, Some(vec![1, 2]));
-        plan.weigh(&traffic, false);
+        plan.weigh(&traffic, false, "preview");
         assert!(plan.warnings.concat().contains("broker 1 has 4.0 MiB/s, and will have 6.0 MiB/s"), "{plan:?}");
     }
 

@@ -163,6 +163,21 @@ fn a_second_run_moves_nothing_even_if_the_rates_wobble_by_a_tenth() {
     }
 }
 
+/// Java's default partitioner writes to one partition after another, so equal partitions measure differently.
+#[test]
+fn noise_in_the_rates_of_many_equal_partitions_leaves_no_broker_hot() {
+    for seed in seed::series(50) {
+        let dice = &mut Dice::new(seed);
+        let mut measured = Cluster::new(4, 0).with(&[0, 1, 2], &[0; 80]);
+        for _ in 0..3400 {
+            measured.partitions[dice.index(80)].rate += MIB;
+        }
+        let mut after = measured.balanced().unwrap();
+        after.partitions.iter_mut().for_each(|it| it.rate = MIB);
+        assert!(!is_hot(after.peak(), after.mean()), "seed {seed}: a broker leads {}", after.peak() / MIB);
+    }
+}
+
 #[test]
 fn a_large_cluster_ends_without_a_hot_broker() {
     let before = Cluster::random(&mut Dice::seeded(), 30, seed::short_or_long(10_000, 100_000));
