@@ -41,24 +41,27 @@ pub async fn of_plan(cluster: &mut Cluster, plan: &[Move], rate: u64) -> Option<
     Some(format!("{message}; `--throttle {}` is enough", enough(&used)))
 }
 
-/// Judges the throttle of the moves in progress among `partitions`. What cannot be read gives no finding.
+/// Judges the throttle, if a move among `partitions` is in progress. What cannot be read gives no finding.
 #[compiled_once]
 pub async fn low_throttle(cluster: &mut Cluster, partitions: &[PartitionState]) -> Option<LowThrottle> {
-    let moves = throttle::copies(&[], partitions);
-    if moves.is_empty() {
+    if throttle::copies(&[], partitions).is_empty() {
         return None;
     }
     // Health needs only Describe. Without this right, every broker would log a denial.
     rights::on_cluster(cluster, AclOperation::DescribeConfigs).await.ok()?;
-    let throttled = throttle::throttled(cluster, &moves).await.ok()?;
-    if throttled.is_empty() {
+    let all = state::read(cluster, None).await.ok()?;
+    let throttled = throttle::throttled(cluster, &all).await.ok()?;
+    let is_copy_throttled = throttled.iter().any(|it| it.added().next().is_some());
+    if !is_copy_throttled {
         return None;
     }
     let traffic = traffic::read(cluster, TrafficScope::All).await.ok()?;
     let responsive = Vec::from_iter(traffic.brokers.keys().copied());
     let limits = throttle::limits(cluster, &responsive).await.ok()?;
     let message = shortfall(&used(&throttled, &traffic), &|id, side| limits.get(&id)?[side])?;
-    // The command throttles all moves.
+    // The command throttles all moves, and leaves the lists of other tools as they are.
+    let mut moves = throttle::copies(&[], &all);
+    moves.extend(throttled.into_iter().filter(|it| it.added().next().is_none()));
     let command = command_line(cluster, &format!("partition move --throttle {}", enough(&used(&moves, &traffic))));
     Some(LowThrottle { message, advice: format!("run `{command}`") })
 }

@@ -158,19 +158,27 @@ async fn rewrite_marked(
     }
 }
 
-/// Returns those of `moves` whose partitions are throttled on their leaders, by whatever tool.
-pub async fn throttled(cluster: &mut Cluster, moves: &[Move]) -> Result<Vec<Move>, ToolError> {
-    let lists = lists(cluster).await?;
+/// Returns the partitions that are throttled on their leaders, by whatever tool. One that has finished its move stays
+/// in the lists, and goes on using up the throttle.
+pub async fn throttled(cluster: &mut Cluster, partitions: &[PartitionState]) -> Result<Vec<Move>, ToolError> {
+    Ok(listed_on_leaders(&lists(cluster).await?, partitions))
+}
+
+fn listed_on_leaders(lists: &BTreeMap<String, Configs>, partitions: &[PartitionState]) -> Vec<Move> {
     let mut listed = BTreeSet::new();
-    for (topic, lists) in &lists {
+    for (topic, lists) in lists {
         let Some(list) = lists.get(REPLICAS[0]) else { continue };
-        let partitions = list.split(',').filter_map(|entry| entry.trim().split(':').next());
-        listed.extend(partitions.map(|partition| (topic, partition.to_owned())));
+        listed.extend(list.split(',').map(|entry| (topic.as_str(), entry.trim())));
     }
-    let is_listed = |it: &&Move| {
-        listed.contains(&(&it.topic, it.partition.to_string())) || listed.contains(&(&it.topic, "*".to_owned()))
-    };
-    Ok(moves.iter().filter(is_listed).cloned().collect())
+    let mut throttled = Vec::new();
+    for state in partitions {
+        let Some(leader) = state.leader else { continue };
+        let entry = format!("{}:{leader}", state.partition);
+        if listed.contains(&(&state.topic, &entry)) || listed.contains(&(&state.topic, "*")) {
+            throttled.push(Move::new(state, state.target()));
+        }
+    }
+    throttled
 }
 
 /// Returns the `[leader, follower]` rates that are set on each broker.
@@ -300,5 +308,19 @@ mod tests {
         let previous = PreviousRates(BTreeMap::from([(1, Configs::new())]));
         remove(&mut mock(&[], respond).await, &previous).await.unwrap();
         assert_eq!(ALTERED.load(Ordering::SeqCst), 1);
+    }
+
+    #[test]
+    fn a_partition_that_has_moved_is_throttled_while_its_leader_is_listed() {
+        let lists = [("t".to_owned(), Configs::from([(REPLICAS[0].to_owned(), "0:1,0:2, 1:1".to_owned())]))].into();
+        let state = |partition, leader| PartitionState {
+            topic: "t".to_owned(),
+            partition,
+            leader: Some(leader),
+            replicas: vec![1, 4],
+            ..PartitionState::default()
+        };
+        let throttled = listed_on_leaders(&lists, &[state(0, 4), state(1, 1), state(2, 1)]);
+        assert_eq!(Vec::from_iter(throttled.iter().map(|it| it.partition)), [1]);
     }
 }
