@@ -45,7 +45,7 @@ async fn of_cluster(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     let busiest = busiest(&activity, topics.iter().map(|topic| topic.name.as_str()));
     Ok(html! {
         (or_missing(health, |health| html! {
-            @if !health.problems.is_empty() || health.warnings.is_empty() { (verdict(visit, &health.problems)) }
+            @if !health.problems.is_empty() || health.warnings.is_empty() { (verdict(visit, &health.problems, health.reassigning)) }
             @if !health.warnings.is_empty() { (warnings(visit, &health.warnings)) }
             @for repairs in &health.repairs { p.quiet { (layout::advice(repairs)) } }
         }))
@@ -81,10 +81,23 @@ async fn of_user(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     })
 }
 
-fn verdict(visit: &Visit<'_>, problems: &[Problem]) -> Markup {
+/// A move may be stuck although no problem is found: a leader on Apache Kafka reports neither its traffic nor its moves.
+fn without_problems(reassigning: usize) -> Markup {
+    let checked = html! { p { "No problems found in brokers, controllers, disks, topics, transactions or groups." } };
+    if reassigning == 0 {
+        return layout::notice(Tone::Good, html! { h2 { "All is well" } (checked) });
+    }
+    let text = html! {
+        h2 { "Replicas are being moved" }
+        (checked)
+        p { a href="/replication" { "See the progress of " (format::counted(reassigning, "partition")) } }
+    };
+    layout::notice(Tone::Plain, text)
+}
+
+fn verdict(visit: &Visit<'_>, problems: &[Problem], reassigning: usize) -> Markup {
     if problems.is_empty() {
-        let text = html! { h2 { "All is well" } p { "No problems found in brokers, controllers, disks, topics, transactions or groups." } };
-        return layout::notice(Tone::Good, text);
+        return without_problems(reassigning);
     }
     let problems: Vec<&Problem> = problems.iter().filter(|problem| !problem.is_summed_up()).collect();
     let (tone, state) = match problems.iter().map(|problem| problem.severity).min() {
@@ -191,4 +204,14 @@ fn table(brokers: &[ListedBroker], traffic: &Traffic, may_drain: bool) -> Markup
         .wide()
         .right("", |it| html! { @if may_drain && it.replicas > 0 { a href=(drain(it.id)) { "Drain…" } } })
         .all(brokers)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn all_is_well_only_without_a_move() {
+        assert!(super::without_problems(0).into_string().contains("All is well"));
+        let moving = super::without_problems(2).into_string();
+        assert!(moving.contains("progress of 2 partitions") && !moving.contains("All is well"), "{moving}");
+    }
 }

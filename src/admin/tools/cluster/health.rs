@@ -77,6 +77,9 @@ pub struct Health {
     /// The registered brokers, sorted by their ids.
     #[serde(skip)]
     pub listed_brokers: Vec<ListedBroker>,
+    /// The number of partitions that are being reassigned.
+    #[serde(skip)]
+    pub reassigning: usize,
 }
 
 pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, ToolError> {
@@ -189,6 +192,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
         dropped,
         repairs,
         listed_brokers,
+        reassigning: partitions.iter().filter(|partition| partition.is_reassigning()).count(),
     })
 }
 
