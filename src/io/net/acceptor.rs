@@ -218,7 +218,7 @@ impl Acceptor {
             let Some((stream, arrived)) = pending.queued.pop_front() else { break };
             // Skip and close queued connections that have sent nothing for too long, so that they do not delay other
             // clients at the same address.
-            if arrived.elapsed_ms() < limits.handshake_ms / 20 || stream.has_unread_bytes() {
+            if arrived.elapsed_ms() < limits.first_byte_ms / 20 || stream.has_unread_bytes() {
                 pending.started += 1;
                 self.start_handshake(stream, pending.slot_wanted.clone(), limits);
             }
@@ -235,7 +235,7 @@ impl Acceptor {
     /// is silent and another one needs its slot: a client that is short of CPU may be silent for seconds.
     fn start_handshake(&mut self, stream: Stream, wanted_by_queue: Arc<Notify>, limits: &Limits) {
         let is_busy = self.handshakes.len() > limits.max_handshakes / 2;
-        let silence_ms = if is_busy { limits.handshake_ms / 10 } else { limits.handshake_ms };
+        let silence_ms = if is_busy { limits.first_byte_ms / 10 } else { limits.first_byte_ms };
         let evictable_at = monotonic().plus_ms(silence_ms);
         let wanted_by_backlog = self.slot_wanted.clone();
         let evicted = async move {
@@ -246,7 +246,8 @@ impl Acceptor {
                 () = wanted_by_backlog.notified() => {}
             }
         };
-        let deadline = monotonic().plus_ms(limits.handshake_ms);
+        let begin_by = monotonic().plus_ms(limits.first_byte_ms);
+        let finish_within = Duration::from_millis(limits.handshake_ms);
         let listener = Arc::clone(&self.name);
         let peer = stream.peer_addr();
         let channel_builder = self.channel_builder.clone();
@@ -254,7 +255,7 @@ impl Acceptor {
             let ip = peer.ip().to_canonical();
             let has_sent = tokio::select! {
                 biased;
-                has_sent = host::task::timeout_at(deadline, stream.has_first_byte()) => has_sent.unwrap_or(false),
+                has_sent = host::task::timeout_at(begin_by, stream.has_first_byte()) => has_sent.unwrap_or(false),
                 () = evicted => false,
             };
             // A connection that sends nothing is a liveness probe, not a client that has failed.
@@ -264,7 +265,7 @@ impl Acceptor {
             }
             // Catch panics: the task must return the client's address, or the handshake slot would never be freed.
             let handshake = host::task::catch_future_panic(channel_builder.handshake(stream));
-            let result = match host::task::timeout_at(deadline, handshake).await {
+            let result = match host::task::timeout(finish_within, handshake).await {
                 Ok(Ok(result)) => result,
                 Ok(Err(_)) => Err(io::Error::other("the handshake panicked")),
                 Err(_) => Err(io::ErrorKind::TimedOut.into()),

@@ -62,8 +62,11 @@ pub struct Limits {
     /// address may still have a few handshakes in progress: up to 1% of the limit. At twice the limit, the listener
     /// stops accepting connections until a handshake ends.
     pub max_handshakes: usize,
-    /// Maximum duration of a handshake. If more than `max_handshakes / 2` are in progress, a client that is silent for a
-    /// tenth of this time loses its slot to one that waits. That way, silent clients cannot keep others from connecting.
+    /// Time that a client has to begin its handshake. If more than `max_handshakes / 2` are in progress, one that is silent
+    /// for a tenth of this time loses its slot to one that waits. That way, silent clients cannot keep others out.
+    pub first_byte_ms: u64,
+    /// Time that a client has to finish the handshake that it has begun. In a storm, all slots share the processors, and a
+    /// client that is cut off comes back. Java's client gives up after 30 seconds at most.
     pub handshake_ms: u64,
     /// Time that a client has to authenticate after connecting to a SASL listener.
     pub login_ms: u64,
@@ -104,7 +107,8 @@ impl Default for Limits {
             connection_creation_rate_per_ip: Arc::default(),
             connection_rate_window: quotas::Window::new(11, 1),
             max_handshakes: 1_000,
-            handshake_ms: 10_000,
+            first_byte_ms: 10_000,
+            handshake_ms: 30_000,
             login_ms: 30_000,
             connections_max_idle_ms: 600_000,
             requests_in_flight: 64,

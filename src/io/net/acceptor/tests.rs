@@ -117,6 +117,22 @@ async fn a_slow_client_gets_the_full_time_if_it_has_begun_or_nobody_waits() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_handshake_that_has_begun_outlasts_a_silent_connection() {
+    let server = serve(Limits::default(), vec![]);
+    let mut slow = server.client(&[BEGIN]).await;
+    let mut silent = server.client(&[]).await;
+    let mut stalled = server.client(&[BEGIN]).await;
+    for _ in 0..200 {
+        host::task::sleep(Duration::from_millis(100)).await;
+    }
+    slow.write_all(&[HELLO]).await.unwrap();
+    send(&mut slow, b"hello").await;
+    assert_eq!(receive(&mut slow, 9).await, b"\0\0\0\x05hello");
+    assert!(is_closed(&mut silent).await);
+    assert!(is_closed(&mut stalled).await);
+}
+
+#[tokio::test(start_paused = true)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn silent_clients_of_many_addresses_make_room_for_the_backlog() {
     let start = monotonic();
@@ -152,7 +168,7 @@ async fn silent_clients_cannot_keep_others_out() {
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs a second loopback address")]
 async fn silent_clients_do_not_delay_clients_from_other_addresses() {
-    let server = serve(Limits { max_handshakes: 2, handshake_ms: 600_000, ..Limits::default() }, vec![]);
+    let server = serve(Limits { max_handshakes: 2, first_byte_ms: 600_000, ..Limits::default() }, vec![]);
     let mut silent = Vec::new();
     for _ in 0..30 {
         silent.push(server.client(&[]).await);
@@ -170,7 +186,7 @@ async fn silent_clients_do_not_delay_clients_from_other_addresses() {
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_few_addresses_cannot_take_all_handshake_slots() {
-    let server = serve(Limits { max_handshakes: 4, handshake_ms: 600_000, ..Limits::default() }, vec![]);
+    let server = serve(Limits { max_handshakes: 4, first_byte_ms: 600_000, ..Limits::default() }, vec![]);
     let client_at = async |host: u8| {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind((Ipv4Addr::new(127, 0, 0, host), 0).into()).unwrap();
