@@ -152,8 +152,9 @@ impl Replicas {
         let (journal, seen) = (&*self.journal, self.seen.entry(node.id).or_default());
         for (place, partition) in replicas.partitions.all().iter().enumerate() {
             let (key, state) = ((partition.topic_id, partition.id.partition.0), State::of(partition));
+            // An only replica applies retention also while the partition has no leader.
             if let Some(wall_ms) = wall_ms
-                && partition.isr_size() > 0
+                && (partition.isr_size() > 0 || !partition.log().config().is_replicated)
             {
                 let latest = self.leader_wall_ms.entry(key).or_default();
                 *latest = wall_ms.max(*latest);
