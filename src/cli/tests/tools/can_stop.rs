@@ -36,7 +36,7 @@ async fn a_node_may_stop_only_while_the_others_can_stand_in() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn topics_that_the_login_may_not_see_are_a_reason_not_to_stop() {
+async fn what_the_login_may_not_see_is_a_reason_not_to_stop() {
     let shell = Shell::start(&[
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("allow.everyone.if.no.acl.found", "true"),
@@ -45,5 +45,12 @@ async fn topics_that_the_login_may_not_see_are_a_reason_not_to_stop() {
     shell.ok("echo x | ottla produce hidden && ottla acl add --allow-principal User:other --topic hidden");
     shell.until("ottla topic list", |it| !it.contains("hidden"));
     shell.fails("ottla broker can-stop 1", "it has 1 topic that this login may not describe");
+    shell.ok(
+        "echo x | ottla produce shown && ottla acl add --allow-principal User:other --cluster --operation Describe",
+    );
+    shell.until("ottla broker can-stop 1 || true", |it| it.contains("quorum: cannot be checked"));
+    let said = shell.ok("! ottla broker can-stop 1");
+    assert!(said.contains("broker 1: cannot be checked: reading its log directories needs Describe"), "{said}");
+    assert!(!said.contains("would be offline"), "{said}");
     shell.running.stop().await.unwrap();
 }

@@ -118,7 +118,15 @@ pub async fn obstacles(
         online: BTreeMap::new(),
     };
     for (id, dirs) in crate::broker::log_dirs(cluster, registered).await {
-        let Ok(dirs) = dirs else { continue };
+        let dirs = match dirs {
+            Ok(dirs) => dirs,
+            // Without its response, a broker that runs would count as down.
+            Err(error) if error.is(ErrorCode::ClusterAuthorizationFailed) => {
+                let message = "cannot be checked: reading its log directories needs Describe on the cluster";
+                return Ok(vec![Obstacle::new(format!("broker {id}"), message)]);
+            }
+            Err(_) => continue,
+        };
         brokers.responding.insert(id);
         if own_fields::get::<NodeTroubles>(&dirs.unknown_tagged_fields).is_some_and(|it| it.lacks_oauth_keys) {
             brokers.without_keys.insert(id);
