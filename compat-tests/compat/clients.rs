@@ -82,6 +82,8 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
 }
 
 fn run_scenario(harness: &Harness, client: &Client, scenario: &'static str) -> Result<String> {
+    // Install the program before connecting: the build can take so long that the broker closes an idle connection.
+    client.program.command()?;
     let folder = harness.folder(&format!("client {} {scenario}", client.name))?;
     // Add the time to the topic name, because an external broker may still have topics from an earlier run.
     let topic = format!("client-{}-{scenario}-{}", client.name, now_ms());
