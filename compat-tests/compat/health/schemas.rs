@@ -10,7 +10,10 @@ use crate::kit::programs;
 use crate::kit::properties::Layout;
 
 pub fn lost(harness: &Harness, name: &str) -> Result<String> {
-    let layout = Layout::default().with("ottla.schema.registry.listener", "127.0.0.1:0");
+    // By default the controller soon adds replicas, and then nothing is lost.
+    let layout = Layout::default()
+        .with("ottla.schema.registry.listener", "127.0.0.1:0")
+        .with("ottla.internal.topics.add.replicas.enable", "false");
     let mut cluster = Cluster::start(Kind::Ottla, &harness.folder(name)?, &layout)?;
     let (operator, id) = (Operator(cluster.addresses()), cluster.ids()[0]);
     let register = |kind: &str| {
