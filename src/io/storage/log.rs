@@ -28,6 +28,7 @@ mod invariants;
 mod lifecycle;
 mod mirrored_tail;
 mod offset_index;
+mod omitted_batches;
 mod open;
 mod open_files;
 mod output;

@@ -1,15 +1,15 @@
 //! The producer snapshot file (`.snapshot`, `ProducerSnapshot.json` version 1): version, CRC-32C, and rows.
 //!
-//! Apache Kafka writes one row for each producer, with its last batch. That is enough for a broker that handles one
-//! request of a connection at a time. Ottla appends up to five batches before it acknowledges the first, and must
-//! recognize a retry of each, so it writes a row for each retained batch, oldest first. Kafka reads such a file
-//! correctly, because it keeps the last row of each producer.
+//! Apache Kafka writes one row for each producer, with its last batch. A producer may retry any of its last five, so
+//! Ottla writes a row for each retained batch, oldest first. Kafka reads such a file correctly, because it keeps the
+//! last row of each producer. For Kafka's own files, see [`Producers::omitted_below`].
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use model::{Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 use super::Producers;
 use super::entry::{BatchMetadata, ProducerStateEntry, RETAINED_BATCHES};
+use crate::validate::BatchInfo;
 
 const VERSION: i16 = 1;
 /// Size of the header in bytes: version, CRC and number of rows.
@@ -95,6 +95,17 @@ impl Producers {
             state.producers.insert(id, entry);
         }
         Ok(state)
+    }
+
+    /// Returns the offset below which the log may have `batch`, if it can be a retry of a batch that a snapshot of
+    /// Apache Kafka has omitted. Only the log can tell: the producer may as well have begun after this batch.
+    pub fn omitted_below(&self, batch: &BatchInfo) -> Option<Offset> {
+        let entry = self.producers.get(&batch.producer_id)?;
+        let oldest = entry.batches.first()?;
+        // Sequence numbers wrap, so the nearer direction counts.
+        let distance = oldest.first_sequence().0.wrapping_sub(batch.last_sequence.0) & i32::MAX;
+        let is_earlier = entry.epoch == batch.producer_epoch && (1..i32::MAX / 2).contains(&distance);
+        (is_earlier && entry.batches.len() < RETAINED_BATCHES).then(|| oldest.first_offset())
     }
 }
 

@@ -8,7 +8,7 @@ use model::batch::{Batch, BatchError, Batches, LEADER_EPOCH_AT};
 use model::{LeaderEpoch, Offset, ProducerId, Timestamp};
 use replication::AppendOrigin;
 use replication::head::{Beginning, Origin};
-use replication::producers::{BatchCheck, ProducerError};
+use replication::producers::{BatchCheck, BatchMetadata, ProducerError};
 use replication::validate::{BatchInfo, Validated};
 
 use super::positions::Boundary;
@@ -75,7 +75,15 @@ impl Log {
                 return Err(ProducerError::NotYet { id: info.producer_id }.into());
             }
             let mut producers = self.producers.lock();
-            let check = producers.check(info, validated.origin, validated.transaction)?;
+            let check = match producers.check(info, validated.origin, validated.transaction) {
+                Ok(check) => check,
+                Err(error @ ProducerError::Sequence { .. }) => {
+                    drop(producers);
+                    let written = self.find_omitted(info).map_err(StorageError::from)?.ok_or(error)?;
+                    return Ok(self.duplicate(written));
+                }
+                Err(error) => return Err(error.into()),
+            };
             // In the first epoch, no other broker can have lost an earlier batch.
             if validated.origin == AppendOrigin::Client && epoch.0 > 0 {
                 let admitted = producers.admit(info, epoch, now);
@@ -84,14 +92,7 @@ impl Log {
             }
             drop(producers);
             if let BatchCheck::Duplicate(written) = check {
-                return Ok(LogAppendInfo {
-                    first_offset: written.first_offset(),
-                    last_offset: written.last_offset,
-                    log_start_offset: self.start_offset(),
-                    append_time: written.timestamp,
-                    duplicate: true,
-                    new_producer: None,
-                });
+                return Ok(self.duplicate(written));
             }
         }
         let mut next = self.end_offset();
@@ -293,6 +294,11 @@ impl Log {
     fn appended(&self, first_offset: Offset, last_offset: Offset, append_time: Timestamp) -> LogAppendInfo {
         let log_start_offset = self.start_offset();
         LogAppendInfo { first_offset, last_offset, log_start_offset, append_time, duplicate: false, new_producer: None }
+    }
+
+    fn duplicate(&self, written: BatchMetadata) -> LogAppendInfo {
+        let appended = self.appended(written.first_offset(), written.last_offset, written.timestamp);
+        LogAppendInfo { duplicate: true, ..appended }
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use host::fs::File;
-use model::{Offset, ProducerId, TopicPartition};
+use model::{ErrorCode, Offset, ProducerId, TopicPartition};
 
 use super::kit::*;
 use crate::checkpoints::{self, DirCheckpoints};
@@ -70,6 +70,48 @@ fn duplicates_are_detected_after_a_crash() {
     let appended = log.append_as_leader(&check(again), EPOCH, NOW).unwrap();
     assert_eq!((appended.duplicate, appended.first_offset), (true, Offset(118)));
     assert_eq!(log.active_producers().iter().map(|p| p.producer_id).collect::<Vec<_>>(), [0, 1, 2].map(ProducerId));
+}
+
+/// Leaves only the last row of a snapshot with one producer, as Apache Kafka writes it.
+fn as_kafka_writes(snapshot: &[u8]) -> Vec<u8> {
+    let covered = [&1_i32.to_be_bytes(), &snapshot[snapshot.len() - 46..]].concat();
+    [&snapshot[..2], &model::batch::crc32c(&covered).to_be_bytes(), &covered].concat()
+}
+
+#[test]
+fn a_retry_is_recognized_although_kafkas_snapshot_omits_its_batch() {
+    let send = |log: &Log, epoch: i16, sequence: i32| {
+        let sent = check(batch(&["x", "y"], NOW, idempotent(&[], 9, epoch, sequence)));
+        let appended = log.append_as_leader(&sent, EPOCH, NOW).map_err(|error| error.code())?;
+        Ok((appended.duplicate, appended.first_offset))
+    };
+    // In the second case, the sequence numbers wrap.
+    for first in [10, i32::MAX - 3] {
+        let dir = tempfile::tempdir().unwrap();
+        let log = unclean(&dir, small());
+        let sequence = |step: i32| first.wrapping_add(step * 2) & i32::MAX;
+        for step in 0..5 {
+            send(&log, 1, sequence(step)).unwrap();
+            for _ in 0..3 {
+                append(&log, &["0123456789"; 10]);
+            }
+        }
+        assert!(log.segment_count() > 1);
+        log.close().unwrap();
+        let path = dir.path().join(format!("{:020}.snapshot", 160));
+        let snapshot = as_kafka_writes(&host::fs::read(&path).unwrap());
+        host::fs::write_whole(&path, &snapshot).unwrap();
+
+        let log = clean(&dir, small());
+        for step in 0..5 {
+            assert_eq!(send(&log, 1, sequence(step)), Ok((true, Offset(i64::from(step) * 32))));
+        }
+        // The log never had these, so they must not be acknowledged.
+        assert_eq!(send(&log, 1, sequence(-1)), Err(ErrorCode::OutOfOrderSequenceNumber));
+        assert_eq!(send(&log, 1, first + 1), Err(ErrorCode::OutOfOrderSequenceNumber));
+        assert_eq!(send(&log, 2, sequence(3)), Err(ErrorCode::OutOfOrderSequenceNumber));
+        assert_eq!(send(&log, 1, sequence(5)), Ok((false, Offset(160))));
+    }
 }
 
 #[test]
