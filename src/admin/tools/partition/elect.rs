@@ -63,13 +63,20 @@ pub async fn elect(cluster: &mut Cluster, args: &ElectArgs) -> Result<Report, To
     let mut changes = Changes::new(false);
     for topic in response.replica_election_results {
         for partition in topic.partition_result {
-            if partition.error_code != ErrorCode::ElectionNotNeeded.code() {
+            if is_reported(partition.error_code, &args.selection) {
                 let name = format!("{}-{}", topic.topic.as_str(), partition.partition_id);
                 changes.add(name, error::check(partition.error_code, partition.error_message.as_deref()));
             }
         }
     }
     Ok(changes.report("leader elected"))
+}
+
+/// Returns false if a partition needs no election. A topic that the user has not named may have been deleted since it
+/// was listed.
+fn is_reported(code: i16, selection: &Selection) -> bool {
+    let is_gone = selection.topic.is_empty() && code == ErrorCode::UnknownTopicOrPartition.code();
+    !is_gone && code != ErrorCode::ElectionNotNeeded.code()
 }
 
 /// Returns true if a broker has refused an election. With ZooKeeper, it says so for each partition.
@@ -117,6 +124,15 @@ fn outcome(partition: &PartitionState, running: &[i32], is_unclean: bool) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_deleted_topic_fails_an_election_only_if_it_was_named() {
+        let all = Selection { topic: Vec::new(), partition: Vec::new() };
+        let named = Selection { topic: vec!["orders".to_owned()], partition: Vec::new() };
+        assert!(!is_reported(ErrorCode::UnknownTopicOrPartition.code(), &all));
+        assert!(is_reported(ErrorCode::UnknownTopicOrPartition.code(), &named));
+        assert!(is_reported(ErrorCode::PreferredLeaderNotAvailable.code(), &all));
+    }
 
     #[test]
     fn a_preview_fails_where_the_election_would() {
