@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use checks::options::Soak;
 use checks::{Need, Tally, need};
 
@@ -15,6 +15,9 @@ use crate::kit::{Broker, Cluster, Kind, Layout, Scratch, Stopwatch, metrics, pat
 /// This node is killed again and again, so only the others show what adds up.
 const KILLED: i32 = IDS[2];
 const ROUNDS_BETWEEN_KILLS: u32 = 50;
+/// A round mostly waits. With one client, a node's histories of groups and metadata take over an hour to fill, and
+/// cannot be told from a leak.
+const CLIENTS: u32 = 4;
 /// The run is judged in this many parts.
 const PARTS: usize = 8;
 
@@ -51,7 +54,7 @@ fn run(dir: &Path, length: Duration) -> Result<BTreeMap<String, Vec<u64>>> {
     let mut samples = BTreeMap::<_, Vec<_>>::new();
     let watch = Stopwatch::start();
     for number in (1..).take_while(|_| watch.left_of(length).is_some()) {
-        round(&cluster, number)?;
+        round(&cluster.addresses(), number)?;
         for id in IDS.into_iter().filter(|id| *id != KILLED) {
             for (name, value) in figures(cluster.broker(id)?)? {
                 samples.entry(format!("{name} of node {id}")).or_default().push(value);
@@ -66,10 +69,19 @@ fn run(dir: &Path, length: Duration) -> Result<BTreeMap<String, Vec<u64>>> {
     Ok(samples)
 }
 
-fn round(cluster: &Cluster, number: u32) -> Result<()> {
+/// Runs a round with all clients at once.
+fn round(addresses: &str, number: u32) -> Result<()> {
+    std::thread::scope(|scope| {
+        let start = |client| scope.spawn(move || round_of_client(addresses, number, client));
+        let clients: Vec<_> = (0..CLIENTS).map(start).collect();
+        clients.into_iter().try_for_each(|client| client.join().map_err(|_| anyhow!("a client has panicked"))?)
+    })
+}
+
+fn round_of_client(addresses: &str, number: u32, client: u32) -> Result<()> {
     let mut bash = Command::new("bash");
-    bash.args(["-c", include_str!("soak/round.sh"), "round.sh", &number.to_string()]);
-    let output = bash.env("OTTLA", paths::ottla()?).env("KAFKA_BOOTSTRAP_SERVERS", cluster.addresses()).output()?;
+    bash.args(["-c", include_str!("soak/round.sh"), "round.sh", &number.to_string(), &client.to_string()]);
+    let output = bash.env("OTTLA", paths::ottla()?).env("KAFKA_BOOTSTRAP_SERVERS", addresses).output()?;
     let text = [output.stdout, output.stderr].concat();
     ensure!(output.status.success(), "round {number} has failed:\n{}", String::from_utf8_lossy(&text));
     Ok(())

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# round.sh NUMBER: one round of the soak. Each name is new, so whatever a node keeps for a name adds up.
+# round.sh NUMBER CLIENT: one client's round of the soak. Each name is new, so whatever a node keeps for a name adds up.
 # Needs OTTLA, and KAFKA_BOOTSTRAP_SERVERS.
 set -euxo pipefail
-name=soak-$1
+name=soak-$1-$2
 
 ottla() { timeout 120 "$OTTLA" "$@" -X "client.id=$name"; }
 kcat() { timeout 120 kcat -b "$KAFKA_BOOTSTRAP_SERVERS" -X "client.id=$name" "$@"; }
@@ -12,9 +12,10 @@ check() { grep ":$name-" | sort -n | diff - <(records); }
 
 # Topics that last: segments roll, retention deletes, and the cleaner compacts.
 for policy in delete compact; do
-  ottla topic create "$policy" --if-not-exists --partitions 3 --config "cleanup.policy=$policy"
-  records | ottla produce "$policy" --key-separator : --compression lz4
-  ottla consume "$policy" --group "$policy" --from earliest --max-messages 200 --format '%k:%v\n' | check
+  topic=$policy-$2
+  ottla topic create "$topic" --if-not-exists --partitions 3 --config "cleanup.policy=$policy"
+  records | ottla produce "$topic" --key-separator : --compression lz4
+  ottla consume "$topic" --group "$topic" --from earliest --max-messages 200 --format '%k:%v\n' | check
 done
 
 # A topic with a transaction, a reassignment, and a group of each kind.
