@@ -42,7 +42,9 @@ pub fn entries() -> Vec<Entry> {
             _ => &[],
         };
         entries.push(Entry::isolated(format!("{CHECK}{}", row.name), with_recording).tier(row.tier).needs(needs));
-        entries.push(Entry::isolated(format!("{RECORDING}{}", row.name), is_current).tier(Tier::All));
+        let mut recording = Entry::isolated(format!("{RECORDING}{}", row.name), is_current).tier(Tier::All);
+        recording.needs.extend(needs.iter().filter(|need| **need == Need::FileSystems));
+        entries.push(recording);
     }
     entries
 }
