@@ -35,7 +35,8 @@ impl Log {
 
 /// Searches the last `budget` bytes that `segment` has below an offset, and takes them from the budget.
 fn search(segment: &Segment, retry: &BatchInfo, below: Offset, budget: &mut u64) -> io::Result<Option<BatchMetadata>> {
-    let (file, size) = (segment.file_uncached()?, segment.size());
+    let file = segment.file_uncached()?;
+    let size = segment.size();
     let limit = segment.find(&file, below, size)?.map_or(size, |header| header.position);
     let length = limit.min(*budget);
     *budget -= length;
