@@ -15,9 +15,9 @@ use crate::kit::{Broker, Cluster, Kind, Layout, Scratch, Stopwatch, metrics, pat
 /// This node is killed again and again, so only the others show what adds up.
 const KILLED: i32 = IDS[2];
 const ROUNDS_BETWEEN_KILLS: u32 = 50;
-/// A round mostly waits. With one client, a node's histories of groups and metadata take over an hour to fill, and
-/// cannot be told from a leak.
-const CLIENTS: u32 = 4;
+/// A round mostly waits. A node's histories, quota sensors and fetch sessions take thousands of a client's rounds to reach
+/// their limits, and until then they cannot be told from a leak.
+const CLIENTS: u32 = 12;
 /// The run is judged in this many parts.
 const PARTS: usize = 8;
 
@@ -87,11 +87,12 @@ fn round_of_client(addresses: &str, number: u32, client: u32) -> Result<()> {
     Ok(())
 }
 
-fn figures(broker: &Broker) -> Result<[(&'static str, u64); 4]> {
+fn figures(broker: &Broker) -> Result<[(&'static str, u64); 5]> {
     let process = broker.process();
     let page = metrics::scrape(&metrics::address(&broker.node().log(Kind::Ottla))?)?;
     Ok([
         ("heap in KiB", process.status_kib("RssAnon:")?),
+        ("resident memory in KiB", process.status_kib("VmRSS:")?),
         ("descriptors", std::fs::read_dir(format!("/proc/{}/fd", process.pid()))?.count() as u64),
         ("files", broker.node().log_dirs().iter().map(|dir| files_in(dir)).sum()),
         ("lines of metrics", page.lines().count() as u64),
@@ -115,7 +116,7 @@ fn medians(mut samples: Vec<u64>) -> Option<[u64; PARTS]> {
     Some(medians)
 }
 
-/// Some state is kept for an hour, so the first half of a run of two may rise.
+/// The first half of a run may rise, while histories and caches fill.
 fn has_levelled_off(medians: &[u64; PARTS]) -> bool {
     let highest_before = medians[..=PARTS / 2].iter().max().unwrap_or(&0);
     medians[PARTS - 1] <= highest_before + highest_before / 20
