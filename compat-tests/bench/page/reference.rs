@@ -23,6 +23,7 @@ const METHOD: &str = "## Method
   node.
 - The rounds follow on the same processes. The column *warm-up* has the time before them, for Ottla and for Kafka.
   After 8 minutes on a cluster, or 4 on one node, a broker is measured as it is, and the row says *not settled*.
+  `--seconds` sets the window on a cluster, and the other times follow it.
 - Starts, failovers and the memory of a new node have no warm-up. Each of their rounds has new processes.
 - A figure is the median of the rounds, with the lowest and the highest in parentheses. Rounds on the same processes
   differ less than whole runs do. The ratio is Ottla's figure divided by Kafka's.
