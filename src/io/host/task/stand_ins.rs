@@ -5,6 +5,7 @@
 //! nobody while the stand-in is parked. The worker normally takes its tasks back, which leaves a stale offer in the
 //! queue.
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -22,13 +23,16 @@ const RETRY_MS: u64 = 1_000;
 const MANY_WAKING: usize = 3;
 /// They get this many chances to run and become free, before one is started all the same.
 const YIELDS: usize = 16;
-/// A pool must not end its thread: it may be unable to start another.
+/// A pool must not end its thread by itself: it may be unable to start another for an offer.
 const FOR_EVER: Duration = Duration::from_secs(u32::MAX as u64);
 
-/// The stand-ins of one runtime. They are started when they are needed, and then kept.
+/// The stand-ins of one runtime. They are started when they are needed. One that stays free is ended, because its stack
+/// and its cache in the allocator take memory. There is no timer: a stand-in that becomes free ends the others.
 pub(super) struct StandIns {
     state: Mutex<State>,
     limit: usize,
+    /// How long a stand-in may stay free.
+    max_idle: Duration,
     /// The number of threads whose gates are open, but which have not passed them.
     waking: Arc<AtomicUsize>,
     /// Sets the name and the hooks of a new thread.
@@ -40,9 +44,17 @@ pub(super) struct StandIns {
 #[derive(Default)]
 struct State {
     pools: Vec<Runtime>,
-    free: Vec<(Handle, Arc<Gate>)>,
+    /// The one that was parked first comes first.
+    free: VecDeque<Free>,
     refused_at: Option<Instant>,
     is_closed: bool,
+}
+
+/// A stand-in that no worker has leased. No offer is in its queue, and none can be made.
+struct Free {
+    pool: Handle,
+    gate: Arc<Gate>,
+    idle_until: Instant,
 }
 
 /// What a stand-in waits at. It opens once.
@@ -59,6 +71,18 @@ pub(super) struct Lease {
     pub(super) pool: Handle,
     pub(super) gate: Arc<Gate>,
     stand_ins: Arc<StandIns>,
+}
+
+impl State {
+    /// Ends the stand-ins that have been free for too long. Does not wait for their threads.
+    fn end_idle(&mut self, now: Instant) {
+        while let Some(idle) = self.free.pop_front_if(|free| free.idle_until <= now) {
+            if let Some(at) = self.pools.iter().position(|pool| pool.handle().id() == idle.pool.id()) {
+                self.pools.swap_remove(at).shutdown_background();
+            }
+            idle.gate.open();
+        }
+    }
 }
 
 impl Gate {
@@ -78,8 +102,14 @@ impl Gate {
 }
 
 impl StandIns {
-    pub(super) fn new(limit: usize, configure: impl Fn(&mut Builder) + Send + Sync + 'static, on_return: fn()) -> Self {
-        Self { state: Mutex::default(), limit, waking: Arc::default(), configure: Box::new(configure), on_return }
+    pub(super) fn new(
+        limit: usize,
+        max_idle: Duration,
+        configure: impl Fn(&mut Builder) + Send + Sync + 'static,
+        on_return: fn(),
+    ) -> Self {
+        let configure = Box::new(configure);
+        Self { state: Mutex::default(), limit, max_idle, waking: Arc::default(), configure, on_return }
     }
 
     /// Returns a free stand-in, or starts one. Returns `None` at the limit, or if the operating system refuses.
@@ -91,8 +121,11 @@ impl StandIns {
             }
             MutexGuard::unlocked(&mut state, std::thread::yield_now);
         }
-        // Take the one that was parked last, so that few threads ever touch memory.
-        let (pool, gate) = state.free.pop().or_else(|| self.start(&mut state))?;
+        // Take the one that was parked last, so that few threads touch memory, and the others can end.
+        let (pool, gate) = match state.free.pop_back() {
+            Some(free) => (free.pool, free.gate),
+            None => self.start(&mut state)?,
+        };
         Some(Lease { pool, gate, stand_ins: self.clone() })
     }
 
@@ -100,8 +133,8 @@ impl StandIns {
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
         state.is_closed = true;
-        for (_, gate) in state.free.drain(..) {
-            gate.open();
+        for free in state.free.drain(..) {
+            free.gate.open();
         }
         state.pools.drain(..).for_each(Runtime::shutdown_background);
     }
@@ -141,11 +174,13 @@ impl StandIns {
     fn stand_by(&self, pool: Handle) {
         (self.on_return)();
         let gate = self.new_gate();
+        let now = monotonic();
         let mut state = self.state.lock();
         if state.is_closed {
             return;
         }
-        state.free.push((pool, gate.clone()));
+        state.end_idle(now);
+        state.free.push_back(Free { pool, gate: gate.clone(), idle_until: now.plus(self.max_idle) });
         drop(state);
         gate.pass();
     }

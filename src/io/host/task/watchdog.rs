@@ -27,6 +27,8 @@ const TICK: Duration = Duration::from_millis(4);
 /// them.
 const STALE_OFFERS: u32 = 256;
 const SPARE_STAND_INS: usize = 64;
+/// A stand-in that is not needed for this long ends. Work that recurs more often starts no threads.
+const MAX_IDLE: Duration = Duration::from_mins(1);
 
 thread_local! {
     /// Set on the threads of a [`Runtime`].
@@ -109,10 +111,16 @@ struct Watched {
 impl Runtime {
     /// Starts `workers` threads for tasks. More are started as needed, so that `waiting` threads can wait at once.
     pub(super) fn new(plane: Plane, workers: usize, waiting: usize) -> io::Result<Self> {
-        Self::with_stand_ins(plane, workers, waiting, |_| {})
+        Self::with_stand_ins(plane, workers, waiting, MAX_IDLE, |_| {})
     }
 
-    fn with_stand_ins(plane: Plane, workers: usize, threads: usize, adjust: fn(&mut Builder)) -> io::Result<Self> {
+    fn with_stand_ins(
+        plane: Plane,
+        workers: usize,
+        threads: usize,
+        max_idle: Duration,
+        adjust: fn(&mut Builder),
+    ) -> io::Result<Self> {
         let no_pool = Builder::new_current_thread().build()?.handle().clone();
         let watchdog = Arc::new_cyclic(|watchdog: &Weak<Watchdog>| {
             let watchdog = watchdog.clone();
@@ -121,7 +129,7 @@ impl Runtime {
             let limit = 2 * (workers + threads) + SPARE_STAND_INS;
             Watchdog {
                 plane,
-                stand_ins: Arc::new(StandIns::new(limit, configure, end_lease)),
+                stand_ins: Arc::new(StandIns::new(limit, max_idle, configure, end_lease)),
                 members: Mutex::default(),
                 max_stuck: threads.saturating_sub(workers),
                 stuck_kinds: AtomicU8::new(0),
@@ -169,7 +177,7 @@ fn with_members(builder: &mut Builder, plane: Plane, watchdog: Weak<Watchdog>) -
         }
     };
     builder.thread_name(if plane == Plane::Control { "control" } else { "ottla" });
-    builder.on_thread_start(join).on_thread_stop(end_lease)
+    builder.on_thread_start(join).on_thread_stop(leave)
 }
 
 /// Runs a call that is usually quick, but may wait for a disk, or for a lock whose holder does. If it lasts for a few
@@ -233,6 +241,12 @@ pub fn busy_time() -> Duration {
 /// Frees the stand-in of a thread that is no longer a worker.
 fn end_lease() {
     with_member(|member| member.lease.take());
+}
+
+/// Has the watchdog forget the calling thread, which ends.
+fn leave() {
+    end_lease();
+    with_member(|member| member.watchdog.members.lock().retain(|it| !Arc::ptr_eq(&it.calls, &member.calls)));
 }
 
 fn with_member<T>(act: impl FnOnce(&Member) -> T) -> Option<T> {

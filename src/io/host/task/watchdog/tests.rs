@@ -69,10 +69,40 @@ fn a_thread_is_started_only_when_a_call_needs_it() {
     });
 }
 
+/// Returns once `count` calls wait at the same time. They end when the senders are dropped.
+async fn waiting_calls(count: usize) -> Vec<mpsc::Sender<()>> {
+    let mut ends = Vec::new();
+    for _ in 0..count {
+        let ((begin, begun), (end, ended)) = (oneshot::channel(), mpsc::channel::<()>());
+        spawn(async move { may_block(|| begin.send(()).map(|()| ended.recv())) });
+        begun.await.unwrap();
+        ends.push(end);
+    }
+    ends
+}
+
+#[test]
+fn the_threads_of_a_burst_end_while_a_lighter_load_goes_on() {
+    let runtime = Runtime::with_stand_ins(Plane::Data, 1, 16, 5 * TICK, |_| {}).unwrap();
+    let threads = || runtime.watchdog.members.lock().len();
+    let bursts = async {
+        for _ in 0..3 {
+            let ends = waiting_calls(16).await;
+            assert!(threads() >= 16);
+            drop(ends);
+            while threads() > 5 || runtime.watchdog.stand_ins.started() > 4 {
+                drop(waiting_calls(1).await);
+                sleep(TICK).await;
+            }
+        }
+    };
+    runtime.handle().block_on(async { super::super::timeout(LONG, bursts).await }).unwrap();
+}
+
 #[test]
 fn a_refused_thread_fails_no_call() {
     let refuse = |builder: &mut Builder| _ = builder.thread_stack_size(usize::MAX / 4);
-    let runtime = Runtime::with_stand_ins(Plane::Data, 1, 4, refuse).unwrap();
+    let runtime = Runtime::with_stand_ins(Plane::Data, 1, 4, MAX_IDLE, refuse).unwrap();
     let calls = async { may_block(|| 1) + cpu_bound(async { may_block(|| 2) }).await };
     assert_eq!(runtime.handle().block_on(async { spawn(calls).await }).unwrap(), 3);
     assert_eq!(runtime.watchdog.stand_ins.started(), 0);
