@@ -37,8 +37,8 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let content = html! {
         (layout::card_with("Leaders, ISRs and brokers", filter, table().paged(visit.request, changes)))
         p.caption {
-            "For a large change, only the first partitions are listed. The history starts at the metadata snapshot "
-            "that this broker loaded at startup, and keeps the latest 2,000 changes."
+            "The history starts at the metadata snapshot that this broker loaded at startup, and keeps the latest "
+            "2,000 changes. The latest 200 list their first 20 partitions, and older ones their first three."
         }
     };
     Ok(View::new("Changes", "Replication", content).under("Replication", "/replication"))
@@ -87,13 +87,18 @@ fn partitions(shown: &VisibleChange) -> Markup {
     // user may see every listed partition. Otherwise the count may include hidden partitions too.
     let all_listed_are_visible = shown.partitions.len() == shown.change.listed.len();
     let unlisted = if all_listed_are_visible { shown.change.partitions - listed.len() } else { 0 };
+    let count_of_unlisted = html! {
+        @if unlisted > 0 { div.quiet { "and " (format::number(unlisted as i64)) " others" } }
+    };
     html! {
         @for it in first { div { (partition(it)) } }
-        @if !others.is_empty() {
+        @if others.is_empty() {
+            (count_of_unlisted)
+        } @else {
             details {
                 summary { (format::number((others.len() + unlisted) as i64)) " more" }
                 @for it in others { div { (partition(it)) } }
-                @if unlisted > 0 { div.quiet { "and " (format::number(unlisted as i64)) " others" } }
+                (count_of_unlisted)
             }
         }
     }

@@ -18,6 +18,10 @@ use crate::{Image, Partition, Record};
 const MAX_CHANGES: usize = 2_000;
 /// The maximum number of partitions listed per change.
 const MAX_LISTED: usize = 20;
+/// Only this many of the latest changes list so many partitions. For all of them, that would take 5 MiB or more.
+const RECENT_CHANGES: usize = 200;
+/// The maximum number of partitions listed per older change.
+const MAX_LISTED_WHEN_OLD: usize = 3;
 /// Consecutive changes with the same cause are merged if they fall within this many milliseconds. Each leader sends its
 /// own AlterPartition requests, so one incident can span several batches.
 const MERGED_MS: i64 = 1_000;
@@ -64,7 +68,7 @@ pub struct Change {
     pub cause: Cause,
     /// The number of changed partitions; 0 if only a node changed.
     pub partitions: usize,
-    /// The changed partitions. Only the first `MAX_LISTED` are kept.
+    /// The changed partitions. Only the first `MAX_LISTED` are kept, and later `MAX_LISTED_WHEN_OLD`.
     pub listed: Vec<ChangedPartition>,
 }
 
@@ -182,6 +186,11 @@ impl History {
             self.changes.pop_front();
         }
         self.changes.push_back(Arc::new(change));
+        if let Some(old) = self.changes.iter_mut().nth_back(RECENT_CHANGES)
+            && let Some(first) = old.listed.get(..MAX_LISTED_WHEN_OLD)
+        {
+            *old = Arc::new(Change { listed: first.to_vec(), ..**old });
+        }
     }
 
     fn broker(&mut self, id: NodeId, cause: impl Fn(NodeId) -> Cause) {

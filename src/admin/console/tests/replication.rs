@@ -27,6 +27,21 @@ async fn the_history_lists_broker_controller_and_partition_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_change_counts_the_partitions_that_it_does_not_list() {
+    let (_dir, running, console) = start(&[]).await;
+    write(&mut connect(&console).await, "orders", &[("1", "first")]).await;
+    let created = running.history().latest().into_iter().find(|change| change.partitions == 1).unwrap();
+    let changes = [3, 20].map(|listed| {
+        let listed = vec![created.listed[0].clone(); listed];
+        Arc::new(metadata::history::Change { partitions: 500, listed, ..*created })
+    });
+    let console = console.with_changes(Arc::new(move || changes.to_vec()));
+    let (_, page) = get(&console, request("/changes", &[], None)).await;
+    assert!(page.contains("and 497 others") && page.contains("and 480 others"), "{page}");
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn users_see_changes_only_for_topics_that_they_may_describe() {
     let (_dir, running, console) = start(&SECURED).await;
     let console = with_history(console, &running);

@@ -148,6 +148,18 @@ fn isr_shrinks_in_quick_succession_are_one_change() {
 }
 
 #[test]
+fn older_changes_list_fewer_partitions_and_keep_their_count() {
+    let mut log = with_topic(30);
+    for round in 0..300 {
+        let isr: &[i32] = if round % 2 == 0 { &[1, 2] } else { &[1, 2, 3] };
+        log.batch((0..30).map(|index| change(index, -2, isr).into()));
+    }
+    let sizes: Vec<_> = log.history.latest().map(|change| (change.partitions, change.listed.len())).collect();
+    assert_eq!(sizes[..200], [(30, 20); 200]);
+    assert_eq!(sizes[200..300], [(30, 3); 100]);
+}
+
+#[test]
 fn the_oldest_changes_are_removed() {
     let mut log = with_topic(1);
     for round in 0..5_000 {
