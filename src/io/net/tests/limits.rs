@@ -37,7 +37,9 @@ async fn the_declared_request_size_is_not_allocated_up_front() {
 // Uses real time: Tokio's paused clock would jump ahead while the kernel transfers bytes.
 #[tokio::test]
 async fn slow_incomplete_frames_do_not_starve_other_clients() {
-    let setup = serve(Limits { queued_max_request_bytes: 16 << 20, frame_grace_ms: 100, ..Limits::default() });
+    // No connection counts as slow until all are open, however long that takes.
+    let limits = Limits { queued_max_request_bytes: 16 << 20, frame_grace_ms: u64::MAX, ..Limits::default() };
+    let setup = serve(limits.clone());
     let mut hostile = Vec::new();
     for i in 0..200u32 {
         let mut client = setup.client().await;
@@ -51,6 +53,7 @@ async fn slow_incomplete_frames_do_not_starve_other_clients() {
     let mut honest = setup.client().await;
     assert!(honest.echo(b"small").await && honest.echo(&[7; 50_000]).await);
     assert_eq!(setup.server.stats().connections, 201, "small frames should be read without closing any connection");
+    setup.limits.store(Limits { frame_grace_ms: 100, ..limits }.into());
     for _ in 0..2 {
         assert!(honest.echo(&vec![7; 8 << 20]).await);
     }
