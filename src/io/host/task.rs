@@ -24,6 +24,7 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 pub use background::{background, blocking};
 pub use condition::{wait_for, wait_for_until};
@@ -55,6 +56,10 @@ pub use async_recursion::async_recursion as compiled_once;
 
 /// A boxed future.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// A thread that was started for a call ends if it is not needed for this long. It holds about half a MiB in its stack and its
+/// cache in the allocator, and is cheap to start again. With a longer time, bursts that recur keep the threads of the largest.
+const MAX_IDLE: Duration = Duration::from_secs(1);
 
 /// Builds the runtime of a tool: one thread per processor.
 pub fn runtime() -> io::Result<tokio::runtime::Runtime> {

@@ -7,7 +7,7 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::task::{JoinError, JoinHandle};
 
 use super::erased::{self, Call, Output};
-use super::{catch_panic, may_block};
+use super::{MAX_IDLE, catch_panic, may_block};
 use crate::{os, system};
 
 /// The nice value of background threads, which still get about 25% of a CPU that they share with a normal thread.
@@ -24,7 +24,7 @@ static BACKGROUND: Pool =
 
 fn pool(name: &str) -> Builder {
     let mut builder = Builder::new_current_thread();
-    builder.max_blocking_threads(MAX_THREADS).thread_name(name);
+    builder.max_blocking_threads(MAX_THREADS).thread_keep_alive(MAX_IDLE).thread_name(name);
     builder
 }
 
@@ -81,7 +81,34 @@ fn run_in_pool_or_task(pool: &Handle, call: Call) -> JoinHandle<Output> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Barrier;
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+    use std::time::Duration;
+
     use super::*;
+    use crate::task::{sleep, timeout};
+
+    /// A pool wakes its threads in turn, so a few calls a second can keep many from being idle for long.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn the_threads_of_a_burst_end_although_calls_go_on() {
+        const BURST: usize = 32;
+        static ENDED: AtomicUsize = AtomicUsize::new(0);
+        let pool = pool("burst").on_thread_stop(|| _ = ENDED.fetch_add(1, Relaxed)).build().unwrap();
+        let all_started = Arc::new(Barrier::new(BURST));
+        for _ in 0..BURST {
+            let all_started = all_started.clone();
+            drop(run_in_pool_or_task(pool.handle(), erased::call(move || _ = all_started.wait())));
+        }
+        let light_load = async {
+            while ENDED.load(Relaxed) < BURST / 2 {
+                run_in_pool_or_task(pool.handle(), erased::call(|| ())).await.unwrap();
+                sleep(Duration::from_millis(200)).await;
+            }
+        };
+        let result = timeout(Duration::from_mins(1), light_load).await;
+        pool.shutdown_background();
+        assert!(result.is_ok(), "only {} of {BURST} threads have ended", ENDED.load(Relaxed));
+    }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_call_runs_even_if_its_pool_gets_no_thread() {

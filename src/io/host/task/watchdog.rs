@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::block_in_place;
 
-use super::catch_panic;
 use super::cpu_bound::HeldPermit;
 use super::load::{Load, PERIOD};
 use super::stand_ins::{Gate, Lease, StandIns};
+use super::{MAX_IDLE, catch_panic};
 use crate::clock::{Instant, monotonic};
 
 /// A call that is in progress at two ticks in a row gets its worker replaced.
@@ -27,8 +27,6 @@ const TICK: Duration = Duration::from_millis(4);
 /// them.
 const STALE_OFFERS: u32 = 256;
 const SPARE_STAND_INS: usize = 64;
-/// A stand-in that is not needed for this long ends. Work that recurs more often starts no threads.
-const MAX_IDLE: Duration = Duration::from_mins(1);
 
 thread_local! {
     /// Set on the threads of a [`Runtime`].
