@@ -140,7 +140,7 @@ impl Caller {
             reason: reason.unwrap_or_default(),
             ..Default::default()
         };
-        recent::keep(kind, line, bytes);
+        recent::keep(kind, &line, bytes);
     }
 
     /// Counts a change of a kind that clients make all the time.

@@ -2,37 +2,63 @@
 
 use std::collections::VecDeque;
 
+use bytes::{Bytes, BytesMut};
 use host::sync::Mutex;
 use host::system::PerProcess;
 use model::{NodeId, Timestamp};
 use wire::own_fields::{AuditLine, RecentAudit};
+use wire::schema::{Encoding, Value as _};
 
 use super::budget::Kind;
 
-/// The memory for each [`Lines`], in bytes.
+/// The most bytes that each [`Lines`] may have taken in the log.
 const MAX_BYTES: usize = 512 << 10;
+/// How the lines are encoded in memory.
+const ENCODING: Encoding = Encoding { version: 0, flexible: true, nullable: false, tagged: false };
 
 /// The changes, and all other lines. Anybody can cause refusals, which must not push changes out.
 static KEPT: PerProcess<Mutex<[Lines; 2]>> = PerProcess::new(Mutex::default);
 
 #[derive(Default)]
 struct Lines {
-    lines: VecDeque<(AuditLine, usize)>,
+    lines: VecDeque<KeptLine>,
     bytes: usize,
     last_dropped: Timestamp,
 }
 
-pub(super) fn keep(kind: Kind, line: AuditLine, bytes: usize) {
-    let kept = KEPT.get();
-    let kept = &mut kept.lock()[usize::from(kind != Kind::Changed)];
-    kept.lines.push_back((line, bytes));
-    kept.bytes += bytes;
-    while kept.bytes > MAX_BYTES
-        && let Some((dropped, bytes)) = kept.lines.pop_front()
-    {
-        kept.bytes -= bytes;
-        kept.last_dropped = dropped.timestamp;
+struct KeptLine {
+    timestamp: Timestamp,
+    /// Its size in the log.
+    bytes: usize,
+    /// As an [`AuditLine`], with a block of memory for each field, it would take three times as much.
+    encoded: Box<[u8]>,
+}
+
+impl Lines {
+    fn push(&mut self, line: &AuditLine, bytes: usize) {
+        let mut encoded = BytesMut::new();
+        // Only an overlong string can cause an error, and the caller has cut the strings.
+        if line.encode(&mut encoded, ENCODING).is_err() {
+            self.last_dropped = line.timestamp;
+            return;
+        }
+        self.lines.push_back(KeptLine { timestamp: line.timestamp, bytes, encoded: Box::from(&encoded[..]) });
+        self.bytes += bytes;
+        while self.bytes > MAX_BYTES
+            && let Some(dropped) = self.lines.pop_front()
+        {
+            self.bytes -= dropped.bytes;
+            self.last_dropped = self.last_dropped.max(dropped.timestamp);
+        }
     }
+
+    fn decoded(&self) -> impl Iterator<Item = AuditLine> {
+        self.lines.iter().flat_map(|line| AuditLine::decode(&mut Bytes::copy_from_slice(&line.encoded), ENCODING))
+    }
+}
+
+pub(super) fn keep(kind: Kind, line: &AuditLine, bytes: usize) {
+    KEPT.get().lock()[usize::from(kind != Kind::Changed)].push(line, bytes);
 }
 
 /// Returns the lines. They tell of all resources, so the caller must have the right to alter the cluster.
@@ -41,7 +67,39 @@ pub fn recent(node: NodeId) -> RecentAudit {
     let mut told = RecentAudit { node, since: started, ..RecentAudit::default() };
     for kept in KEPT.get().lock().iter() {
         told.since = told.since.max(kept.last_dropped);
-        told.lines.extend(kept.lines.iter().map(|(line, _)| line.clone()));
+        told.lines.extend(kept.decoded());
     }
     told
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::LINE_BYTES;
+    use super::*;
+
+    #[test]
+    fn the_latest_lines_are_kept_whole_and_within_the_memory_limit() {
+        let line = |number: i64| AuditLine {
+            timestamp: Timestamp(number),
+            action: "DeleteGroups".to_owned(),
+            resource: format!("group größe-{number:05}"),
+            outcome: "done".to_owned(),
+            address: "127.0.0.1".to_owned(),
+            principal: "User:ANONYMOUS".to_owned(),
+            client_id: "admin".to_owned(),
+            old: "a\0b".to_owned(),
+            ..AuditLine::default()
+        };
+        let bytes = LINE_BYTES + 50;
+        let mut kept = Lines::default();
+        for number in 0..10_000 {
+            kept.push(&line(number), bytes);
+        }
+
+        let first = 10_000 - (MAX_BYTES / bytes) as i64;
+        assert_eq!(Vec::from_iter(kept.decoded()), Vec::from_iter((first..10_000).map(line)));
+        assert_eq!(kept.last_dropped, Timestamp(first - 1));
+        let encoded: usize = kept.lines.iter().map(|line| line.encoded.len()).sum();
+        assert!(kept.lines.capacity() * size_of::<KeptLine>() + encoded <= MAX_BYTES);
+    }
 }
