@@ -105,7 +105,8 @@ fn partitions(shown: &VisibleChange) -> Markup {
 }
 
 fn partition(it: &ChangedPartition) -> Markup {
-    let text = |(leader, isr): &LeaderAndIsr| {
+    let text = |state: &LeaderAndIsr| {
+        let (leader, isr) = &**state;
         let isr: Vec<i32> = isr.iter().map(|id| id.0).collect();
         (if *leader == NodeId::NONE { String::new() } else { leader.to_string() }, format::ids(&isr))
     };

@@ -6,7 +6,7 @@
 //! record. Within a batch, partition changes with the same cause form one [`Change`]. A broker failure is therefore a
 //! single entry, no matter how many partitions it affects.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use model::{LeaderEpoch, NodeId, PartitionIndex, Timestamp, TopicName};
@@ -18,10 +18,12 @@ use crate::{Image, Partition, Record};
 const MAX_CHANGES: usize = 2_000;
 /// The maximum number of partitions listed per change.
 const MAX_LISTED: usize = 20;
-/// Only this many of the latest changes list so many partitions. For all of them, that would take 5 MiB or more.
+/// Only this many of the latest changes list so many partitions. For all of them, that would take 2 MiB or more.
 const RECENT_CHANGES: usize = 200;
 /// The maximum number of partitions listed per older change.
 const MAX_LISTED_WHEN_OLD: usize = 3;
+/// The maximum number of values in [`Shared`].
+const MAX_SHARED: usize = 256;
 /// Consecutive changes with the same cause are merged if they fall within this many milliseconds. Each leader sends its
 /// own AlterPartition requests, so one incident can span several batches.
 const MERGED_MS: i64 = 1_000;
@@ -86,7 +88,26 @@ pub struct ChangedPartition {
 }
 
 /// The leader of a partition, or [`NodeId::NONE`], and its ISR.
-pub type LeaderAndIsr = (NodeId, Vec<NodeId>);
+pub type LeaderAndIsr = Arc<(NodeId, Vec<NodeId>)>;
+
+/// The recent values of [`LeaderAndIsr`]. Most partitions have one of a few, so changes share them.
+#[derive(Debug, Default)]
+struct Shared(BTreeSet<LeaderAndIsr>);
+
+impl Shared {
+    fn get(&mut self, leader: NodeId, isr: &[NodeId]) -> LeaderAndIsr {
+        let value = (leader, isr.to_vec());
+        if let Some(shared) = self.0.get(&value) {
+            return shared.clone();
+        }
+        if self.0.len() == MAX_SHARED {
+            self.0.clear();
+        }
+        let shared = Arc::new(value);
+        self.0.insert(shared.clone());
+        shared
+    }
+}
 
 /// A cluster's most recent leader, ISR and broker changes.
 #[derive(Debug, Default)]
@@ -97,6 +118,7 @@ pub struct History {
     partitions: BTreeMap<Reason, (usize, Vec<ChangedPartition>)>,
     /// The broker state changes seen so far in the current batch.
     brokers: BTreeMap<NodeId, Cause>,
+    shared: Shared,
 }
 
 /// The cause of a change, as far as a single record reveals it.
@@ -125,11 +147,11 @@ impl History {
                 if topic.partitions.contains_key(&record.partition_id) {
                     return;
                 }
-                self.add(Reason::Known(Cause::Created), || ChangedPartition {
+                self.add(Reason::Known(Cause::Created), |shared| ChangedPartition {
                     topic: topic.name.clone(),
                     partition: record.partition_id,
                     before: None,
-                    after: (record.leader, record.isr.clone()),
+                    after: shared.get(record.leader, &record.isr),
                 });
             }
             Record::PartitionChange(record) => self.replay_partition_change(before, record),
@@ -197,11 +219,11 @@ impl History {
         self.brokers.insert(id, cause(id));
     }
 
-    fn add(&mut self, reason: Reason, partition: impl FnOnce() -> ChangedPartition) {
+    fn add(&mut self, reason: Reason, partition: impl FnOnce(&mut Shared) -> ChangedPartition) {
         let (count, listed) = self.partitions.entry(reason).or_default();
         *count += 1;
         if listed.len() < MAX_LISTED {
-            listed.push(partition());
+            listed.push(partition(&mut self.shared));
         }
     }
 
@@ -224,11 +246,11 @@ impl History {
         let leader = if record.leader == NodeId(-2) { old.leader } else { record.leader };
         let isr = record.isr.as_ref().unwrap_or(&old.isr);
         let Some(reason) = reason(old, record, leader, isr) else { return };
-        self.add(reason, || ChangedPartition {
+        self.add(reason, |shared| ChangedPartition {
             topic: topic.name.clone(),
             partition: record.partition_id,
-            before: Some((old.leader, old.isr.clone())),
-            after: (leader, isr.clone()),
+            before: Some(shared.get(old.leader, &old.isr)),
+            after: shared.get(leader, isr),
         });
     }
 }

@@ -42,7 +42,7 @@ fn text(change: &Change) -> String {
     let mut text = format!("{:?}: {} partitions", change.cause, change.partitions);
     for it in change.listed.iter().take(2) {
         let state = |(leader, isr): &(NodeId, Vec<NodeId>)| format!("{leader} of {}", ids(isr));
-        let before = it.before.as_ref().map_or("new".to_owned(), state);
+        let before = it.before.as_deref().map_or("new".to_owned(), state);
         text += &format!("; {}-{}: {before} -> {}", it.topic, it.partition, state(&it.after));
     }
     text + "\n"
@@ -166,4 +166,11 @@ fn the_oldest_changes_are_removed() {
         log.batch([registration(1, if round % 2 == 0 { 1 } else { -1 }, 0)]);
     }
     assert_eq!(log.history.latest().count(), 2_000);
+}
+
+#[test]
+fn partitions_with_the_same_leader_and_isr_share_their_memory() {
+    let log = with_topic(2);
+    let listed = &log.history.latest().next().unwrap().listed;
+    assert!(std::sync::Arc::ptr_eq(&listed[0].after, &listed[1].after));
 }
