@@ -5,6 +5,7 @@ use std::sync::Arc;
 use model::{TopicId, TopicName};
 
 use crate::consumer::ResolvedRegexes;
+use crate::deleted_topics::DeletedTopics;
 use crate::streams::StreamsSettings;
 use crate::{Map, Request};
 
@@ -56,8 +57,7 @@ pub struct ClusterView {
     changes: (i64, u64),
     topics: Map<TopicName, Topic>,
     names: Map<TopicId, TopicName>,
-    /// The most recently deleted topics, oldest first.
-    deleted: rpds::QueueSync<TopicId>,
+    deleted: DeletedTopics,
     /// The offset of the metadata image that this view reflects. ConsumerGroupRegularExpression records store this
     /// offset in their `version` field.
     pub version: i64,
@@ -101,9 +101,6 @@ pub struct GroupConfig {
     pub streams: Option<StreamsSettings>,
 }
 
-/// The number of deleted topics that a view remembers.
-const MAX_DELETED: usize = 10_000;
-
 impl ClusterView {
     /// Creates a view without topics. `version` is the current offset of the metadata log. When the metadata changes,
     /// update the existing view instead of creating another: the coordinator treats a new view as if all topics had
@@ -132,17 +129,14 @@ impl ClusterView {
             self.names.remove_mut(&id);
             self.topics.remove_mut(name);
             self.changes.1 += 1;
-            self.deleted.enqueue_mut(id);
-            if self.deleted.len() > MAX_DELETED {
-                self.deleted.dequeue_mut();
-            }
+            self.deleted.push(id);
         }
     }
 
     /// Returns the ids of recently deleted topics. A topic that is missing from [`ClusterView::topics`] is not
     /// necessarily deleted: it may have been created after the view was last updated.
     pub(crate) fn deleted_topics(&self) -> impl Iterator<Item = TopicId> {
-        self.deleted.iter().copied()
+        self.deleted.iter()
     }
 
     /// Returns a value that changes whenever any topic changes.

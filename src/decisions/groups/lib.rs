@@ -27,6 +27,7 @@ mod calls;
 mod classic;
 pub mod consumer;
 mod cost;
+mod deleted_topics;
 mod event;
 mod history;
 mod manage;
