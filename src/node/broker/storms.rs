@@ -1,6 +1,7 @@
 //! Names the clients that create too much, and bounds the groups and the producer state that they leave behind.
 
 mod producer_ids;
+mod recent_ids;
 
 use std::sync::Arc;
 use std::time::Duration;

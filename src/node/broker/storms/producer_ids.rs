@@ -9,7 +9,6 @@
 //! A running log forgets no producer sooner than that, so the retries of all clients are still recognized. Clients that make no
 //! storm are never delayed, even above the budget.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -21,6 +20,8 @@ use parking_lot::Mutex;
 use replicas::ReplicaManager;
 use telemetry::Counter;
 
+use super::recent_ids::RecentIds;
+
 /// The default budget, and the share of a memory limit that it may take, at this size of a producer.
 const DEFAULT_BUDGET: u64 = 1_000_000;
 const MEMORY_SHARE: u64 = 10;
@@ -31,8 +32,6 @@ const SWEEPS: u64 = 8;
 const MAX_WAIT: Duration = Duration::from_secs(1);
 /// Turns are saved up for this long, because a sleep lasts longer than one of them.
 const SAVED_TURNS: Duration = Duration::from_millis(20);
-/// The number of ids in each generation of [`Recent`].
-const RECENT_IDS: usize = 20_000;
 /// The warning stays for this long after a sweep has ended its cause.
 const WARNED_MS: u64 = 10 * 60 * 1_000;
 
@@ -41,18 +40,11 @@ pub struct ProducerIds {
     replicas: Arc<ReplicaManager>,
     default_budget: u64,
     is_tight: AtomicBool,
-    recent: Mutex<Recent>,
+    recent: Mutex<RecentIds>,
     /// When the next producer of a storm may write.
     next_turn: Mutex<Instant>,
     pub forgotten: Counter,
     pub delayed: Counter,
-}
-
-/// The latest new ids, so that a producer is counted once and not for each of its partitions.
-#[derive(Default)]
-struct Recent {
-    newer: BTreeSet<ProducerId>,
-    older: BTreeSet<ProducerId>,
 }
 
 /// The state of the periodic task.
@@ -120,11 +112,7 @@ impl ProducerIds {
     /// Notes a producer that is new to a partition or to the cluster. Returns false if it was noted lately.
     pub(super) fn note(&self, id: ProducerId) -> bool {
         self.update_tightness();
-        let mut recent = self.recent.lock();
-        if recent.newer.len() >= RECENT_IDS {
-            recent.older = std::mem::take(&mut recent.newer);
-        }
-        recent.newer.insert(id) && !recent.older.contains(&id)
+        self.recent.lock().insert(id)
     }
 
     /// Waits until a storm may add a producer to a partition.
