@@ -10,9 +10,9 @@
 //!    segments, and swaps the new segments in.
 //!
 //! Where space is short, `Copy` first reads each group without writing (a [`Trial`]). It leaves out one that would lose
-//! nothing, or that does not fit. A compaction that is not due yet also leaves out one that frees little. After either of
-//! the last two, the compaction is *partial*: superseded records remain, so it leaves all tombstones and markers as they
-//! are, and the cleaner checkpoint too.
+//! nothing, or that does not fit. A compaction that is not due yet also leaves out one that frees little, unless its
+//! offset map is full. After either of the last two, the compaction is *partial*: superseded records remain, so it leaves
+//! all tombstones and markers as they are, and the cleaner checkpoint too.
 //!
 //! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. No data is lost.
 
@@ -55,7 +55,7 @@ use segment_reader::SegmentReader;
 pub(super) use state::CompactionState;
 use transactions::Transactions;
 
-/// An early compaction copies at most this many bytes for each one that it frees.
+/// An early compaction copies at most this many bytes for each one that it frees, unless its offset map is full.
 const MAX_COPIED_PER_FREED: u64 = 10;
 
 /// Limits of one compaction (`CleanerConfig`).
@@ -159,6 +159,8 @@ pub struct Cleaning {
     stats: CleanerStats,
     /// See [`Cleaning::set_early`].
     is_early: bool,
+    /// True if the dirty range has more keys than the offset map holds.
+    is_map_full: bool,
     /// True once a group with superseded records was left out.
     is_partial: bool,
     /// The first group that did not fit.
@@ -257,6 +259,7 @@ impl Cleaning {
             stage: Stage::Map { left, reader: None },
             stats: CleanerStats::default(),
             is_early: false,
+            is_map_full: false,
             is_partial: false,
             refused: None,
         })
@@ -289,6 +292,10 @@ impl Cleaning {
     }
 
     /// Marks a compaction that only a lack of space has started. It copies only the groups that free a fair share.
+    ///
+    /// If the offset map is full, all groups are copied. A pass that left one out would keep the cleaner checkpoint, so
+    /// the next pass would map the same keys again, and no pass would reach the later ones. That copying is no extra
+    /// work, because the compaction that is due later would have needed the same pass.
     pub fn set_early(&mut self) {
         self.is_early = true;
     }
@@ -381,6 +388,7 @@ impl Cleaning {
         }
         if is_full {
             left.clear();
+            self.is_map_full = true;
         } else if reading.is_over() {
             // Mark the whole segment as mapped, including any offset gap after its last record.
             map.set_latest(end.plus(-1));
@@ -430,10 +438,11 @@ impl Cleaning {
         if current.at == current.segments.len() {
             if let Some(trial) = current.trial.take() {
                 let freed = current.size().saturating_sub(trial.kept_bytes);
+                let frees_little = trial.kept_bytes > freed * MAX_COPIED_PER_FREED;
                 if !trial.has_changes {
                     // Recovery takes all below the cleaner checkpoint for synced.
                     self.log.secure_sealed()?;
-                } else if self.is_early && trial.kept_bytes > freed * MAX_COPIED_PER_FREED {
+                } else if self.is_early && frees_little && !self.is_map_full {
                     self.is_partial = true;
                 } else if let Err(refused) = self.log.disk.volume.check_room(Work::Compaction, 0, trial.kept_bytes) {
                     self.is_partial = true;

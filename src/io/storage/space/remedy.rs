@@ -62,8 +62,8 @@ impl TopicUse {
             }
             None if !config.delete => {
                 return Some(format!(
-                    "{topic} cannot be trimmed; if this lasts, compaction lacks room or all is live: add space, or move replicas \
-                     away with `ottla partition move`"
+                    "{topic} cannot be trimmed; if this lasts, compaction lacks room or cannot free enough: add space, or \
+                     move replicas away with `ottla partition move`"
                 ));
             }
             None if limit == 0 => format!(

@@ -1,8 +1,12 @@
 //! A pass whose map fills up checks the segments that it depends on, and no others. A partial one keeps all tombstones.
 
-use super::keyed::{SETTINGS, begin, compact, end, finish, fresh, in_transaction, one_line, put, put_as, table};
-use super::kit::NOW;
-use crate::log::{CleanError, CleanStep, CleanerConfig, Log};
+use std::sync::Arc;
+
+use super::keyed::{
+    SETTINGS, begin, compact, compacted, end, finish, fresh, in_transaction, one_line, put, put_as, table,
+};
+use super::kit::{NOW, unclean};
+use crate::log::{CleanError, CleanStep, CleanerConfig, Log, LogConfig};
 
 const SMALL_MAP: CleanerConfig = CleanerConfig { map_bytes: 240, ..SETTINGS };
 
@@ -76,4 +80,24 @@ fn an_early_compaction_leaves_out_what_frees_little_and_keeps_the_tombstones_for
     assert_eq!(log.compaction().checkpoint(), None);
     assert!(compact(&log, NOW));
     assert!(one_line(&log).starts_with("1:a="));
+}
+
+#[test]
+fn early_compactions_get_on_when_the_offset_map_is_full() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = Arc::new(unclean(&dir, LogConfig { segment_bytes: 1 << 20, ..compacted() }));
+    put_keys(&log, 200);
+    log.roll(NOW).unwrap();
+    assert!(compact(&log, NOW));
+    let live_bytes = log.size();
+    // The small map holds nine of these updates, which free a twentieth of the log.
+    put_keys(&log, 80);
+    log.roll(NOW).unwrap();
+    for _ in 0..10 {
+        let Some(mut cleaning) = begin(&log, SMALL_MAP, NOW) else { break };
+        cleaning.set_early();
+        finish(cleaning).unwrap();
+    }
+    assert!(log.size() < live_bytes * 11 / 10, "{} bytes are left, of which {live_bytes} are live", log.size());
+    assert_eq!(table(&log).len(), 200);
 }
