@@ -12,8 +12,10 @@ pub struct LogBatch {
     pub offsets: Range<Offset>,
     /// The producer, if the batch belongs to a transaction.
     pub transaction_of: Option<ProducerId>,
-    /// True for a transaction marker.
+    /// True for a transaction marker, and for the stop record of a mirror.
     pub is_control: bool,
+    /// True if the batch has no records.
+    pub is_empty: bool,
 }
 
 /// The result of a read.

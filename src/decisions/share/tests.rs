@@ -20,7 +20,7 @@ fn offsets(range: Range<i64>) -> Range<Offset> {
 }
 
 fn batch(range: Range<i64>) -> LogBatch {
-    LogBatch { offsets: offsets(range), transaction_of: None, is_control: false }
+    LogBatch { offsets: offsets(range), transaction_of: None, is_control: false, is_empty: false }
 }
 
 fn load(start: i64, batches: Vec<share_state::StateBatch>, rules: &Rules) -> SharePartition {

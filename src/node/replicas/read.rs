@@ -2,9 +2,9 @@
 //! repairs of other replicas build on it.
 
 mod batches;
+mod hiding;
 pub(crate) mod local;
 pub(crate) mod remote;
-mod seals;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use model::{ErrorCode, Offset, ProducerId};
 use storage::log::{AbortedTxn, Boundary, ReadError, ReadSize, StorageError};
 
 pub use self::batches::Batches;
+pub(crate) use self::hiding::Hidden;
 use self::remote::{RemoteFetch, RemoteReads};
 use crate::partition::Partition;
 use crate::partitions::Partitions;
@@ -41,6 +42,9 @@ pub enum Purpose {
     Follower,
     /// Always checked.
     Repair,
+    /// The broker itself, which decides by the headers which batches a consumer does not get. Always checked, because no
+    /// client would notice if a damaged header made the broker pass over records.
+    Search,
 }
 
 /// The outcome of a read.
@@ -65,6 +69,8 @@ pub struct Records {
     pub aborted: Vec<(ProducerId, Offset)>,
     /// The offset after them; `None` if waiting could add no batch, because the next one is in another segment.
     pub next_offset: Option<Offset>,
+    /// See [`storage::log::Slice::is_known_ordinary`].
+    pub is_known_ordinary: bool,
 }
 
 /// What a read waits for.
@@ -165,7 +171,8 @@ impl Reads {
         if from >= upto || (max_bytes == 0 && !min_one_batch) {
             return Read::AtEnd;
         }
-        match self.remote.poll(partition, RemoteFetch { from, upto, max_bytes, with_aborted }) {
+        let may_read_again = purpose == Purpose::Search;
+        match self.remote.poll(partition, RemoteFetch { from, upto, max_bytes, with_aborted, may_read_again }) {
             Poll::Pending => Read::Pending(Pending::Remote),
             Poll::Ready(Err(ErrorCode::KafkaStorageError)) => Read::Failed(ReadFailure::Unavailable),
             Poll::Ready(Err(error)) => Read::Failed(error.into()),
@@ -181,6 +188,6 @@ impl Records {
     fn new(batches: Batches, aborted: Vec<AbortedTxn>, next_offset: Option<Offset>) -> Self {
         debug_assert!(batches.size() > 0, "a read without batches should be `Read::AtEnd`");
         let aborted = aborted.into_iter().map(|txn| (txn.producer_id, txn.first_offset)).collect();
-        Self { batches, aborted, next_offset }
+        Self { batches, aborted, next_offset, is_known_ordinary: false }
     }
 }

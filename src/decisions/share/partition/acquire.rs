@@ -148,7 +148,11 @@ impl Plan<'_> {
     fn fill(&mut self, read: &LogRead, candidates: impl Iterator<Item = Candidates>) {
         let (mut candidates, mut at) = (candidates.peekable(), read.from);
         for (position, (batch, is_aborted)) in read.with_aborts().enumerate() {
-            let first_record = if is_aborted { batch.offsets.end } else { batch.offsets.start };
+            // An acquisition never begins with a control batch. librdkafka does not acknowledge a fetch that has
+            // nothing else, so the batch would stay locked and hold up the queue.
+            let is_leading_control = batch.is_control && self.acquisition.count == 0;
+            let is_void = is_aborted || batch.is_empty || is_leading_control;
+            let first_record = if is_void { batch.offsets.end } else { batch.offsets.start };
             if at < first_record {
                 self.voids.push(at..first_record);
                 at = first_record;

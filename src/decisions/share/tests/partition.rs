@@ -227,6 +227,22 @@ fn aborted_compacted_and_deleted_offsets_are_passed_over() {
 }
 
 #[test]
+fn no_member_gets_only_control_batches_or_empty_ones() {
+    let control = |range| LogBatch { is_control: true, ..batch(range) };
+    let empty = |range| LogBatch { is_empty: true, ..batch(range) };
+    let mut queue = Queue::of(vec![control(0..1), empty(1..5), control(5..6)]);
+    assert_eq!(queue.fetch("a", 50), []);
+    assert_eq!(queue.records.start_offset(), Offset(6));
+
+    let mut queue = Queue::of(vec![control(0..1), batch(1..3), control(3..4)]);
+    assert_eq!(queue.fetch("a", 50), [(1..4, 1)]);
+    queue.ack("a", &[(1..3, Accept), (3..4, Release)]).unwrap();
+    queue.write(true);
+    assert_eq!(queue.fetch("b", 50), [], "the marker should not be delivered again by itself");
+    assert_eq!(queue.records.start_offset(), Offset(4));
+}
+
+#[test]
 fn a_new_leader_delivers_what_the_stored_state_leaves_open() {
     let mut queue = Queue::new(3, 10);
     queue.records =

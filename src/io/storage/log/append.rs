@@ -53,6 +53,11 @@ impl PlacedBatch {
     fn last(&self) -> Offset {
         self.base.plus(i64::from(self.info.last_offset_delta))
     }
+
+    /// See [`super::Slice::is_known_ordinary`].
+    fn is_ordinary(&self) -> bool {
+        self.info.records > 0 && (self.info.is_transactional || !self.info.is_control)
+    }
 }
 
 impl Log {
@@ -253,7 +258,11 @@ impl Log {
         }
         self.disk.volume.charge(bytes);
         self.index_batches(writer, placed, position).map_err(|error| self.fail(error))?;
-        active.set_size(position + bytes);
+        if placed.iter().all(PlacedBatch::is_ordinary) {
+            active.set_size_after_ordinary(position + bytes);
+        } else {
+            active.set_size(position + bytes);
+        }
         self.readers.note_append(first.base, now);
         let end = last.last().plus(1);
         // The first unstable offset is published by now. Otherwise a follower's fetch could advance the high watermark

@@ -33,6 +33,9 @@ pub struct Slice {
     pub from: Offset,
     /// The offset for the next read. All records of the slice are below it.
     pub next_offset: Offset,
+    /// True if the log knows, without reading them, that all these batches are *ordinary*: each has records, and none is
+    /// a control batch outside a transaction.
+    pub is_known_ordinary: bool,
 }
 
 impl Slice {
@@ -45,6 +48,7 @@ impl Slice {
             ends_at_roll: false,
             from,
             next_offset: from,
+            is_known_ordinary: false,
         }
     }
 
@@ -68,6 +72,7 @@ impl Slice {
             bytes: within(it.position)..within(it.end()),
             transaction_of: it.transaction_of,
             is_control: it.is_control,
+            is_empty: it.is_empty,
         };
         Boundary::collect(std::iter::from_fn(|| headers.next().transpose()).map(|header| header.map(boundary)), upto)
     }
@@ -84,6 +89,8 @@ pub struct Boundary {
     pub transaction_of: Option<ProducerId>,
     /// True for a control batch.
     pub is_control: bool,
+    /// True if the batch has no records. Compaction and skips leave such headers.
+    pub is_empty: bool,
 }
 
 impl Boundary {
@@ -234,6 +241,7 @@ impl Log {
                 ends_at_roll: is_sealed_below_upto && end == size && next_offset < upto,
                 from,
                 next_offset,
+                is_known_ordinary: segment.is_ordinary_from(first.position),
             };
             let (limit, limit_offset) = if is_sealed_below_upto {
                 (size, condition.missing_from.or(next_base).unwrap_or(upto))

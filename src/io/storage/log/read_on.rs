@@ -111,6 +111,7 @@ impl Log {
             ends_at_roll: !is_active && end == segment_end && end.offset < upto.min(log_end.end),
             from,
             next_offset: end.offset,
+            is_known_ordinary: segment.is_ordinary_from(position),
         })
     }
 }

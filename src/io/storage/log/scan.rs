@@ -31,6 +31,8 @@ pub(super) struct BatchHeader {
     /// The producer, if the batch belongs to a transaction.
     pub(super) transaction_of: Option<ProducerId>,
     pub(super) is_control: bool,
+    /// True if the batch has no records.
+    pub(super) is_empty: bool,
 }
 
 impl BatchHeader {
@@ -102,6 +104,8 @@ impl<'f> BatchHeaders<'f> {
             transaction_of: (header[22] & TRANSACTIONAL != 0)
                 .then(|| ProducerId(i64::from_be_bytes(part(&header, 43)))),
             is_control: header[22] & CONTROL != 0,
+            // The length decides, not the count of records: a damaged length also breaks the next header, and is noticed.
+            is_empty: total_len == HEADER_LENGTH as u64,
         };
         self.position = parsed.end();
         Ok(Some(parsed))

@@ -31,6 +31,9 @@ pub(super) struct Segment {
     file: CachedFile,
     /// The size of all complete batches, in bytes.
     size: AtomicU64,
+    /// All batches from this position on were appended by this process, and are
+    /// [ordinary](super::Slice::is_known_ordinary).
+    ordinary_from: AtomicU64,
     offsets: RwLock<Index<OffsetEntry>>,
     times: RwLock<Index<TimeEntry>>,
     max_timestamp_so_far: Mutex<TimeEntry>,
@@ -131,6 +134,7 @@ impl Segment {
             base,
             file: CachedFile::default(),
             size: AtomicU64::new(size),
+            ordinary_from: AtomicU64::new(size),
             max_timestamp_so_far: Mutex::new(times.last().unwrap_or(none)),
             offsets: RwLock::new(offsets),
             times: RwLock::new(times),
@@ -151,9 +155,21 @@ impl Segment {
         self.size.load(Ordering::Acquire)
     }
 
+    /// Sets the size after any change. The batches so far then no longer count as known to be ordinary.
     pub(super) fn set_size(&self, size: u64) {
+        self.ordinary_from.store(size, Ordering::Release);
+        self.set_size_after_ordinary(size);
+    }
+
+    /// Sets the size after an append of only ordinary batches.
+    pub(super) fn set_size_after_ordinary(&self, size: u64) {
         self.size.store(size, Ordering::Release);
         self.set_dirty();
+    }
+
+    /// Returns true if all batches from `position` on are known to be ordinary.
+    pub(super) fn is_ordinary_from(&self, position: u64) -> bool {
+        position >= self.ordinary_from.load(Ordering::Acquire)
     }
 
     fn set_dirty(&self) {

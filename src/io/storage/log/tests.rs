@@ -10,6 +10,7 @@ mod costs;
 mod crashes;
 mod damage;
 mod diverging;
+mod empty_batches;
 mod head;
 mod keyed;
 mod kit;

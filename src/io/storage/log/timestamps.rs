@@ -1,14 +1,18 @@
 //! Finds offsets by timestamp (KIP-79, KIP-734, `UnifiedLog.fetchOffsetByTimestamp`).
 
+use std::cmp::Reverse;
+use std::io;
 use std::sync::Arc;
 
 use host::fs::File;
 use model::batch::{Batch, BatchError, payload};
 use model::{LeaderEpoch, Offset, Timestamp};
+use sorting::Order as _;
 
 use super::error::corrupt;
 use super::read::Culprit;
 use super::scan::BatchHeader;
+use super::segment::Segment;
 use super::{Log, ReadError, scan};
 
 /// Maximum decompressed size of a batch.
@@ -54,9 +58,8 @@ impl Log {
         Ok(None)
     }
 
-    /// Finds the first record with the largest timestamp; `None` if no record has a timestamp. Also returns `None` if
-    /// compaction has emptied the batch with the largest timestamp. Like Kafka, this method does not try other batches
-    /// in that case (`RecordBatch.offsetOfMaxTimestamp`).
+    /// Finds the first record with the largest timestamp; `None` if no record has a timestamp. An empty batch keeps the
+    /// timestamp of the records that it has lost, but that timestamp does not count.
     pub fn max_timestamp_offset(&self) -> Result<TimestampAndOffset, ReadError> {
         self.retry_or_suspect(|culprit| self.find_max_timestamp(culprit))
     }
@@ -69,22 +72,51 @@ impl Log {
 
     fn find_max_timestamp(&self, culprit: &Culprit) -> Result<TimestampAndOffset, ReadError> {
         let log_end = self.view.end();
-        let segments = self.view.segments_from(self.start_offset());
-        // Iterate in reverse so that the first segment wins a tie: `max_by_key` returns the last maximum.
-        let Some(segment) = segments.iter().rev().max_by_key(|segment| segment.max_timestamp_so_far().timestamp) else {
-            return Ok(None);
-        };
-        let max_timestamp_so_far = segment.max_timestamp_so_far();
-        if max_timestamp_so_far.timestamp < Timestamp(0) {
-            return Ok(None);
+        let mut segments = Vec::new();
+        for segment in self.view.segments_from(self.start_offset()) {
+            segments.push((segment.max_timestamp_so_far(), segment));
         }
-        culprit.set(Some(segment.clone()));
-        let file = self.file_of(segment, log_end.base)?;
-        match segment.find(&file, max_timestamp_so_far.offset, segment.size())? {
-            Some(header) => first_record(&file, &header, |time, _| time >= max_timestamp_so_far.timestamp),
-            None => Ok(None),
+        segments.order_by_key(|(largest, _)| Reverse(rank(largest.timestamp, largest.offset)));
+        // The first of these segments normally has the answer. The others matter if its timestamp is an empty batch's.
+        let mut best: TimestampAndOffset = None;
+        for (largest, segment) in segments {
+            let best_rank = best.map(|(timestamp, offset, _)| rank(timestamp, offset));
+            if largest.timestamp < Timestamp(0) || best_rank >= Some(rank(largest.timestamp, segment.base)) {
+                break;
+            }
+            culprit.set(Some(segment.clone()));
+            let file = self.file_of(&segment, log_end.base)?;
+            let header = match segment.find(&file, largest.offset, segment.size())? {
+                Some(header) if header.is_empty => newest_with_records(&segment, &file)?,
+                header => header,
+            };
+            if let Some(header) = header
+                && Some(rank(header.max_timestamp, header.base_offset)) > best_rank
+            {
+                best = first_record(&file, &header, |time, _| time >= header.max_timestamp)?.or(best);
+            }
+        }
+        Ok(best)
+    }
+}
+
+/// Orders the candidates for the largest timestamp. Of two with the same timestamp, the lower offset wins.
+fn rank(timestamp: Timestamp, offset: Offset) -> (Timestamp, Reverse<Offset>) {
+    (timestamp, Reverse(offset))
+}
+
+/// Finds the first batch with the largest timestamp among those that have records. The time index also counts empty
+/// batches, so this reads all headers of the segment.
+fn newest_with_records(segment: &Segment, file: &File) -> io::Result<Option<BatchHeader>> {
+    let mut newest: Option<BatchHeader> = None;
+    let mut headers = segment.headers(file, 0, segment.size());
+    while let Some(header) = headers.next()? {
+        let largest_so_far = newest.map_or(Timestamp::NONE, |newest| newest.max_timestamp);
+        if !header.is_empty && header.max_timestamp > largest_so_far {
+            newest = Some(header);
         }
     }
+    Ok(newest)
 }
 
 /// Finds the first record of a batch for which `matches` returns true.
@@ -93,7 +125,7 @@ fn first_record(
     header: &BatchHeader,
     matches: impl Fn(Timestamp, Offset) -> bool,
 ) -> Result<TimestampAndOffset, ReadError> {
-    let corrupt = |error| std::io::Error::new(std::io::ErrorKind::InvalidData, error);
+    let corrupt = |error| io::Error::new(io::ErrorKind::InvalidData, error);
     scan::check_large(file, header.position, header.len)?.map_err(corrupt)?;
     let mut bytes = vec![0; header.len as usize];
     file.read_exact_at(&mut bytes, header.position)?;

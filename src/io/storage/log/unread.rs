@@ -14,7 +14,7 @@ const SEARCHED_BYTES: usize = 64 << 10;
 pub enum Unread {
     /// Every consumer gets the batch with this offset.
     At(Offset),
-    /// Before this offset there are only markers and aborted records.
+    /// Before this offset there are only markers, aborted records and empty batches.
     NoneBefore(Offset),
 }
 
@@ -33,7 +33,7 @@ impl Log {
             let is_aborted = aborted.iter().any(|txn| {
                 batch.transaction_of == Some(txn.producer_id) && (txn.first_offset..txn.last_offset).contains(&first)
             });
-            if !batch.is_control && !is_aborted {
+            if !batch.is_control && !batch.is_empty && !is_aborted {
                 return Ok(Unread::At(first.max(offsets.start)));
             }
         }

@@ -31,6 +31,12 @@ pub fn compares_epochs(connection: &Connection) -> bool {
     connection.serves(FetchRequest::KEY, WITH_LAST_EPOCH)
 }
 
+/// Returns a consumer's Fetch request with the mark of a mirror. A source that runs Ottla then sends the empty batches
+/// too, whose headers tell the copy where each leader epoch begins.
+fn mirrors_fetch() -> FetchRequest {
+    FetchRequest::default().with_replica_id((-1).into()).with_unknown_tagged_field(mirroring::TAG, Default::default())
+}
+
 /// Where a copy goes on.
 #[derive(Clone, Copy)]
 pub struct Position {
@@ -124,8 +130,7 @@ impl Topics {
             let (name, id) = self.at_source.get(topic)?;
             Some(ForgottenTopic::default().with_topic(name.clone()).with_topic_id(id.0).with_partitions(vec![index.0]))
         });
-        FetchRequest::default()
-            .with_replica_id((-1).into())
+        mirrors_fetch()
             .with_max_wait_ms(MAX_WAIT_MS)
             .with_min_bytes(1)
             .with_max_bytes(bytes_per_second.map_or(MAX_BYTES, |rate| MAX_BYTES.min(rate / 4)) as i32)
@@ -154,8 +159,7 @@ impl Topics {
             let topic = FetchTopic::default().with_topic(topic_name(&route.partition.id.topic));
             topics.push(topic.with_topic_id(route.source_id.0).with_partitions(partitions.collect()));
         }
-        let request =
-            FetchRequest::default().with_replica_id((-1).into()).with_max_bytes(MAX_BYTES as i32).with_topics(topics);
+        let request = mirrors_fetch().with_max_bytes(MAX_BYTES as i32).with_topics(topics);
         let response = connection.call_with_idle_timeout(&request, 3 * TIMEOUT).await;
         let response = response.map_err(|error| ClientError::Connection(error.to_string()))?;
         client::error::check(response.error_code, None)?;

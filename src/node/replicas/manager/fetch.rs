@@ -9,7 +9,7 @@ use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex,
 
 pub use self::wait::Parked;
 use crate::purgatory::FetchIsolation;
-use crate::read::{Pending, Purpose, ReadFailure, Records};
+use crate::read::{Hidden, Pending, Purpose, ReadFailure, Records};
 use crate::replica_selector::ClientRack;
 
 /// The parameters of a fetch for one partition.
@@ -59,6 +59,8 @@ pub enum Reader {
     Consumer {
         /// True if the client can fetch from followers (KIP-392).
         from_followers: bool,
+        /// True for a mirror, which needs the empty batches too.
+        wants_every_batch: bool,
     },
     /// A follower and its broker epoch (-1 if unknown). It sees all records, and its fetch offset shows how far it has
     /// replicated.
@@ -73,6 +75,16 @@ impl Reader {
             Self::Consumer { .. } => Purpose::Consumer,
             Self::Follower(..) => Purpose::Follower,
             Self::Repairer => Purpose::Repair,
+        }
+    }
+
+    /// Returns the batches that this reader must not get.
+    fn hidden(self) -> Option<Hidden> {
+        match self {
+            Self::Follower(..) | Self::Repairer | Self::Consumer { wants_every_batch: true, .. } => None,
+            // Fetching from followers came with Fetch v11, so it tells the newer clients from the older ones.
+            Self::Consumer { from_followers: true, .. } => Some(Hidden::LeadingEmpty),
+            Self::Consumer { from_followers: false, .. } => Some(Hidden::AllEmptyAndStopRecords),
         }
     }
 }

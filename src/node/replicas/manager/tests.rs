@@ -1,5 +1,7 @@
 //! Appends, reads and changes of role, without a node.
 
+mod hiding;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +19,7 @@ use crate::read::{Batches, ReadFailure, Records};
 use crate::tests::{LEADER_EPOCH, TestBroker};
 use crate::{Acks, FetchIsolation, LeaderAppend, Partition};
 
-const CONSUMER: Reader = Reader::Consumer { from_followers: false };
+const CONSUMER: Reader = Reader::Consumer { from_followers: false, wants_every_batch: false };
 const FOLLOWER: Reader = Reader::Follower(NodeId(2), BrokerEpoch(12));
 const ACKS_ALL: AppendParams = AppendParams { acks: Acks::All, transaction: TransactionCheck::Ongoing };
 const LONG: Duration = Duration::from_secs(600);
@@ -243,31 +245,4 @@ async fn many_directory_assignments_go_in_several_requests() {
     let requests = broker.controller.assignments.lock();
     let sizes = Vec::from_iter(requests.iter().map(|request| request.directories[0].topics[0].partitions.len()));
     assert_eq!(sizes, [2_000, 2_000, 500]);
-}
-
-#[test]
-fn only_an_old_consumer_reads_around_the_end_of_a_mirror() {
-    let broker = TestBroker::new();
-    let partition = broker.create("t", &[1], &[1]);
-    broker.produce(&partition, 2);
-    let log = partition.log();
-    let append_in_next_epoch = |bytes: Bytes| {
-        let epoch = LeaderEpoch(log.epoch_at(Offset(0)).unwrap().0 + 1);
-        let mut bytes = bytes.to_vec();
-        bytes[..8].copy_from_slice(&log.end_offset().0.to_be_bytes());
-        bytes[12..16].copy_from_slice(&epoch.0.to_be_bytes());
-        log.append_as_follower(&bytes, epoch, host::clock::now()).unwrap();
-        log.set_high_watermark(log.end_offset());
-    };
-    let bases = |offset, reader| match broker.read(&partition, offset, reader).unwrap() {
-        Found::Batches(found) => {
-            Vec::from_iter(found.batches.boundaries(Offset(9)).unwrap().iter().map(|it| it.offsets.start().0))
-        }
-        _ => Vec::new(),
-    };
-    append_in_next_epoch(replication::producers::end_of_mirror(Offset(0), Offset(2), host::clock::now()).unwrap());
-    assert_eq!([bases(0, CONSUMER), bases(2, CONSUMER)], [vec![0], vec![]]);
-    append_in_next_epoch(batch(1));
-    assert_eq!([bases(0, CONSUMER), bases(2, CONSUMER)], [vec![0], vec![3]]);
-    assert_eq!(bases(0, Reader::Consumer { from_followers: true }), [0, 2, 3]);
 }

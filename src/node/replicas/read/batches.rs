@@ -57,6 +57,7 @@ impl Batches {
                 bytes: start..end,
                 transaction_of: batch.is_transactional().then(|| batch.producer_id()),
                 is_control: batch.is_control(),
+                is_empty: batch.len() == batch::HEADER_LENGTH,
             })
         });
         Boundary::collect(boundaries, upto)

@@ -18,7 +18,7 @@ pub fn in_turn<T>(log: &Log, read: impl FnOnce() -> T) -> T {
 pub(super) fn read(log: &Log, wanted: &Wanted, checks: &ReadChecks) -> Result<Option<Records>, ReadError> {
     let now = host::clock::now();
     let should_check = |slice: &Slice| match (checks, wanted.purpose) {
-        (ReadChecks::All, _) | (_, Purpose::Repair) => true,
+        (ReadChecks::All, _) | (_, Purpose::Repair | Purpose::Search) => true,
         _ if log.is_fresh(slice.from, now) => false,
         (_, Purpose::Follower) => true,
         (ReadChecks::Within(rate), Purpose::Consumer) => rate.try_take(slice.len as usize),
@@ -34,7 +34,9 @@ pub(super) fn read(log: &Log, wanted: &Wanted, checks: &ReadChecks) -> Result<Op
         // A response holds its files until it is sent, and may have more partitions than the process may open. If the
         // copy fails, as after a truncation, the response fails when it is sent.
         let copy = storage::log::are_files_scarce().then(|| slice.read_all().ok()).flatten();
-        Ok(Some(Records::new(copy.map_or(Batches::File(slice), Batches::Memory), aborted, next_offset)))
+        let is_known_ordinary = slice.is_known_ordinary;
+        let batches = copy.map_or(Batches::File(slice), Batches::Memory);
+        Ok(Some(Records { is_known_ordinary, ..Records::new(batches, aborted, next_offset) }))
     };
     if wanted.offsets.is_empty() { read() } else { in_turn(log, read) }
 }

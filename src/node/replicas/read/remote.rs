@@ -65,6 +65,8 @@ pub struct RemoteFetch {
     pub max_bytes: usize,
     /// True if the aborted transactions are needed.
     pub with_aborted: bool,
+    /// True if the reader may come back for the records before `from`. A search does, after it has waited for the store.
+    pub may_read_again: bool,
 }
 
 /// Complete batches whose checksums are right.
@@ -138,6 +140,9 @@ impl RemoteReads {
         let mut outcomes = self.outcomes.lock();
         if let Some(known) = outcomes.find(key) {
             return known;
+        }
+        if !fetch.may_read_again {
+            outcomes.expire_passed(key);
         }
         let config = self.metadata.config();
         let max_running = config.remote.reader_threads.saturating_add(config.remote.reader_max_pending_tasks);

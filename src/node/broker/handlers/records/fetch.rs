@@ -162,7 +162,10 @@ impl Node {
             reader: match replica_id {
                 0.. => Reader::Follower(NodeId(replica_id), BrokerEpoch(request.replica_state.replica_epoch)),
                 _ if is_repair => Reader::Repairer,
-                _ => Reader::Consumer { from_followers: context.reads_from_followers() },
+                _ => Reader::Consumer {
+                    from_followers: context.reads_from_followers(),
+                    wants_every_batch: request.unknown_tagged_fields.contains_key(&mirroring::TAG),
+                },
             },
             client_rack: match replica_id < 0 && context.reads_from_followers() {
                 true => ClientRack::new(&self.config(), &request.rack_id, &context.session().listener),

@@ -10,6 +10,7 @@ use replicas::read::{Batches, Purpose, Read, ReadFailure, Records, Wanted};
 use replicas::special_timestamps::{EARLIEST, LATEST};
 use replicas::{FetchIsolation, Partition, ReplicaManager};
 use share::{LogBatch, LogRead};
+use storage::log::{Boundary, ReadSize};
 
 /// The result of [`locate`].
 pub enum Search {
@@ -55,23 +56,44 @@ pub fn locate(
     replicas.partitions.led(replica.topic_id, replica.id.partition)?;
     let end = if committed_only { replica.log().last_stable_offset() } else { replica.log().high_watermark() };
     let (with_aborted, purpose) = (committed_only, Purpose::Consumer);
-    let size = storage::log::ReadSize { max_bytes, min_bytes: max_bytes, min_one_batch: true };
+    let size = ReadSize { max_bytes, min_bytes: max_bytes, min_one_batch: true };
     let wanted = Wanted { offsets: offsets.start..end, size, with_aborted, purpose };
     replica.metrics.fetch_requests.increment();
-    let Records { batches, aborted, next_offset } = match replicas.reads.read(replica, &wanted) {
+    let search = read_headers(replicas, replica, &wanted, offsets.end)?;
+    let Search::Found(located) = &search else { return Ok(search) };
+    let begins_with_control = located.read.batches.first().is_some_and(|batch| batch.is_control);
+    let has_empty = located.read.batches.iter().any(|batch| batch.is_empty);
+    if !begins_with_control && !has_empty {
+        return Ok(search);
+    }
+    // The share partition archives such a batch without sending it, so no client would notice a damaged header.
+    let max_bytes = located.places.last().map_or(0, |last| last.end);
+    let checked = Wanted { size: ReadSize { max_bytes, ..size }, purpose: Purpose::Search, ..wanted };
+    read_headers(replicas, replica, &checked, offsets.end)
+}
+
+/// Reads the headers of the wanted batches, up to the first batch that reaches `upto`.
+fn read_headers(
+    replicas: &ReplicaManager,
+    replica: &Arc<Partition>,
+    wanted: &Wanted,
+    upto: Offset,
+) -> Result<Search, ReadFailure> {
+    let Records { batches, aborted, next_offset, .. } = match replicas.reads.read(replica, wanted) {
         Read::Batches(records) => records,
         Read::AtEnd => return Ok(Search::Nothing),
         Read::Pending(_) => return Ok(Search::Busy),
         Read::Failed(failure) => return Err(failure),
     };
-    let Some(boundaries) = replicas.reads.boundaries(replica, &batches, offsets.end)? else { return Ok(Search::Busy) };
+    let Some(boundaries) = replicas.reads.boundaries(replica, &batches, upto)? else { return Ok(Search::Busy) };
     let split = boundaries.into_iter().map(|it| {
         let offsets = *it.offsets.start()..it.offsets.end().plus(1);
-        (LogBatch { offsets, transaction_of: it.transaction_of, is_control: it.is_control }, it.bytes)
+        let Boundary { transaction_of, is_control, is_empty, bytes, .. } = it;
+        (LogBatch { offsets, transaction_of, is_control, is_empty }, bytes)
     });
     let (headers, places) = split.unzip();
-    let read = LogRead { from: offsets.start, batches: headers, aborted };
-    let has_left_records = next_offset.is_none_or(|next| next < end);
+    let read = LogRead { from: wanted.offsets.start, batches: headers, aborted };
+    let has_left_records = next_offset.is_none_or(|next| next < wanted.offsets.end);
     Ok(Search::Found(Located { read, has_left_records, batches, places }))
 }
 

@@ -92,7 +92,7 @@ impl ReplicaManager {
         response: &mut ResponseSize,
     ) -> Result<PartitionRead, ReadFailure> {
         match params.reader {
-            Reader::Consumer { from_followers: true } if !partition.is_leader() && partition.keeps_up() => {
+            Reader::Consumer { from_followers: true, .. } if !partition.is_leader() && partition.keeps_up() => {
                 partition.check_epoch(requested.leader_epoch)?;
             }
             Reader::Consumer { .. } | Reader::Follower(..) => partition.check_leads(requested.leader_epoch)?,
@@ -142,10 +142,9 @@ impl ReplicaManager {
             with_aborted: params.committed_only,
             purpose: params.reader.purpose(),
         };
-        let (from, read) = match params.reader {
-            // The clients that deliver control records are all among those that cannot fetch from followers.
-            Reader::Consumer { from_followers: false } => self.reads.read_around_seals(partition, wanted.clone()),
-            _ => (from, self.reads.read(partition, &wanted)),
+        let (from, read) = match params.reader.hidden() {
+            Some(hidden) => self.reads.read_without(hidden, partition, &wanted),
+            None => (from, self.reads.read(partition, &wanted)),
         };
         let (size, next_offset, read) = match read {
             Read::Batches(records) => {

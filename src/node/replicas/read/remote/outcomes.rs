@@ -42,22 +42,32 @@ impl Outcomes {
         self.reads.len() - self.finished.len()
     }
 
-    /// Returns the state of a read that serves `key`; `None` if there is none. Drops the records that end there, which
-    /// the reader has had.
-    pub fn find(&mut self, key: Key) -> Option<Poll<Result<RemoteRecords, ErrorCode>>> {
-        let (&found, read) = self.reads.range(Key { from: Offset(i64::MIN), ..key }..=key).next_back()?;
-        match read.outcome.as_ref().map(|(_, outcome)| outcome) {
+    /// Returns the state of a read that serves `key`; `None` if there is none.
+    pub fn find(&self, key: Key) -> Option<Poll<Result<RemoteRecords, ErrorCode>>> {
+        let (found, outcome) = self.last_at_or_before(key)?;
+        match outcome {
             None if found == key => Some(Poll::Pending),
             Some(Err(error)) if found == key => Some(Poll::Ready(Err(*error))),
             Some(Ok(records)) if found == key || key.from < records.next_offset => {
                 Some(Poll::Ready(Ok(records.clone())))
             }
-            Some(Ok(records)) if key.from == records.next_offset => {
-                self.expire(found);
-                None
-            }
             _ => None,
         }
+    }
+
+    /// Drops the records that end where `key` begins, because the reader has had them.
+    pub fn expire_passed(&mut self, key: Key) {
+        if let Some((found, Some(Ok(records)))) = self.last_at_or_before(key)
+            && records.next_offset == key.from
+        {
+            self.expire(found);
+        }
+    }
+
+    /// Returns the last read of the same log that begins at or before `key`, with its outcome if it has finished.
+    fn last_at_or_before(&self, key: Key) -> Option<(Key, Option<&Result<RemoteRecords, ErrorCode>>)> {
+        let (found, read) = self.reads.range(Key { from: Offset(i64::MIN), ..key }..=key).next_back()?;
+        Some((*found, read.outcome.as_ref().map(|(_, outcome)| outcome)))
     }
 
     /// Adds a running read. The receiver completes when its outcome has been dropped.
@@ -123,6 +133,9 @@ mod tests {
         assert!(outcomes.find(Key { truncations: 1, ..key(0) }).is_none());
         assert!(outcomes.find(Key { with_aborted: true, ..key(0) }).is_none());
         assert!(outcomes.find(key(10)).is_none());
+        outcomes.expire_passed(key(9));
+        assert!(outcomes.find(key(0)).is_some());
+        outcomes.expire_passed(key(10));
         assert!(outcomes.find(key(0)).is_none());
         assert_eq!((outcomes.bytes, outcomes.running()), (0, 0));
     }
