@@ -133,6 +133,19 @@ async fn a_copy_that_has_missed_a_tombstone_drops_the_key_unless_it_may_skip() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_copies_the_empty_batches_that_consumers_do_not_get() {
+    let (source, here) = (Shell::start(&[("log.cleaner.backoff.ms", "10")]).await, Shell::start(&[]).await);
+    source.ok("ottla topic create t -p 1 --config cleanup.policy=compact --config segment.ms=1 \
+               --config min.cleanable.dirty.ratio=0");
+    let first_batch = "ottla log dump --batches --json $(find . -path '*/t-0/00000000000000000000.log') | sed -n 1p";
+    // Each call is a new idempotent producer, whose last batch stays as a header.
+    source.until(&format!("echo key:1 | ottla produce t -k : && {first_batch}"), |it| it.contains(r#""count":0"#));
+    let empty = source.ok(first_batch);
+    here.ok(&format!("ottla mirror create m --from {} --refresh 100ms", source.address()));
+    here.until(first_batch, |copied| copied == empty);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_copy_of_a_copy_drops_the_key_whose_tombstone_the_first_has_missed() {
     let setup = "ottla topic create t -p 1 --config cleanup.policy=compact --config delete.retention.ms=1 \
                  --config segment.ms=1 --config min.cleanable.dirty.ratio=0 \

@@ -7,7 +7,7 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
-use model::batch::{Batches, EndTransactionMarker};
+use model::batch::{Batch, Batches, EndTransactionMarker, empty_batch_header};
 use model::{ProducerEpoch, ProducerId, Sequence};
 use replication::AppendOrigin;
 use replication::validate::{Rules, validate};
@@ -165,6 +165,36 @@ async fn records_and_offsets_are_found_in_both_tiers() {
     tiered.replica(&tiered.pair.leader).delete_records(Offset(4)).unwrap().unwrap();
     assert_eq!(tiered.offset_at(0).await, 4);
     assert_eq!(tiered.fetch(&tiered.pair.leader, 3, 1).await.error_code, ErrorCode::OffsetOutOfRange.code());
+    tiered.pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fetch_passes_over_remote_segments_that_have_only_empty_batches() {
+    const EMPTY_SEGMENTS: i64 = 12;
+    let tiered = Tiered::empty(None).await;
+    let replica = tiered.replica(&tiered.pair.leader);
+    let log = replica.log();
+    for offset in 0..EMPTY_SEGMENTS {
+        let settings = BatchSettings {
+            base_offset: Offset(offset),
+            leader_epoch: replica.leader_epoch(),
+            ..BatchSettings::default()
+        };
+        let mut batch = BatchBuilder::new(settings);
+        batch.append(None, None, &[], tiered.first_timestamp);
+        let empty = empty_batch_header(&Batch::first(&batch.build().unwrap()).unwrap());
+        log.append_as_follower(&empty, replica.leader_epoch(), host::clock::now()).unwrap();
+        log.roll(host::clock::now()).unwrap();
+    }
+    tiered.append(EMPTY_SEGMENTS);
+    log.set_high_watermark(log.end_offset());
+    until("the segments are copied", || log.highest_remote_offset() == Offset(EMPTY_SEGMENTS - 1)).await;
+    log.enforce_retention(host::clock::now()).unwrap();
+    assert_eq!(log.local_start_offset(), Offset(EMPTY_SEGMENTS));
+
+    assert_eq!(content(&tiered.fetch(&tiered.pair.leader, 0, 1 << 20).await).0, [EMPTY_SEGMENTS]);
+    assert_eq!(replica.metrics.remote.fetch_requests.get(), EMPTY_SEGMENTS as u64, "each segment should be read once");
+    assert_eq!(tiered.offset_at(0).await, EMPTY_SEGMENTS);
     tiered.pair.stop().await;
 }
 
