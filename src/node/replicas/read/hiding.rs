@@ -11,19 +11,23 @@
 //! If the log ends with empty batches, the consumer gets the last one alone. Without that batch, the consumer's position
 //! would never reach the end of the log, and an application that waits for the end, such as Kafka Streams, would hang.
 
-use std::ops::{Range, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use model::Offset;
-use storage::log::{Boundary, ReadSize};
+use model::batch::{Batch, BatchError, for_each_record};
+use storage::log::{Boundary, Log, ReadSize};
 
-use super::{Pending, Purpose, Read, Reads, Records, Wanted};
+use super::{Batches, Pending, Purpose, Read, Reads, Records, Wanted, local};
 use crate::partition::Partition;
 
 /// One fetch passes over at most 64 reads of 64 KiB in a partition: about 68,000 empty batches, or 64 segments. The
 /// consumer then gets the last of those batches alone, and its next fetch goes on from there.
 const MAX_SEARCH_READS: usize = 64;
 const SEARCH_SIZE: ReadSize = ReadSize { max_bytes: 64 << 10, min_bytes: 1, min_one_batch: true };
+
+/// The most that [`is_used_up`] decompresses.
+const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
 
 /// The batches that a consumer must not get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +53,14 @@ fn is_stop_record(batch: &Boundary) -> bool {
     batch.is_control && batch.transaction_of.is_none()
 }
 
+/// What comes before the first hidden batch.
+enum BeforeHidden {
+    /// The outcome of the read, without hidden batches.
+    Read(Read),
+    /// The consumer has no record to get below this offset, and the next batch is hidden.
+    NoRecordBelow(Offset),
+}
+
 /// What follows a run of hidden batches.
 enum AfterHidden {
     /// The consumer may get the first batch from this offset on.
@@ -65,16 +77,18 @@ impl Reads {
     /// As [`Reads::read`], but begins after any `hidden` batches, and ends before the next one. Also returns the offset
     /// at which the read has begun.
     pub(crate) fn read_without(&self, hidden: Hidden, partition: &Arc<Partition>, wanted: &Wanted) -> (Offset, Read) {
-        let Range { start: from, end: upto } = wanted.offsets;
-        if let Some(read) = self.read_up_to_hidden(hidden, partition, wanted) {
-            return (from, read);
-        }
-        match self.pass_hidden(hidden, partition, wanted) {
-            AfterHidden::Batch(start) => {
-                let read = self.read_up_to_hidden(hidden, partition, &Wanted { offsets: start..upto, ..*wanted });
-                // The cleaner may have emptied that batch since the search. The fetch then tries again shortly.
-                (start, read.unwrap_or(Read::Pending(Pending::Disk)))
-            }
+        let from = wanted.offsets.start;
+        let wanted_from = |start| Wanted { offsets: start..wanted.offsets.end, ..*wanted };
+        let after_hidden = match self.read_up_to_hidden(hidden, partition, wanted) {
+            BeforeHidden::Read(read) => return (from, read),
+            BeforeHidden::NoRecordBelow(start) => self.pass_hidden(hidden, partition, wanted_from(start)),
+        };
+        match after_hidden {
+            AfterHidden::Batch(start) => match self.read_up_to_hidden(hidden, partition, &wanted_from(start)) {
+                BeforeHidden::Read(read) => (start, read),
+                // The cleaner has emptied that batch since the search. The fetch tries again shortly.
+                BeforeHidden::NoRecordBelow(_) => (from, Read::Pending(Pending::Disk)),
+            },
             AfterHidden::OnlyEmpty(last) => {
                 let start = from.max(*last.start());
                 (start, self.read(partition, &Wanted { offsets: start..last.end().plus(1), ..*wanted }))
@@ -84,36 +98,41 @@ impl Reads {
         }
     }
 
-    /// Reads up to the first hidden batch. Returns `None` if the read begins with one.
-    fn read_up_to_hidden(&self, hidden: Hidden, partition: &Arc<Partition>, wanted: &Wanted) -> Option<Read> {
+    /// Reads up to the first hidden batch.
+    fn read_up_to_hidden(&self, hidden: Hidden, partition: &Arc<Partition>, wanted: &Wanted) -> BeforeHidden {
+        let from = wanted.offsets.start;
         let records = match self.read(partition, wanted) {
             Read::Batches(records) if !records.is_known_ordinary => records,
-            other => return Some(other),
+            other => return BeforeHidden::Read(other),
         };
         let examined_upto = match hidden {
-            Hidden::LeadingEmpty => wanted.offsets.start,
+            Hidden::LeadingEmpty => from,
             Hidden::AllEmptyAndStopRecords => wanted.offsets.end,
         };
         let boundaries = match self.boundaries(partition, &records.batches, examined_upto) {
             Ok(Some(boundaries)) => boundaries,
-            Ok(None) => return Some(Read::Pending(Pending::Disk)),
+            Ok(None) => return BeforeHidden::Read(Read::Pending(Pending::Disk)),
             // The batches before the damage must be served, and the damage has been reported.
-            Err(_) => return Some(Read::Batches(records)),
+            Err(_) => return BeforeHidden::Read(Read::Batches(records)),
         };
-        match boundaries.iter().find(|batch| hidden.contains(batch)) {
-            None => Some(Read::Batches(records)),
-            Some(first_hidden) if first_hidden.bytes.start == 0 => None,
-            Some(first_hidden) => {
-                let batches = records.batches.part(0..first_hidden.bytes.start);
-                // Without a next offset the response is sent at once. Waiting would add nothing to these batches.
-                Some(Read::Batches(Records { batches, next_offset: None, ..records }))
-            }
+        let Some(shown) = boundaries.iter().position(|batch| hidden.contains(batch)) else {
+            return BeforeHidden::Read(Read::Batches(records));
+        };
+        if shown == 0 {
+            return BeforeHidden::NoRecordBelow(from);
         }
+        let batches = records.batches.part(0..boundaries[shown].bytes.start);
+        let first = &boundaries[0].offsets;
+        if shown == 1 && *first.start() < from && is_used_up(&partition.log(), &batches, from) {
+            return BeforeHidden::NoRecordBelow(first.end().plus(1));
+        }
+        // Without a next offset the response is sent at once. Waiting would add nothing to these batches.
+        BeforeHidden::Read(Read::Batches(Records { batches, next_offset: None, ..records }))
     }
 
     /// Passes over the hidden batches at the start of the wanted offsets, also across segments.
-    fn pass_hidden(&self, hidden: Hidden, partition: &Arc<Partition>, wanted: &Wanted) -> AfterHidden {
-        let mut search = Wanted { size: SEARCH_SIZE, purpose: Purpose::Search, ..wanted.clone() };
+    fn pass_hidden(&self, hidden: Hidden, partition: &Arc<Partition>, wanted: Wanted) -> AfterHidden {
+        let mut search = Wanted { size: SEARCH_SIZE, purpose: Purpose::Search, ..wanted };
         let mut last_empty = None;
         let mut is_after_stop_record = false;
         for _ in 0..MAX_SEARCH_READS {
@@ -142,4 +161,30 @@ impl Reads {
         }
         last_empty.map_or(AfterHidden::Nothing(search.offsets.start), AfterHidden::OnlyEmpty)
     }
+}
+
+/// Returns true if compaction has removed all records from `from` on from this one batch. Returns false if that cannot be
+/// found out quickly.
+///
+/// Suppose that only record 10 is left of a batch with the offsets 10 to 12. After that record, rskafka fetches offset 11.
+/// If the response had only the same batch, rskafka would fetch offset 11 for ever.
+fn is_used_up(log: &Log, one_batch: &Batches, from: Offset) -> bool {
+    let bytes = match one_batch {
+        Batches::File(slice) => local::in_turn(log, || slice.read_all()),
+        Batches::Memory(bytes) => Ok(bytes.clone()),
+    };
+    let Ok(bytes) = bytes else { return false };
+    let Ok(batch) = Batch::first(&bytes) else { return false };
+    let has_all_records = batch.count() > batch.last_offset_delta();
+    if has_all_records || batch.check_crc().is_err() {
+        return false;
+    }
+    let mut last_record = Offset::NONE;
+    let read = host::task::may_block(|| {
+        for_each_record(&batch, MAX_DECOMPRESSED_BYTES, |record| -> Result<(), BatchError> {
+            last_record = batch.base_offset().plus(record.offset_delta.into());
+            Ok(())
+        })
+    });
+    read.is_ok() && last_record < from
 }

@@ -1,6 +1,7 @@
 //! Which readers get empty batches, and the stop record of a mirror.
 
 use model::batch::{Batch, HEADER_LENGTH, empty_batch_header, patch_base_offset_and_epoch};
+use replication::producers::end_of_mirror;
 
 use super::*;
 
@@ -19,29 +20,28 @@ impl Shaped {
     fn new(shape: &str) -> Self {
         let broker = TestBroker::new();
         let partition = broker.create("t", &[1], &[1]);
-        let log = partition.log();
-        let epoch = partition.leader_epoch();
+        let shaped = Self { broker, partition };
+        let log = shaped.partition.log();
         let now = host::clock::now();
         let record = batch(1);
-        let empty = empty_batch_header(&Batch::first(&record).unwrap());
-        for (number, segment) in shape.split('|').enumerate() {
-            if number > 0 {
-                log.roll(now).unwrap();
+        for letter in shape.chars() {
+            match letter {
+                'r' => shaped.append(&record),
+                'e' => shaped.append(&empty_batch_header(&Batch::first(&record).unwrap())),
+                's' => shaped.append(&end_of_mirror(Offset(0), log.end_offset(), now).unwrap()),
+                _ => log.roll(now).unwrap(),
             }
-            let mut bytes = Vec::new();
-            for (offset, letter) in (log.end_offset().0..).zip(segment.chars()) {
-                let mut one = match letter {
-                    'r' => record.to_vec(),
-                    'e' => empty.to_vec(),
-                    _ => replication::producers::end_of_mirror(Offset(0), Offset(offset), now).unwrap().to_vec(),
-                };
-                patch_base_offset_and_epoch(&mut one, Offset(offset), epoch);
-                bytes.extend(one);
-            }
-            log.append_as_follower(&bytes, epoch, now).unwrap();
         }
         log.set_high_watermark(log.end_offset());
-        Self { broker, partition }
+        shaped
+    }
+
+    /// Appends one batch, and leaves the high watermark where it is.
+    fn append(&self, batch: &[u8]) {
+        let log = self.partition.log();
+        let mut bytes = batch.to_vec();
+        patch_base_offset_and_epoch(&mut bytes, log.end_offset(), self.partition.leader_epoch());
+        log.append_as_follower(&bytes, self.partition.leader_epoch(), host::clock::now()).unwrap();
     }
 
     /// Fetches from offset 0 to the end, and returns the offsets of the batches in each response, as in `0 1, 4`.
@@ -98,6 +98,26 @@ fn no_empty_batch_is_sent_in_place_of_a_record_that_does_not_fit() {
 }
 
 #[test]
+fn a_batch_without_a_record_from_the_fetch_offset_on_is_not_sent_alone() {
+    let log = Shaped::new("");
+    // Compaction has left the records 0 and 1 of the offsets 0 to 3.
+    let mut compacted = BatchBuilder::new(BatchSettings { last_offset_delta: Some(3), ..BatchSettings::default() });
+    compacted.append(None, Some(b"value"), &[], host::clock::now());
+    compacted.append(None, Some(b"value"), &[], host::clock::now());
+    let record = batch(1);
+    let empty = empty_batch_header(&Batch::first(&record).unwrap());
+    for bytes in [&compacted.build().unwrap()[..], &empty, &record] {
+        log.append(bytes);
+    }
+    log.partition.log().set_high_watermark(Offset(6));
+    let first_batch = |offset| match log.broker.read(&log.partition, offset, OLD).unwrap() {
+        Found::Batches(found) => found.batches.boundaries(Offset(6)).unwrap()[0].offsets.start().0,
+        other => panic!("offset {offset} gives {other:?}"),
+    };
+    assert_eq!([0, 1, 2, 3, 4].map(first_batch), [0, 0, 5, 5, 5]);
+}
+
+#[test]
 fn the_search_is_bounded_and_the_next_fetch_goes_on() {
     let log = Shaped::new(&format!("{}r", "e|".repeat(70)));
     assert_eq!(log.responses(OLD, usize::MAX), "63, 70");
@@ -106,8 +126,6 @@ fn the_search_is_bounded_and_the_next_fetch_goes_on() {
 #[test]
 fn the_search_ends_at_the_high_watermark() {
     let log = Shaped::new("ee");
-    let mut uncommitted = batch(1).to_vec();
-    patch_base_offset_and_epoch(&mut uncommitted, Offset(2), log.partition.leader_epoch());
-    log.partition.log().append_as_follower(&uncommitted, log.partition.leader_epoch(), host::clock::now()).unwrap();
+    log.append(&batch(1));
     assert_eq!(log.responses(NEW, usize::MAX), "1");
 }
