@@ -164,6 +164,7 @@ impl Register {
                 let is_immediate = matches!(
                     kind,
                     Trouble::Config
+                        | Trouble::Unelectable
                         | Trouble::CertificateExpired
                         | Trouble::DiskFull
                         | Trouble::SchemasLost

@@ -12,7 +12,7 @@ use crate::files::batches::Damaged;
 use crate::files::format::METADATA_DIR;
 use crate::files::log::LogError;
 use crate::files::snapshot::SnapshotError;
-use crate::state::metadata_state_machine::StateMachineError;
+use crate::state::metadata_state_machine::{AppliedTwice, StateMachineError};
 
 /// The remedy for metadata that the quorum has lost.
 pub const REBUILD: &str = "stop all nodes, and rebuild the metadata as `ottla metadata --help` describes";
@@ -44,6 +44,9 @@ pub enum StartError {
     /// The log has damage other than a torn batch at its end.
     #[error("the metadata log is damaged: {0}")]
     Damaged(#[from] Damaged),
+    /// The image and the log do not fit together.
+    #[error(transparent)]
+    AppliedTwice(#[from] AppliedTwice),
     /// The log starts after offset 0, and no snapshot contains the earlier records.
     #[error("the metadata log starts at offset {0}, and no snapshot contains the earlier records")]
     NoSnapshot(Offset),
@@ -73,7 +76,7 @@ pub enum StartError {
         /// The directory of the metadata log.
         dir: PathBuf,
     },
-    /// This node was formatted to found a cluster that exists.
+    /// This node is the only voter of a second cluster with the same id.
     #[error(
         "this node was formatted as the only voter of a new cluster, but {evidence}. If that cluster has no leader, \
          rebuild its metadata (docs/recovery.md). Otherwise move this node's log directories away, and format it with \
@@ -156,6 +159,7 @@ impl From<StateMachineError> for StartError {
             StateMachineError::Snapshot(error) => error.into(),
             StateMachineError::Io(error) => error.into(),
             StateMachineError::Damaged(error) => error.into(),
+            StateMachineError::AppliedTwice(error) => error.into(),
         }
     }
 }

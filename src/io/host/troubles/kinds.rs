@@ -77,6 +77,9 @@ troubles! {
         "check that DNS has its new address, and the logins between the nodes";
     Split "split" DEGRADED "sees a second cluster with this cluster's id at",
         "stop the wrong one: see \"A second cluster with the same id\" in docs/controllers.md";
+    Unelectable "unelectable" DEGRADED "leads a static quorum that can never elect voter",
+        "put controller.quorum.voters back on that voter and restart it, or make the quorum dynamic with \
+         `ottla cluster features upgrade --feature kraft.version=1`";
     Disk "disk" DEGRADED "waits for the disk of", "check the disk; its replicas catch up when it answers";
     DiskFull "disk_full" OUTAGE "has a full disk at", FREE_SPACE;
     DiskFilling "disk_filling" WARNING "is running out of space at", FREE_SPACE;

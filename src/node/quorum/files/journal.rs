@@ -17,7 +17,7 @@ use model::batch::Batches;
 use openraft::entry::RaftPayload;
 
 use super::entry::{self, Entry, LogId};
-use super::position::{ApplyResult, OffsetAndEpoch};
+use super::position::{ApplyResult, OffsetAndEpoch, synthetic_position};
 use files::Files;
 pub(crate) use files::{inspect, set_aside};
 
@@ -175,7 +175,7 @@ impl Journal {
     /// leader's term proves that the journal matches the leader's log up to that entry (Raft's log matching property).
     pub(crate) fn has_entries_since(&self, leader_term: u64) -> bool {
         // No leader has sent a synthetic entry. That of a former observer has the current term.
-        let last = self.last().filter(|last| Some(*last) != super::position::synthetic_log_id(self.base().1));
+        let last = self.last().filter(|last| synthetic_position(*last).is_none());
         last.is_some_and(|last| entry::term(&last) >= leader_term)
     }
 

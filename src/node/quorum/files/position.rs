@@ -2,7 +2,7 @@
 
 use model::{LeaderEpoch, Offset};
 
-use super::entry::{Entry, LogId, log_id};
+use super::entry::{Entry, LogId, log_id, term};
 use super::snapshot::SnapshotId;
 
 /// Result of applying an entry.
@@ -41,11 +41,27 @@ impl OffsetAndEpoch {
     }
 }
 
-/// Returns the id of the synthetic entry that represents a metadata log written by Apache Kafka. Equal logs have equal
-/// ids. Ids are ordered like logs in an election: by last epoch, then by end offset. See [`crate::state::foreign_log`].
+/// The index of a synthetic entry has the log's end offset in this many low bits, and its last epoch above them.
+const OFFSET_BITS: u32 = 40;
+const MAX_OFFSET: u64 = (1 << OFFSET_BITS) - 1;
+
+/// Returns the id of the synthetic entry that represents a metadata log written by Apache Kafka, or by a broker. Equal
+/// logs have equal ids. Ids are ordered like logs in an election: by last epoch, then by end offset. See
+/// [`crate::state::foreign_log`].
 pub(crate) fn synthetic_log_id(position: OffsetAndEpoch) -> Option<LogId> {
-    const OFFSET_BITS: u32 = 40;
     let epoch = u64::from(position.epoch.0.unsigned_abs());
     let end = position.end.0.unsigned_abs();
-    (end > 0).then(|| log_id(epoch, (epoch << OFFSET_BITS) | end.min((1 << OFFSET_BITS) - 1)))
+    (end > 0).then(|| log_id(epoch, (epoch << OFFSET_BITS) | end.min(MAX_OFFSET)))
+}
+
+/// Returns the end of the log that a synthetic entry represents; `None` if a leader has written the entry.
+///
+/// No real entry looks synthetic. A leader's term is above the epoch of any synthetic entry that its journal starts
+/// with, so the high bits of a real index are below the entry's term.
+pub(crate) fn synthetic_position(id: LogId) -> Option<OffsetAndEpoch> {
+    let position = OffsetAndEpoch {
+        end: Offset((id.index & MAX_OFFSET).cast_signed()),
+        epoch: LeaderEpoch(i32::try_from(term(&id)).ok()?),
+    };
+    (synthetic_log_id(position) == Some(id)).then_some(position)
 }

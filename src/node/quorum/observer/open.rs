@@ -46,7 +46,7 @@ fn load(
     snapshots: Vec<SnapshotId>,
 ) -> Result<MetadataStateMachine, StartError> {
     let latest = snapshots.last().copied();
-    let Replayed { image, kraft_state, voters_offset, bytes, last_timestamp, history } =
+    let Replayed { image, image_end, kraft_state, voters_offset, bytes, last_timestamp, history } =
         load::replay_snapshot(dir, latest)?;
     let position = latest.map_or_else(OffsetAndEpoch::default, |id| OffsetAndEpoch { end: id.end, epoch: id.epoch });
     let snapshots = Snapshots::new(dir, &config.log, snapshots, host::clock::monotonic());
@@ -54,6 +54,7 @@ fn load(
     let loaded = LoadedState {
         log,
         image,
+        image_end,
         mark,
         kraft_state,
         voters_offset,

@@ -17,6 +17,9 @@
 //!   before that. The received log is stored in a separate file that Apache Kafka ignores. In elections, the voter
 //!   compares candidates' logs with the received log instead of its old one, even after a restart.
 //!
+//! A node that has run as a broker is in the same state when it becomes a controller: its log is ahead of its journal.
+//! The other voters then have real entries of the same term; `voter/raft/ranking.rs` compares the two kinds.
+//!
 //! If Apache Kafka takes over the directory before the received log has replaced the old one, Kafka finds its own log
 //! unchanged. If Kafka then appends to its log, Ottla later discards the received log.
 

@@ -17,6 +17,8 @@ use crate::files::snapshot::{self, KraftState, SnapshotId};
 /// The state after replaying the latest snapshot and the log.
 pub(crate) struct Replayed {
     pub(crate) image: Image,
+    /// The offset after the last record in the image.
+    pub(crate) image_end: Offset,
     pub(crate) kraft_state: KraftState,
     /// Offset of the latest VotersRecord; -1 if none was ever written to the log. If the voters were loaded from a
     /// snapshot, this is the snapshot's last offset.
@@ -83,6 +85,7 @@ pub(crate) fn check_levels(image: &Image) -> Result<(), StartError> {
 pub(crate) fn replay_snapshot(dir: &Path, latest: Option<SnapshotId>) -> Result<Replayed, StartError> {
     let mut replayed = Replayed {
         image: Image::default(),
+        image_end: latest.map_or(Offset(0), |id| id.end),
         kraft_state: KraftState::default(),
         voters_offset: Offset(-1),
         bytes: 0,

@@ -11,6 +11,7 @@
 pub(crate) mod uncommitted;
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -86,6 +87,17 @@ pub(crate) enum StateMachineError {
     /// A committed record is corrupt, or not supported by this version.
     #[error(transparent)]
     Damaged(#[from] Damaged),
+    #[error(transparent)]
+    AppliedTwice(#[from] AppliedTwice),
+}
+
+/// The image already has a record that is about to be applied. Replay is not idempotent: for example, each change of
+/// leader raises the partition's epoch. So this node's metadata would silently differ from that of the others.
+#[derive(Debug, thiserror::Error)]
+#[error("the metadata record at offset {offset} would be applied a second time: the image reaches offset {image_end}")]
+pub struct AppliedTwice {
+    offset: Offset,
+    image_end: Offset,
 }
 
 /// An in-memory snapshot of the state machine as of a Raft entry.
@@ -103,6 +115,8 @@ pub(crate) struct MetadataStateMachine {
     dir: PathBuf,
     log: Arc<MetadataLog>,
     image: Image,
+    /// The offset after the last record in `image`. It is kept apart from `mark`, so that each checks the other.
+    image_end: Offset,
     /// The last applied entry, and the end of the log after it.
     mark: RaftMark,
     kraft_state: KraftState,
@@ -137,6 +151,7 @@ pub(crate) struct Unconfirmed {
 pub(crate) struct LoadedState {
     pub(crate) log: MetadataLog,
     pub(crate) image: Image,
+    pub(crate) image_end: Offset,
     pub(crate) mark: RaftMark,
     pub(crate) kraft_state: KraftState,
     pub(crate) voters_offset: Offset,
@@ -152,6 +167,7 @@ impl MetadataStateMachine {
         let LoadedState {
             log,
             image,
+            image_end,
             mark,
             kraft_state,
             voters_offset,
@@ -166,6 +182,7 @@ impl MetadataStateMachine {
             dir: dir.to_owned(),
             log,
             image,
+            image_end,
             mark,
             kraft_state,
             voters_offset,
@@ -214,6 +231,7 @@ impl MetadataStateMachine {
     pub(crate) fn apply(&mut self, entry: &crate::files::entry::Entry) -> Result<ApplyResult, StateMachineError> {
         let (after, result) = self.mark.position.after(entry);
         if let (ApplyResult::Appended(_), openraft::EntryPayload::Normal(proposal)) = (result, &entry.payload) {
+            self.advance_image_end(proposal.base..proposal.end)?;
             self.append(&proposal.bytes)?;
             debug_assert!(after.end > self.mark.position.end, "the committed offset should only rise");
             debug_assert_eq!(after.end, self.log.end(), "a voter's log should end at the committed offset");
@@ -228,6 +246,15 @@ impl MetadataStateMachine {
         self.mark.position = after;
         self.mark.id = Some(entry.log_id);
         Ok(result)
+    }
+
+    /// Notes that the records at these offsets are about to be applied. Fails if the image has any of them already.
+    fn advance_image_end(&mut self, offsets: Range<Offset>) -> Result<(), AppliedTwice> {
+        if offsets.start < self.image_end {
+            return Err(AppliedTwice { offset: offsets.start, image_end: self.image_end });
+        }
+        self.image_end = offsets.end;
+        Ok(())
     }
 
     fn append(&mut self, bytes: &Bytes) -> Result<(), StateMachineError> {
@@ -358,6 +385,7 @@ impl MetadataStateMachine {
             self.log.restart_at(id.end, now)?;
             self.snapshots.remove_before(&self.dir, id)?;
             self.image = Image::clone(&from.image);
+            self.image_end = id.end;
             self.kraft_state = from.kraft_state.clone();
             self.voters_offset = id.end.plus(-1);
             self.bytes_since_snapshot = 0;
@@ -401,6 +429,25 @@ impl MetadataStateMachine {
 }
 
 impl MetadataSnapshot {
+    /// Advances this snapshot by the next Raft entry, which must be committed.
+    pub(crate) fn apply(&mut self, entry: &crate::files::entry::Entry) -> Result<(), Damaged> {
+        let (after, result) = self.mark.position.after(entry);
+        if let (ApplyResult::Appended(_), openraft::EntryPayload::Normal(proposal)) = (result, &entry.payload) {
+            let image = Arc::make_mut(&mut self.image);
+            let (mut voters_offset, mut history) = (Offset::NONE, History::default());
+            batches::for_each::<Damaged>(&proposal.bytes, proposal.base, |offset, batch, record| {
+                self.last_contained = batch.max_timestamp();
+                replay_record((offset, batch), record, image, &mut self.kraft_state, &mut voters_offset, &mut history)
+            })?;
+        }
+        if let Some(members) = entry.get_membership() {
+            self.mark.members = Members::new(None, members.clone());
+        }
+        self.mark.position = after;
+        self.mark.id = Some(entry.log_id);
+        Ok(())
+    }
+
     /// Writes a snapshot file and returns its size in bytes. Blocks on the disk.
     fn write(&self, dir: &Path, occasion: Occasion, now: Timestamp) -> io::Result<u64> {
         let (id, encoded) = (self.id(), self.encode()?);
@@ -452,21 +499,21 @@ pub(crate) enum Occasion {
     Needed,
 }
 
-/// Writes a snapshot file unless it exists, and returns its path. A snapshot of an unconfirmed log is written to
-/// [`foreign_log::offer_path`] instead of the regular path. Blocks on the disk, but without holding the state
-/// machine's lock.
+/// Writes a snapshot file unless it exists, and returns its path. A snapshot of an unconfirmed log, or of records that
+/// this node has not applied yet, is written to [`foreign_log::offer_path`] instead of the regular path. Blocks on the
+/// disk, but without holding the state machine's lock.
 pub(crate) fn write_snapshot(
     state_machine: &Mutex<MetadataStateMachine>,
     snapshot: &MetadataSnapshot,
     occasion: Occasion,
     now: Timestamp,
 ) -> io::Result<PathBuf> {
-    let (dir, writing) = {
+    let (dir, writing, applied) = {
         let state_machine = state_machine.lock();
-        (state_machine.dir.clone(), state_machine.writing.clone())
+        (state_machine.dir.clone(), state_machine.writing.clone(), state_machine.mark.position)
     };
     let _guard = writing.lock();
-    if !snapshot.mark.is_confirmed() {
+    if !snapshot.mark.is_confirmed() || snapshot.id() > applied.id() {
         let path = foreign_log::offer_path(&dir, snapshot.id());
         if !host::fs::exists(&path) {
             snapshot.write_offer(&path, now)?;

@@ -14,7 +14,7 @@ use super::*;
 /// A record written by another program: its epoch, and the topic that it creates.
 type TopicRecord = (i32, String);
 
-fn written(epoch: i32, names: &[&str]) -> Vec<TopicRecord> {
+pub(super) fn written(epoch: i32, names: &[&str]) -> Vec<TopicRecord> {
     names.iter().map(|name| (epoch, (*name).to_owned())).collect()
 }
 
@@ -121,7 +121,7 @@ pub(super) fn remove_own_files(dir: &Path) {
 }
 
 /// Appends records with the given epochs directly to the log, as another program would.
-fn append_records(dir: &Path, records: &[TopicRecord]) {
+pub(super) fn append_records(dir: &Path, records: &[TopicRecord]) {
     let log = log::MetadataLog::open(dir, &MetadataLogConfig::default(), host::clock::now()).unwrap();
     for (epoch, name) in records {
         let mut id = [0; 16];

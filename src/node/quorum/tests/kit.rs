@@ -392,6 +392,14 @@ impl Cluster {
         backup.0.iter().for_each(|(path, bytes)| host::fs::write_atomically(path, bytes).unwrap());
     }
 
+    /// As [`Cluster::restore`], from a snapshot of the whole disk: the directory id stays the same.
+    pub(super) async fn restore_keeping_identity(&mut self, node: NodeId, backup: &Backup) {
+        let path = self.members[&node].dir.path().join(storage::meta_properties::FILE_NAME);
+        let identity = host::fs::read(&path).unwrap();
+        self.restore(node, backup).await;
+        host::fs::write_atomically(&path, &identity).unwrap();
+    }
+
     /// Stops a voter, as SIGTERM does.
     pub(super) async fn stop(&mut self, node: NodeId) {
         let Some(quorum) = self.members.get_mut(&node).unwrap().running.take() else { return };

@@ -83,13 +83,91 @@ async fn a_stray_with_a_wrong_clock_does_not_stop_an_only_voter() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_disk_from_the_time_of_a_single_voter_does_not_outvote_the_others() {
+async fn a_founder_on_a_disk_from_before_the_growth_does_not_start() {
     let (mut cluster, alone) = grown().await;
-    let path = cluster.members[&ONE].dir.path().join(storage::meta_properties::FILE_NAME);
-    let identity = host::fs::read(&path).unwrap();
-    cluster.restore(ONE, &alone).await;
-    host::fs::write_atomically(&path, &identity).unwrap();
+    cluster.restore_keeping_identity(ONE, &alone).await;
+    cluster.leader_among(&[TWO, THREE]).await;
+    let refusal = cluster.try_start(ONE).await.err().expect("the founder should not start").to_string();
+    assert!(refusal.contains("before the quorum has grown"), "{refusal}");
+    cluster.net.isolate(ONE);
+    assert!(matches!(cluster.try_start(ONE).await, Err(StartError::SplitOff { .. })), "it should remember");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_founder_on_a_disk_from_before_the_growth_stops_once_it_meets_the_others() {
+    let (mut cluster, alone) = grown().await;
+    cluster.restore_keeping_identity(ONE, &alone).await;
     start_unseen(&mut cluster, ONE).await;
-    task::sleep(Duration::from_secs(15)).await;
     assert_undisturbed(&cluster, &[TWO, THREE]).await;
+    let reason = cluster.at(ONE).status().failure.expect("the founder should stop");
+    assert!(reason.contains("before the quorum has grown"), "{reason}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_founder_of_a_static_quorum_stops_too() {
+    let mut cluster = Cluster::dynamic(1, |_| {});
+    cluster.wipe(ONE).await;
+    let founder = &mut cluster.members.get_mut(&ONE).unwrap().config;
+    (founder.static_voters, founder.bootstrap_servers) = (vec![ONE], Vec::new());
+    register(&*cluster.start(ONE).await).await;
+    let alone = cluster.back_up(ONE).await;
+    let leader = cluster.start(ONE).await;
+    leader.reconfiguration().upgrade(false).await.unwrap();
+    for node in [TWO, THREE] {
+        cluster.start(node).await;
+        try_add(&cluster, &leader, node).await.unwrap();
+    }
+    drop(leader);
+    cluster.restore_keeping_identity(ONE, &alone).await;
+    cluster.start(ONE).await;
+    assert_undisturbed(&cluster, &[TWO, THREE]).await;
+    assert!(cluster.at(ONE).status().failure.is_some());
+}
+
+/// After a rebuild, or once retention has deleted its start, the log no longer shows that there were other voters.
+#[tokio::test(start_paused = true)]
+async fn a_shrunk_quorum_does_not_yield_to_former_voters_on_old_disks() {
+    for keeps_whole_log in [true, false] {
+        let (mut cluster, _) = grown().await;
+        let mut old_disks = Vec::new();
+        for node in [TWO, THREE] {
+            old_disks.push((node, cluster.back_up(node).await));
+            cluster.start(node).await;
+        }
+        for node in [TWO, THREE] {
+            cluster.at(ONE).reconfiguration().remove(cluster.key(node)).await.unwrap();
+        }
+        if !keeps_whole_log {
+            let state_machine = cluster.at(ONE).parts.state_machine.clone();
+            crate::state::scrubber::renew_now(&state_machine, "the test deletes the log".to_owned());
+            assert!(state_machine.lock().log().start() > Offset(0));
+        }
+        cluster.kill(ONE).await;
+        for (node, disk) in &old_disks {
+            cluster.restore_keeping_identity(*node, disk).await;
+        }
+        for node in [TWO, THREE] {
+            cluster.start(node).await;
+        }
+        cluster.leader_among(&[TWO, THREE]).await;
+        cluster.start(ONE).await;
+        assert_undisturbed(&cluster, &[ONE]).await;
+    }
+}
+
+/// A static quorum lists a node id, whichever disk that node has.
+#[tokio::test(start_paused = true)]
+async fn an_only_voter_does_not_yield_to_a_static_quorum() {
+    let mut cluster = Cluster::formatted(|_| {});
+    cluster.start(TWO).await;
+    cluster.start(THREE).await;
+    cluster.leader().await;
+    format_standalone(&mut cluster, ONE).await;
+    cluster.members.get_mut(&ONE).unwrap().config.static_voters.clear();
+    register(&*cluster.start(ONE).await).await;
+    cluster.kill(ONE).await;
+    let servers = ALL.map(endpoint).map(|it| (it.host, it.port)).to_vec();
+    cluster.members.get_mut(&ONE).unwrap().config.bootstrap_servers = servers;
+    cluster.start(ONE).await;
+    assert_undisturbed(&cluster, &[ONE]).await;
 }

@@ -4,7 +4,7 @@ use host::task::compiled_once;
 use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
 
 use super::handle::Quorum;
-use super::raft::node_id;
+use super::raft::{node_id, unelectable};
 use super::transport::Address;
 use crate::files::control::Voter;
 use crate::files::voter_set::ReplicaKey;
@@ -107,6 +107,11 @@ impl Quorum {
     /// Returns the node ids of the voters.
     pub fn voter_ids(&self) -> Vec<NodeId> {
         self.parts.peers.roster.voters().ids()
+    }
+
+    /// Returns the voters of a static quorum that run without `controller.quorum.voters`. Only the leader knows them.
+    pub fn unelectable_voters(&self) -> Vec<NodeId> {
+        unelectable::voters(&self.parts.peers)
     }
 
     /// Returns the dynamic voters with their directories and endpoints (KIP-853); empty if voters are static.

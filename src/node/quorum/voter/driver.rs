@@ -30,6 +30,7 @@ use super::handle::SubmitError;
 use super::raft::{self, Heartbeats, Peers, Raft, RestartRequest, Store};
 use crate::files::disk;
 use crate::files::entry;
+use crate::files::position::synthetic_position;
 use crate::files::voter_set::{Node, ReplicaKey};
 use crate::lasting_wait::LastingWait;
 use crate::settings::QuorumConfig;
@@ -171,7 +172,9 @@ impl Driver {
         // Forget a leader whose entries do not arrive, even if it can be reached: this node's metadata is frozen. Its
         // broker then sends no heartbeats, so it is fenced and gets no partitions that it would never hear of.
         let leader = raft_state.current_leader.map(raft::node_id).filter(|_| leads || self.peers.is_supplied());
-        let is_caught_up = self.peers.is_caught_up(raft_state.last_applied);
+        // A synthetic entry outranks the real ones of its term, but the published image is only the latest snapshot.
+        let last_applied = raft_state.last_applied.filter(|id| synthetic_position(*id).is_none());
+        let is_caught_up = self.peers.is_caught_up(last_applied);
         self.update_status(|status| {
             status.epoch = epoch;
             status.leader = leader.filter(|_| status.majority || !leads);

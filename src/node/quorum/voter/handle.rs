@@ -180,6 +180,12 @@ impl Quorum {
         let (restarts, restart_requests) = mpsc::channel(1);
         let shared = Shared { config, state_machine, peers, publisher, restarts };
         let running = Arc::new(RaftInstance::start(&shared, journal).await?);
+        if let Err(error) =
+            raft::split::refuse_outgrown_founder(&shared.peers, &shared.state_machine, &shared.config).await
+        {
+            let _ = running.raft.shutdown().await;
+            return Err(error);
+        }
         let parts = Parts { shared: shared.clone(), running: RwLock::new(running.clone()) };
         let parts = Arc::new(parts);
         let (submissions, queue) = mpsc::channel(QUEUE);
@@ -374,6 +380,8 @@ async fn run_voter(
         timers.spawn(async move { this.follow_voters(&peers).await });
         let (this, peers, bootstrap) = (running.clone(), parts.peers.clone(), parts.config.bootstrap_servers.clone());
         timers.spawn(async move { raft::introductions::run(&peers, &this.raft, &bootstrap).await });
+        let (this, peers) = (running.clone(), parts.peers.clone());
+        timers.spawn(async move { raft::unelectable::report(&peers, &this.raft).await });
         let reconfiguration = reconfiguration.clone();
         timers.spawn(async move { reconfiguration.run().await });
         // Poll the timers first, so that a timer's panic stops the node even if the voter restarts at the same time.

@@ -4,6 +4,7 @@
 mod contact;
 mod election_timer;
 mod feeds;
+mod founder;
 mod heartbeat;
 mod history;
 mod instant;
@@ -13,6 +14,7 @@ mod message;
 mod network;
 mod peers;
 mod probes;
+mod ranking;
 mod roster;
 mod runtime;
 mod serve;
@@ -22,6 +24,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod transfer;
+pub(crate) mod unelectable;
 
 use model::{LeaderEpoch, NodeId};
 use sorting::Collect as _;

@@ -1,22 +1,24 @@
 //! Starts a voter from its disk: loads the metadata log, the latest snapshot and the journal of Raft entries
 //! (`KafkaRaftClient.initialize`).
 
+mod reconcile;
+
 use std::path::Path;
 
 use metadata::Image;
 use metadata::history::History;
-use model::{ClusterId, DirectoryId, LeaderEpoch, Offset, Timestamp};
+use model::{ClusterId, DirectoryId, Timestamp};
 
 use super::raft::split;
 use super::{activation, raft};
 use crate::error::StartError;
 use crate::files::control::Voter;
-use crate::files::entry::{self, Members, term};
+use crate::files::entry::{self, Members};
 use crate::files::format::KRAFT_VERSIONS;
 use crate::files::journal::{self, Journal};
 use crate::files::log::MetadataLog;
 use crate::files::mark::{RaftMark, RaftMarks};
-use crate::files::position::{ApplyResult, OffsetAndEpoch, synthetic_log_id};
+use crate::files::position::{OffsetAndEpoch, synthetic_log_id};
 use crate::files::quorum_state::QuorumState;
 use crate::files::snapshot::{KraftState, SnapshotId};
 use crate::files::voter_set::{self, VoterSet};
@@ -90,7 +92,7 @@ fn load(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter, StartError
         .is_some_and(|marks| foreign_log::is_pending(marks, metadata_state_machine::log_end(&log, latest)));
     let (journal, mut mark) = match marks {
         Some(RaftMarks { base, .. }) if is_replacing => (Journal::open(&dir, (base.id, base.position))?, base),
-        marks => reconcile(config, &dir, (&log, latest), marks, now)?,
+        marks => reconcile::reconcile(config, &dir, (&log, latest), marks, now)?,
     };
     let replayed = if is_replacing { replay_replacement(&dir, latest, &mark)? } else { replay(&dir, &log, latest)? };
     if replayed.image.metadata_version().is_none() {
@@ -106,11 +108,12 @@ fn load(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter, StartError
     // The log ends at the mark, so its last VotersRecord is the mark's. openraft finds later ones in the journal.
     mark.members = members(config, &replayed.kraft_state);
     check_voters(config, &own, &VoterSet::of(mark.members.membership()))?;
-    let Replayed { image, kraft_state, voters_offset, bytes, last_timestamp, history } = replayed;
+    let Replayed { image, image_end, kraft_state, voters_offset, bytes, last_timestamp, history } = replayed;
     let snapshots = Snapshots::new(&dir, &config.log, snapshots, host::clock::monotonic());
     let loaded = LoadedState {
         log,
         image,
+        image_end,
         mark,
         kraft_state,
         voters_offset,
@@ -121,79 +124,6 @@ fn load(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter, StartError
         unconfirmed,
     };
     Ok(LoadedVoter { state_machine: MetadataStateMachine::new(&dir, loaded), journal, cluster: meta.cluster_id, own })
-}
-
-/// Reconciles the journal (openraft's log) with the metadata log. Returns the journal and a [`RaftMark`]. The mark
-/// identifies the last journal entry whose records are all in the metadata log, and the log position after them. If the
-/// metadata log has only some of an entry's records, those records are truncated.
-///
-/// If the journal is missing, or the log has a newer epoch than the journal, then Apache Kafka was the log's last
-/// writer. A new journal then starts at the log's end, and the log is *unconfirmed*: its tail might be uncommitted.
-fn reconcile(
-    config: &QuorumConfig,
-    dir: &Path,
-    (log, latest): (&MetadataLog, Option<SnapshotId>),
-    marks: Option<RaftMarks>,
-    now: Timestamp,
-) -> Result<(Journal, RaftMark), StartError> {
-    let log_end = metadata_state_machine::log_end(log, latest);
-    let restart_journal = |journal: Option<Journal>| {
-        let base = RaftMark { id: synthetic_log_id(log_end), position: log_end, ..RaftMark::default() };
-        if base.id.is_some() {
-            RaftMarks { base: base.clone(), incoming: None, replaces: None }.write(dir)?;
-        }
-        let start = (base.id, base.position);
-        match journal {
-            None => Ok((Journal::open(dir, start)?, base)),
-            Some(journal) => {
-                journal.restart(start)?;
-                Ok((journal, base))
-            }
-        }
-    };
-    if marks.is_none() && !Journal::exists(dir)? {
-        return restart_journal(None);
-    }
-    let marks = marks.unwrap_or_default();
-    if marks.replaces.is_some() {
-        tracing::info!(end = log_end.end.0, epoch = log_end.epoch.0, "the metadata log was written by another program");
-        return restart_journal(Some(Journal::open(dir, (None, OffsetAndEpoch::default()))?));
-    }
-    let base = marks.incoming.filter(|incoming| incoming.position.id() <= log_end.id()).unwrap_or(marks.base);
-    let journal = Journal::open(dir, (base.id, base.position))?;
-    let journal_end = journal.end();
-    let raft_epoch = journal.last().map_or(LeaderEpoch(0), |id| raft::epoch_of(term(&id))).max(journal_end.epoch);
-    if log_end.epoch > raft_epoch || log_end.end > journal_end.end && is_only_voter(config, dir, log, latest)? {
-        tracing::info!(end = log_end.end.0, epoch = log_end.epoch.0, "the metadata log was written by another program");
-        return restart_journal(Some(journal));
-    }
-    if log_end.end > journal_end.end {
-        tracing::warn!(
-            end = log_end.end.0,
-            journal_end = journal_end.end.0,
-            "truncated metadata records that are not in the Raft journal"
-        );
-        log.truncate(journal_end.end, now)?;
-    }
-    if log_end.end < base.position.end {
-        return Err(StartError::Short { end: log_end.end, expected: base.position.end });
-    }
-    let mut mark = base;
-    for stored in journal.entries() {
-        let openraft::EntryPayload::Normal(proposal) = &stored.entry.payload else { continue };
-        match stored.result {
-            ApplyResult::Appended(end) if end <= log.end() => {
-                (mark.id, mark.position) = (Some(stored.entry.log_id), stored.after)
-            }
-            ApplyResult::Appended(_) => {
-                // The log lacks some or all of this entry's records, so truncate it to the entry's base offset.
-                log.truncate(proposal.base, now)?;
-                break;
-            }
-            ApplyResult::Skipped => {}
-        }
-    }
-    Ok((journal, mark))
 }
 
 /// Returns true if this node is the only voter, in which case its whole log is committed.
@@ -209,8 +139,9 @@ fn is_only_voter(
 
 fn replay(dir: &Path, log: &MetadataLog, latest: Option<SnapshotId>) -> Result<Replayed, StartError> {
     let mut replayed = replay_snapshot(dir, latest)?;
-    let Replayed { image, kraft_state, voters_offset, last_timestamp, history, .. } = &mut replayed;
-    let bytes = log.for_each(latest.map_or(Offset(0), |id| id.end), |offset, batch, entry| {
+    let Replayed { image, image_end, kraft_state, voters_offset, last_timestamp, history, .. } = &mut replayed;
+    let bytes = log.for_each(*image_end, |offset, batch, entry| {
+        *image_end = batch.next_offset();
         *last_timestamp = batch.max_timestamp();
         metadata_state_machine::replay_record((offset, batch), entry, image, kraft_state, voters_offset, history)
     });
@@ -232,6 +163,7 @@ fn replay_replacement(dir: &Path, latest: Option<SnapshotId>, mark: &RaftMark) -
     let voters_offset = mark.position.end.plus(-1);
     Ok(Replayed {
         image,
+        image_end: mark.position.end,
         kraft_state,
         voters_offset,
         bytes: 0,

@@ -83,6 +83,7 @@ impl MetadataStateMachine {
             if last.next_offset() <= next || last.next_offset() > upto {
                 return Err(Damaged::Batch(next, BatchError::Truncated).into());
             }
+            self.advance_image_end(next..last.next_offset())?;
             self.replay(&bytes)?;
             self.mark.position = OffsetAndEpoch { end: last.next_offset(), epoch: last.leader_epoch() };
         }

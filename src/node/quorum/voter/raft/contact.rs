@@ -19,6 +19,10 @@ pub(crate) struct Contact {
     pub(crate) diverges: bool,
     /// True if the latest response came from another directory of the same node.
     pub(crate) is_replaced: bool,
+    /// True if the voter's journal ended with a synthetic entry at the latest probe; see [`super::ranking`].
+    pub(crate) has_restarted_journal: bool,
+    /// The last time that the voter has introduced itself without being asked; see [`super::unelectable`].
+    pub(crate) introduced_at: Option<Instant>,
 }
 
 /// A voter that responds to probes.

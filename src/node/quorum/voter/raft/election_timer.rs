@@ -22,7 +22,7 @@ use host::task::{self, JoinSet};
 use model::NodeId;
 use tokio::sync::Notify;
 
-use super::{Fatal, Message, Peers, Raft, node_id, raft_id, serve};
+use super::{Fatal, Message, Peers, Raft, node_id, raft_id, ranking, serve};
 use crate::files::entry::LogId;
 use crate::files::journal::Journal;
 use crate::files::voter_set::{ReplicaKey, VoterSet};
@@ -156,7 +156,8 @@ impl ElectionTimer {
         };
         let has_leader = self.peers.last_leader_message().is_some_and(|heard| now.ms_since(heard) < timeout);
         let leads = serve::is_leader(raft) && self.peers.majority_within(now, self.peers.leader_timeout_ms());
-        let is_eligible = last >= self.journal.last() && (last.is_some() || self.peers.may_found_cluster());
+        let has_all_records = ranking::compare(last, &self.journal).is_ge();
+        let is_eligible = has_all_records && (last.is_some() || self.peers.may_found_cluster());
         let grants = !has_leader && !leads && is_eligible && !self.peers.refuses(candidate);
         if grants {
             // Defer to this candidate to avoid a split vote, but only briefly, since it may fail.
@@ -191,8 +192,9 @@ impl ElectionTimer {
         }
         let mut requests = JoinSet::new();
         for node in self.peers.others() {
-            let peers = self.peers.clone();
+            let (peers, journal) = (self.peers.clone(), self.journal.clone());
             requests.spawn(async move {
+                let last = ranking::last_entry_for(node, last, &journal, &peers).await;
                 let request = Message::PreVote { term, last };
                 let timeout = peers.vote_ms(node);
                 matches!(peers.request(node, &request, timeout).await, Ok(Message::PreVoteResponse { granted: true }))

@@ -15,8 +15,10 @@ use openraft::storage::Snapshot;
 use openraft::{AnyError, OptionalSend, StorageIOError};
 
 use super::transfer::MAX_TRIES;
-use super::{Message, Peers, Types, Vote};
-use crate::files::journal::Journal;
+use super::{Message, Peers, Types, Vote, ranking};
+use crate::files::entry;
+use crate::files::journal::{Journal, StoredEntry};
+use crate::files::position::OffsetAndEpoch;
 use crate::files::voter_set::{Node, ReplicaKey};
 use crate::state::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
 
@@ -87,6 +89,28 @@ impl PeerClient {
 }
 
 impl Network {
+    /// Returns a snapshot for a voter with a restarted journal, whose log ends at `theirs`. The snapshot replaces that
+    /// log, so it must have all of its committed records.
+    ///
+    /// A new leader may not have applied them yet, and may need this very voter to commit anything. It then takes them
+    /// from its journal. That is safe: the records of a real entry reach a metadata log only once they are committed.
+    fn snapshot_reaching(&self, theirs: OffsetAndEpoch) -> io::Result<MetadataSnapshot> {
+        let mut snapshot = self.state_machine.lock().to_snapshot();
+        let mut unapplied = self.journal.entries();
+        unapplied.retain(|stored| Some(stored.entry.log_id) > snapshot.mark.id);
+        let has_their_last_record = |stored: &StoredEntry| {
+            entry::records(&stored.entry).is_some_and(|records| {
+                records.epoch == theirs.epoch && records.base < theirs.end && theirs.end <= records.end
+            })
+        };
+        if let Some(last) = unapplied.iter().position(has_their_last_record) {
+            for stored in &unapplied[..=last] {
+                snapshot.apply(&stored.entry).map_err(io::Error::other)?;
+            }
+        }
+        Ok(snapshot)
+    }
+
     /// Sends a snapshot chunk by chunk. Each response says where the next chunk must start. Returns the receiver's
     /// vote (its term and leader), which is higher than `vote` if the receiver knows of a newer leader.
     pub(super) async fn send_snapshot(
@@ -95,6 +119,10 @@ impl Network {
         vote: Vote,
         snapshot: MetadataSnapshot,
     ) -> Result<Vote, SendError> {
+        let snapshot = match self.peers.end_of_restarted_journal(target).await.map_err(SendError::Remote)? {
+            Some(theirs) if theirs.id() > snapshot.id() => self.snapshot_reaching(theirs).map_err(SendError::Local)?,
+            _ => snapshot,
+        };
         let (state_machine, to_write) = (self.state_machine.clone(), snapshot.clone());
         let file =
             host::task::blocking(move || snapshot_file(&state_machine, &to_write)).await.map_err(io::Error::other);
@@ -231,10 +259,11 @@ impl RaftNetwork<Types> for PeerClient {
 
     async fn vote(
         &mut self,
-        rpc: VoteRequest<u64>,
+        mut rpc: VoteRequest<u64>,
         _: RPCOption,
     ) -> Result<VoteResponse<u64>, Rpc<openraft::error::Infallible>> {
         let (requested, peers) = (rpc.vote, &self.network.peers);
+        rpc.last_log_id = ranking::last_entry_for(self.target, rpc.last_log_id, &self.network.journal, peers).await;
         let response = peers.request(self.target, &Message::Vote(rpc), peers.vote_ms(self.target)).await;
         match response.map_err(|error| rpc_error(&error))? {
             Message::VoteResponse(response) => {

@@ -18,6 +18,7 @@ use super::roster::Roster;
 use super::{Envelope, Message};
 use crate::files::control::Voter;
 use crate::files::entry::LogId;
+use crate::files::position::{OffsetAndEpoch, synthetic_position};
 use crate::files::voter_set::{ReplicaKey, VoterSet};
 use crate::settings::{ElectionConfig, QuorumConfig};
 use crate::voter::transport::{Channel, Transport};
@@ -146,6 +147,14 @@ impl Peers {
     /// Sends a probe or a comparison. Its timeout is not adapted to the link, so that only a real failure counts.
     pub(crate) async fn inquire(&self, target: ReplicaKey, message: &Message) -> io::Result<Message> {
         self.exchange(target, message, self.inquiry_ms()).await
+    }
+
+    /// Probes a controller. Returns the end of its log if its journal has only a synthetic entry.
+    pub(super) async fn end_of_restarted_journal(&self, target: ReplicaKey) -> io::Result<Option<OffsetAndEpoch>> {
+        match self.inquire(target, &Message::Probe).await? {
+            Message::ProbeResponse { last: Some(last), .. } => Ok(synthetic_position(last)),
+            _ => Ok(None),
+        }
     }
 
     pub(super) fn inquiry_ms(&self) -> u64 {

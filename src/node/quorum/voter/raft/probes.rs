@@ -31,7 +31,7 @@ use crate::error::REBUILD;
 use crate::files::batches;
 use crate::files::control::Control;
 use crate::files::entry::{LogId, Proposal};
-use crate::files::position::OffsetAndEpoch;
+use crate::files::position::{OffsetAndEpoch, synthetic_position};
 use crate::files::voter_set::ReplicaKey;
 use crate::lasting_wait::LastingWait;
 
@@ -299,6 +299,7 @@ impl Probes {
         self.peers.contact(node, |contact| match response {
             Ok(Message::ProbeResponse { is_voter, has_records, last }) => {
                 contact.on_probe(if is_voter { Peer::Current } else { Peer::Stranger }, has_records);
+                contact.has_restarted_journal = last.and_then(synthetic_position).is_some();
                 Ok(is_voter.then_some(last))
             }
             Ok(_) => {
@@ -343,6 +344,8 @@ impl Probes {
     /// `behind` is the result of the previous call: the follower's last entry, and for how many probes it has been
     /// that.
     async fn nudge(&self, node: ReplicaKey, last: Option<LogId>, behind: Option<Behind>) -> Option<Behind> {
+        // A follower with a restarted journal has none of the leader's entries, however high its id is.
+        let last = last.filter(|id| synthetic_position(*id).is_none());
         if !serve::is_leader(&self.history.raft) || last >= self.history.journal.last() {
             return None;
         }

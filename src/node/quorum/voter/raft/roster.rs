@@ -64,9 +64,10 @@ impl Roster {
         self.voters().is_only(self.own.key())
     }
 
-    /// Returns true if the voters are static, and no other controller has reported an upgrade.
+    /// Returns true if the voters are static, and no other controller has recently reported an upgrade.
     pub(super) fn is_static(&self) -> bool {
-        self.voters().is_static() && !self.introduced.borrow().values().any(|(it, _)| it.is_dynamic)
+        let reports_upgrade = |(it, at): &(Introduction, Instant)| it.is_dynamic && at.elapsed_ms() < PRESENT_MS;
+        self.voters().is_static() && !self.introduced.borrow().values().any(reports_upgrade)
     }
 
     /// Returns true if this controller processes a replica's requests. In a dynamic quorum, the leader or a candidate

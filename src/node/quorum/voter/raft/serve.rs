@@ -6,17 +6,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use host::sync::Mutex;
 use openraft::ServerState;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot};
 
 use super::peers::LeaderMessageGuard;
 use super::probes::Change;
 use super::transfer::{PartOutcome, Reassembly};
-use super::{ElectionTimer, Envelope, Message, MessageError, Peers, Probes, Raft, Types, Vote, split};
+use super::{
+    ElectionTimer, Envelope, Message, MessageError, Peers, Probes, Raft, Types, Vote, ranking, split, unelectable,
+};
 use crate::files::disk;
 use crate::files::entry::{LogId, Members, term};
 use crate::files::journal::Journal;
 use crate::files::mark::RaftMark;
+use crate::files::position::synthetic_position;
 use crate::files::voter_set::{self, ReplicaKey};
 use crate::state::foreign_log;
 use crate::state::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
@@ -81,6 +84,7 @@ impl Server {
         }
         if let Message::Introduce(theirs) = message {
             if envelope.cluster == self.peers.cluster {
+                unelectable::on_introduction(&self.peers, &self.raft, theirs.voter.key());
                 self.peers.on_introduction(theirs);
             }
             return Ok(self.peers.encode(envelope.from, &Message::IntroduceResponse(self.peers.introduction())));
@@ -102,9 +106,7 @@ impl Server {
                 return Err(MessageError::NotAVoter);
             }
             Message::Vote(_) if self.peers.refuses(from) => return Err(MessageError::Refused),
-            Message::Vote(request) => {
-                Message::VoteResponse(self.raft.vote(request).await.map_err(|_| MessageError::Unavailable)?)
-            }
+            Message::Vote(request) => self.vote(request).await?,
             Message::Append(request) => self.append(from, request).await?,
             Message::Part { vote, transfer, at, total, bytes } => {
                 let _guard = self.admit(from, vote, Change::None).await?;
@@ -183,7 +185,20 @@ impl Server {
 
     /// Returns true if a candidate is a voter, or has entries that this voter lacks and that may have made it one.
     fn may_be_voter(&self, candidate: ReplicaKey, last: Option<LogId>) -> bool {
-        self.peers.roster.voters().keys.contains(&candidate) || last > self.journal.last()
+        self.peers.roster.voters().keys.contains(&candidate) || ranking::compare(last, &self.journal).is_gt()
+    }
+
+    /// Passes a vote request on to openraft, which compares logs only by the ids of their last entries.
+    async fn vote(&self, mut request: VoteRequest<u64>) -> Result<Message, MessageError> {
+        let is_synthetic = request.last_log_id.and_then(synthetic_position).is_some();
+        // Let no entries arrive between the comparison and the vote.
+        let _exclusive = if is_synthetic { Some(self.peers.log_access.write().await) } else { None };
+        if is_synthetic && ranking::compare(request.last_log_id, &self.journal).is_lt() {
+            // openraft refuses a candidate without entries.
+            request.last_log_id = None;
+        }
+        let response = self.raft.vote(request).await.map_err(|_| MessageError::Unavailable)?;
+        Ok(Message::VoteResponse(response))
     }
 
     /// Returns true if the local log is unconfirmed and conflicts with the leader's log, as seen in `request`.

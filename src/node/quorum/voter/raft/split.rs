@@ -2,7 +2,8 @@
 //!
 //! An only voter asks the other configured controllers before it writes its first record. They may be down then, so each
 //! leader of a dynamic quorum keeps comparing logs with the controllers that do not follow it. Both sides report a
-//! split. A node only ever stops itself, and only if all signs say that it is the stray: see [`Legitimacy::yields_to`].
+//! split. A node only ever stops itself, and only if all signs say that it is the stray: see [`Legitimacy::yields_to`],
+//! and [`super::founder`] for a founder that has returned on an old disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,22 +11,34 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use host::sync::Mutex;
 use host::task::{self, JoinSet};
 use host::troubles::Trouble;
 use model::{NodeId, Offset, Timestamp};
 use sorting::Collect as _;
 
+use super::founder::Founder;
 use super::{History, Message, MessageError, Peers, Probes, serve};
 use crate::error::StartError;
 use crate::files::format::METADATA_DIR;
 use crate::files::voter_set::ReplicaKey;
 use crate::settings::QuorumConfig;
+use crate::state::metadata_state_machine::MetadataStateMachine;
 use crate::voter::transport::{Address, Transport};
 
 /// The file that keeps a stray from starting again at a moment when it reaches nobody.
 const MARKER: &str = "raft-split-off";
 /// Time between two rounds of comparisons.
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// What another controller has shown, so that this node must stop.
+#[derive(Clone, Copy)]
+enum Evidence {
+    /// See [`Legitimacy::yields_to`].
+    OlderCluster,
+    /// See [`super::founder`].
+    GrownQuorum,
+}
 
 /// What speaks for a controller's cluster, against that of another controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +87,35 @@ pub(crate) async fn refuse_second_founding(peers: &Arc<Peers>, config: &QuorumCo
     }
     while let Some(probed) = probes.join_next().await {
         if let Some((other, address)) = probed.map_err(io::Error::other)? {
-            return Err(mark(config, other.id, &address).await);
+            return Err(mark(config, Evidence::OlderCluster, other.id, &address).await);
+        }
+    }
+    Ok(())
+}
+
+/// Fails if this node is about to lead alone, although its quorum has grown. Asking first keeps its broker from
+/// acknowledging any record.
+pub(crate) async fn refuse_outgrown_founder(
+    peers: &Arc<Peers>,
+    state_machine: &Arc<Mutex<MetadataStateMachine>>,
+    config: &QuorumConfig,
+) -> Result<(), StartError> {
+    let founder = Arc::new(Founder::new(peers.clone(), state_machine.clone()));
+    if !founder.may_be_outgrown() {
+        return Ok(());
+    }
+    let mut probes = JoinSet::new();
+    for address in configured(config) {
+        let (peers, founder) = (peers.clone(), founder.clone());
+        probes.spawn(async move {
+            let route = peers.roster.route_to(&address);
+            let other = with_records(&peers, &*route).await?.id;
+            founder.is_outgrown_by(&*route, other).await.then_some((other, address))
+        });
+    }
+    while let Some(probed) = probes.join_next().await {
+        if let Some((other, address)) = probed.map_err(io::Error::other)? {
+            return Err(mark(config, Evidence::GrownQuorum, other, &address).await);
         }
     }
     Ok(())
@@ -91,23 +132,31 @@ pub(super) fn on_probe_of_stranger(peers: &Peers, sender: NodeId) {
 /// Looks for a second cluster while this voter leads. Returns once this node must stop.
 pub(crate) async fn watch(peers: &Arc<Peers>, probes: &Arc<Probes>, config: &QuorumConfig) -> StartError {
     let (mut routes, mut logged) = (BTreeMap::new(), BTreeSet::new());
+    let founder = Arc::new(Founder::new(peers.clone(), probes.history.state_machine.clone()));
     loop {
-        let looks = serve::is_leader(&probes.history.raft) && !peers.roster.voters().is_static();
+        let looks = serve::is_leader(&probes.history.raft) && !peers.roster.is_static();
         let suspects = if looks { suspects(peers, config) } else { BTreeSet::new() };
         routes.retain(|address, _| suspects.contains(address));
         logged.retain(|address| suspects.contains(address));
         let mut round = JoinSet::new();
         for address in suspects {
             let route = routes.entry(address.clone()).or_insert_with(|| peers.roster.route_to(&address)).clone();
-            let (peers, probes) = (peers.clone(), probes.clone());
+            let (peers, probes, founder) = (peers.clone(), probes.clone(), founder.clone());
             round.spawn(async move {
                 let other = diverging(&peers, &probes.history, &*route).await?;
-                Some((other, address, must_yield(&peers, &probes.history, &*route, other).await))
+                let evidence = if must_yield(&peers, &probes.history, &*route, other).await {
+                    Some(Evidence::OlderCluster)
+                } else if founder.is_outgrown_by(&*route, other).await {
+                    Some(Evidence::GrownQuorum)
+                } else {
+                    None
+                };
+                Some((other, address, evidence))
             });
         }
-        for (other, address, must_yield) in round.join_all().await.into_iter().flatten() {
-            if must_yield {
-                return mark(config, other, &address).await;
+        for (other, address, evidence) in round.join_all().await.into_iter().flatten() {
+            if let Some(evidence) = evidence {
+                return mark(config, evidence, other, &address).await;
             }
             let at = format!("{}:{}", address.0, address.1);
             let cause = format!("the metadata log of controller {other} diverges from this quorum's");
@@ -139,7 +188,13 @@ fn suspects(peers: &Peers, config: &QuorumConfig) -> BTreeSet<Address> {
     &all - &following
 }
 
-async fn ask(peers: &Peers, route: &dyn Transport, to: NodeId, request: Message) -> Option<(ReplicaKey, Message)> {
+/// Sends a request to the controller that `route` leads to. Returns that controller and its response.
+pub(super) async fn ask(
+    peers: &Peers,
+    route: &dyn Transport,
+    to: NodeId,
+    request: Message,
+) -> Option<(ReplicaKey, Message)> {
     let (envelope, response) = peers.call(route, to, &request, peers.inquiry_ms()).await.ok()?;
     Some((ReplicaKey { id: envelope.from, directory: envelope.directory }, response))
 }
@@ -163,7 +218,7 @@ async fn diverging(peers: &Peers, history: &History, route: &dyn Transport) -> O
 async fn must_yield(peers: &Peers, history: &History, route: &dyn Transport, other: NodeId) -> bool {
     // Only a whole log says when its cluster was founded.
     let is_whole = history.state_machine.lock().log().start() == Offset(0);
-    if !is_whole || !peers.roster.is_only_voter() {
+    if !is_whole || !peers.roster.is_only_voter() || peers.roster.voters().is_static() {
         return false;
     }
     let Some((_, Message::LegitimacyResponse(theirs))) = ask(peers, route, other, Message::Legitimacy).await else {
@@ -173,8 +228,14 @@ async fn must_yield(peers: &Peers, history: &History, route: &dyn Transport, oth
 }
 
 /// Records that this node is a stray, and returns the reason for its stop.
-async fn mark(config: &QuorumConfig, other: NodeId, (host, port): &Address) -> StartError {
-    let evidence = format!("controller {other} at {host}:{port} belongs to an older cluster with the same id");
+async fn mark(config: &QuorumConfig, evidence: Evidence, other: NodeId, (host, port): &Address) -> StartError {
+    let finding = match evidence {
+        Evidence::OlderCluster => "belongs to an older cluster with the same id",
+        Evidence::GrownQuorum => {
+            "leads a larger quorum with this node as a voter, so this disk is from before the quorum has grown"
+        }
+    };
+    let evidence = format!("controller {other} at {host}:{port} {finding}");
     let marker = config.dir.join(METADATA_DIR).join(MARKER);
     let (path, text) = (marker.clone(), evidence.clone());
     if let Ok(Err(error)) = task::blocking(move || host::fs::write_atomically(path, text.as_bytes())).await {

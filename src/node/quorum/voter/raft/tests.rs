@@ -34,6 +34,7 @@ fn state_machine(dir: &std::path::Path) -> MetadataStateMachine {
     let loaded = LoadedState {
         log,
         image: Default::default(),
+        image_end: Offset(0),
         mark: RaftMark::default(),
         kraft_state: Default::default(),
         voters_offset: Offset(-1),
