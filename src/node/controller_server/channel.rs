@@ -166,8 +166,11 @@ impl Controllers {
             Route::Local => self.local.handle_own(request).await.ok_or(ControllerError::Unknown),
             Route::Remote(address) => tokio::select! {
                 biased;
-                response = self.pool.call(&address, &request, self.request_timeout) => Ok(response?),
+                response = self.pool.call(&address, &request, self.request_timeout) => {
+                    Ok(response.inspect_err(|_| self.leave(&address))?)
+                }
                 () = self.resigned(&address) => Err(ControllerError::Unknown),
+                () = self.answers_elsewhere(&address) => Err(ControllerError::Unknown),
             },
             Route::Unknown => Err(ControllerError::Unknown),
         }
@@ -358,7 +361,8 @@ impl Controllers {
         }
         let call = async {
             let permit = self.in_flight.acquire().await.map_err(io::Error::other)?;
-            io::Result::Ok((permit, self.pool.call(address, &envelope, self.request_timeout).await?))
+            let response = self.pool.call(address, &envelope, self.request_timeout).await;
+            io::Result::Ok((permit, response.inspect_err(|_| self.leave(address))?))
         };
         // Give up on the controller only until it responds. A request that has succeeded must not be sent again.
         let (_permit, response) = tokio::select! {
@@ -413,6 +417,22 @@ impl Controllers {
         if status.wait_for(|status| status.leader != Some(address.node)).await.is_err() {
             std::future::pending().await
         }
+    }
+
+    /// Notes that a request to `address` has failed, so that the next one goes to the controller's next address.
+    fn leave(&self, address: &Address) {
+        self.local.addresses.on_failure(address.node, &(address.host.clone(), address.port));
+    }
+
+    /// Waits until the node answers at another address. A heartbeat to an address that drops all packets would otherwise
+    /// outlast the broker's session.
+    #[compiled_once]
+    async fn answers_elsewhere(&self, address: &Address) {
+        if self.local.is_voter() {
+            // The quorum chooses the addresses of a controller.
+            return std::future::pending().await;
+        }
+        self.local.addresses.until_answers_elsewhere(address.node, &(address.host.clone(), address.port)).await;
     }
 
     async fn pause_until(&self, deadline: Instant) {

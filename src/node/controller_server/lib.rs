@@ -5,7 +5,7 @@
 //! - [`Controllers`] sends requests to the active controller, on this node or another one.
 //! - [`BrokerLivenessMonitor`] and [`ControllerRegistration`] are background tasks of each controller.
 //! - [`VoterTransport`] and [`MetadataFetcher`] are the quorum's connections to other controllers.
-//! - [`Addresses`] holds the controllers' addresses, both configured and learned at run time.
+//! - [`Addresses`] holds the controllers' addresses, and chooses the one that answers.
 
 mod channel;
 mod controller_registration;

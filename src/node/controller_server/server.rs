@@ -162,14 +162,26 @@ impl ControllerNode {
         client::ChannelBuilder { cluster_id: Some(self.cluster_id.0.clone()), ..self.addresses.channel().clone() }
     }
 
-    /// Returns a controller's address. Looks first at where the quorum reaches it, then among the configured and
-    /// discovered addresses, then in the quorum's voter records, then in the controller's registration.
+    /// Returns the address at which this node reaches a controller. Looks first at where the quorum reaches it, then
+    /// among the [`Addresses`], and then in the metadata.
     pub fn address_of(&self, controller: NodeId) -> Option<(String, u16)> {
         let in_use = self.quorum.as_ref().and_then(|quorum| quorum.address_of(controller));
-        if let Some(address) = in_use.or_else(|| self.addresses.of(controller)) {
-            return Some(address);
+        in_use
+            .or_else(|| self.addresses.of(controller))
+            .or_else(|| self.advertised_address(&self.own_session.listener, controller))
+    }
+
+    /// Returns the address of a controller for a node that has asked on `listener`, and so speaks that listener's
+    /// protocol. If the controller has no such listener, returns the address that this node uses.
+    pub(crate) fn address_on(&self, listener: &str, controller: NodeId) -> Option<(String, u16)> {
+        if listener == &*self.own_session.listener {
+            return self.address_of(controller);
         }
-        let listener = &*self.own_session.listener;
+        self.advertised_address(listener, controller).or_else(|| self.address_of(controller))
+    }
+
+    /// Returns a controller's address on a listener, from the VotersRecord or else from its registration.
+    fn advertised_address(&self, listener: &str, controller: NodeId) -> Option<(String, u16)> {
         let recorded = self.quorum.iter().flat_map(|quorum| quorum.dynamic_voters());
         let mut recorded = recorded.filter(|voter| voter.id == controller).flat_map(|voter| voter.endpoints);
         if let Some(endpoint) = recorded.find(|endpoint| endpoint.listener == listener) {

@@ -22,7 +22,7 @@ mod topics;
 mod verify;
 
 pub use archive::Archive;
-pub use backup::backup;
+pub use backup::{backup, use_recorded_voters};
 pub use damaged::set_damaged_copy_aside;
 pub use node::{StoppedNode, restore, salvage};
 pub use rebuild::{Choices, rebuild};

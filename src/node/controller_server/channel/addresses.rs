@@ -1,4 +1,9 @@
-//! Addresses of the controllers, configured or learned from responses, and the security settings of their listener.
+//! Addresses of the controllers, and the security settings of their listener.
+//!
+//! The fetches of the metadata, the pings and all other requests of a node share one [`Choice`] for each controller. So
+//! an address that one of them finds to be wrong is left by all.
+
+mod choice;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,25 +11,24 @@ use std::sync::Arc;
 use client::ChannelBuilder;
 use model::{LeaderEpoch, NodeId};
 use parking_lot::Mutex;
-use quorum::Voter;
+use quorum::{Address, Voter};
 use sorting::Collect as _;
 use telemetry::ChannelMetrics;
 use tls::SharedConfig;
 use tokio::sync::watch;
 
-/// The maximum number of learned addresses; far above the number of controllers in any real cluster.
-const MAX_LEARNED: usize = 100;
+use choice::Choice;
+
+/// The maximum number of controllers whose addresses are kept; far above their number in any real cluster.
+const MAX_CONTROLLERS: usize = 100;
 
 /// Addresses of the controllers.
 pub struct Addresses {
     configured: BTreeMap<NodeId, (String, u16)>,
     bootstrap: Vec<(String, u16)>,
-    learned: Mutex<BTreeMap<NodeId, (String, u16)>>,
-    /// The controllers that are tried at their learned address, because the configured one has failed.
-    moved: Mutex<BTreeSet<NodeId>>,
-    /// The addresses in the latest VotersRecord.
-    recorded: Mutex<Vec<(String, u16)>>,
-    /// The node ids in that record.
+    /// Receivers are woken when a controller answers at another address.
+    choices: watch::Sender<BTreeMap<NodeId, Choice>>,
+    /// The node ids in the latest VotersRecord.
     recorded_ids: Mutex<Vec<NodeId>>,
     /// The leader that a controller has named last in response to a ping, with its address.
     announced: watch::Sender<(NodeId, LeaderEpoch, (String, u16))>,
@@ -46,12 +50,11 @@ impl Addresses {
         let servers = config.bootstrap_servers.iter().map(|server| (server.host.clone(), server.port));
         let configured = voters.collect_map();
         let bootstrap = configured.values().cloned().chain(servers).collect();
+        let choices = configured.iter().map(|(id, address)| (*id, Choice::configured(address.clone()))).collect_map();
         Ok(Self {
             configured,
             bootstrap,
-            learned: Mutex::default(),
-            moved: Mutex::default(),
-            recorded: Mutex::default(),
+            choices: watch::Sender::new(choices),
             recorded_ids: Mutex::default(),
             announced: watch::Sender::new((NodeId::NONE, LeaderEpoch::NONE, Default::default())),
             listener: config.listeners.controller_names.first().cloned().unwrap_or_default(),
@@ -60,20 +63,50 @@ impl Addresses {
         })
     }
 
-    /// Returns a controller's address.
-    pub fn of(&self, controller: NodeId) -> Option<(String, u16)> {
-        let configured = self.configured.get(&controller).cloned();
-        let learned = self.learned.lock().get(&controller).cloned();
-        if self.moved.lock().contains(&controller) { learned.or(configured) } else { configured.or(learned) }
+    /// Returns the address to which the next request for a controller goes.
+    pub fn of(&self, controller: NodeId) -> Option<Address> {
+        self.choices.borrow().get(&controller)?.address().cloned()
     }
 
-    /// Turns from a controller's configured address to the learned one, or back. `controller.quorum.voters` may still
-    /// list a voter that a dynamic quorum has replaced.
-    pub fn try_other_address(&self, controller: NodeId) {
-        let mut moved = self.moved.lock();
-        if !moved.remove(&controller) && self.configured.contains_key(&controller) {
-            moved.insert(controller);
-        }
+    /// Notes that a controller has answered at the address that [`Addresses::of`] has returned.
+    pub(crate) fn on_response(&self, controller: NodeId, address: &Address) {
+        self.update(controller, |choice| choice.on_response(address));
+    }
+
+    /// Notes that a controller has not answered at an address, so that the next request goes to another one.
+    pub(crate) fn on_failure(&self, controller: NodeId, address: &Address) {
+        self.update(controller, |choice| choice.on_failure(address));
+    }
+
+    /// Notes the address that a redirect has named for a controller.
+    pub(super) fn on_redirect(&self, controller: NodeId, address: Address) {
+        self.update(controller, |choice| choice.on_redirect(address));
+    }
+
+    /// Notes that the leader itself has answered at an address that [`Addresses::candidate`] has returned.
+    pub(super) fn on_found(&self, leader: NodeId, address: &Address) {
+        self.update(leader, |choice| choice.on_found(address));
+    }
+
+    fn update(&self, controller: NodeId, change: impl FnOnce(&mut Choice)) {
+        self.choices.send_if_modified(|choices| {
+            if choices.len() >= MAX_CONTROLLERS && !choices.contains_key(&controller) {
+                return false;
+            }
+            let choice = choices.entry(controller).or_default();
+            let before = choice.working_address().cloned();
+            change(choice);
+            choice.working_address() != before.as_ref()
+        });
+    }
+
+    /// Waits until a controller answers at another address than this one.
+    pub(super) async fn until_answers_elsewhere(&self, controller: NodeId, address: &Address) {
+        let answers_elsewhere = |choices: &BTreeMap<NodeId, Choice>| {
+            choices.get(&controller).and_then(Choice::working_address).is_some_and(|working| working != address)
+        };
+        // This fails only when `self` is dropped.
+        let _ = self.choices.subscribe().wait_for(answers_elsewhere).await;
     }
 
     /// Records the leader that some controller follows.
@@ -96,9 +129,22 @@ impl Addresses {
 
     /// Records the voters of the latest VotersRecord.
     pub fn set_voters(&self, voters: &[Voter]) {
-        let endpoints = voters.iter().flat_map(|voter| &voter.endpoints).filter(|it| it.listener == self.listener);
-        *self.recorded.lock() = endpoints.map(|it| (it.host.clone(), it.port)).collect();
-        *self.recorded_ids.lock() = voters.iter().map(|voter| voter.id).collect();
+        let ids = voters.iter().map(|voter| voter.id).collect();
+        let former_ids = std::mem::replace(&mut *self.recorded_ids.lock(), ids);
+        for voter in voters {
+            let endpoint = voter.endpoints.iter().find(|endpoint| endpoint.listener == self.listener);
+            let address = endpoint.map(|endpoint| (endpoint.host.clone(), endpoint.port));
+            if former_ids.is_empty() {
+                self.update(voter.id, |choice| choice.on_first_record(address));
+            } else {
+                self.update(voter.id, |choice| choice.on_record(address));
+            }
+        }
+        for id in former_ids {
+            if voters.iter().all(|voter| voter.id != id) {
+                self.update(id, |choice| choice.on_record(None));
+            }
+        }
     }
 
     /// Returns the recorded voters, or else the configured ones.
@@ -127,33 +173,28 @@ impl Addresses {
         &self.bootstrap
     }
 
-    /// Returns the address for an attempt to find the active controller. The recorded voters get three attempts in
-    /// four, because the configured controllers may have been replaced.
-    pub fn candidate(&self, attempt: usize) -> Option<(String, u16)> {
-        let pick = |all: &[(String, u16)], turn: usize| all.get(turn.checked_rem(all.len())?).cloned();
-        let recorded = self.recorded.lock();
-        match attempt % 4 {
-            _ if recorded.is_empty() => pick(&self.bootstrap, attempt),
-            0 => pick(&self.bootstrap, attempt / 4),
-            _ => pick(&recorded, attempt - attempt / 4),
+    /// Returns the address for an attempt to find the active controller, and the voter that is expected there. The
+    /// recorded voters get three attempts in four, because the configured controllers may have been replaced.
+    pub(super) fn candidate(&self, attempt: usize) -> Option<(Option<NodeId>, Address)> {
+        let ids = self.recorded_ids.lock().clone();
+        let voters = Vec::from_iter(ids.into_iter().filter_map(|id| Some((Some(id), self.of(id)?))));
+        let server = |turn: usize| Some((None, self.bootstrap.get(turn.checked_rem(self.bootstrap.len())?)?.clone()));
+        if voters.is_empty() {
+            server(attempt)
+        } else if attempt.is_multiple_of(4) {
+            server(attempt / 4)
+        } else {
+            voters.get((attempt - attempt / 4) % voters.len()).cloned()
         }
     }
 
     /// Returns the recorded and the configured addresses.
-    pub(super) fn all(&self) -> BTreeSet<(String, u16)> {
-        self.recorded.lock().iter().chain(&self.bootstrap).cloned().collect_set()
+    pub(super) fn all(&self) -> BTreeSet<Address> {
+        self.choices.borrow().values().filter_map(Choice::recorded).chain(&self.bootstrap).cloned().collect_set()
     }
 
     /// Returns the voters listed in `controller.quorum.voters`, with their addresses.
     pub fn voters(&self) -> impl Iterator<Item = (NodeId, (String, u16))> {
         self.configured.iter().map(|(id, address)| (*id, address.clone()))
-    }
-
-    /// Records a controller's address, as advertised in a response.
-    pub fn learn(&self, controller: NodeId, address: (String, u16)) {
-        let mut learned = self.learned.lock();
-        if learned.len() < MAX_LEARNED || learned.contains_key(&controller) {
-            learned.insert(controller, address);
-        }
     }
 }

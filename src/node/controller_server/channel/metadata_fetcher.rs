@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
 use model::{DirectoryId, ErrorCode, LeaderEpoch, NodeId, Offset, Timestamp, Uuid};
 use parking_lot::Mutex;
 use quorum::{
-    Description, Fetched, MetadataFetch, MetadataFetchResponse, MetadataSource, SnapshotChunk, SnapshotId,
+    Address, Description, Fetched, MetadataFetch, MetadataFetchResponse, MetadataSource, SnapshotChunk, SnapshotId,
     SourceFuture, Voter, VoterState,
 };
 use requests::text::text;
@@ -31,8 +31,6 @@ const MAX_WAIT_MS: i32 = 500;
 const OVERDUE: Duration = Duration::from_millis(MAX_WAIT_MS as u64 + 250);
 /// After this many redirects to another leader, the fetch fails and is retried later.
 const MAX_REDIRECTS: usize = 3;
-/// After this many failures in a row, which is more than an election causes, a leader's configured address is doubted.
-const PATIENCE: usize = 6;
 
 /// Source of the metadata log for an observer of the quorum.
 pub struct MetadataFetcher {
@@ -51,9 +49,7 @@ struct LeaderState {
     epoch: LeaderEpoch,
     /// Round-robin counter that selects a configured controller while no leader is known.
     next: usize,
-    /// The failures since the last successful fetch.
-    failures: usize,
-    connection: Option<(Target, Connection)>,
+    connection: Option<(Address, Connection)>,
 }
 
 impl LeaderState {
@@ -67,7 +63,14 @@ impl LeaderState {
     }
 }
 
-type Target = (String, u16);
+/// Where a request goes.
+struct Target {
+    address: Address,
+    /// The controller that is expected there; `None` for a bootstrap server.
+    controller: Option<NodeId>,
+    /// True if no leader is known, so that the request looks for one.
+    is_search: bool,
+}
 
 impl MetadataFetcher {
     /// Creates the source for the observer `node_id`. `directory` is the id of its metadata log directory.
@@ -84,20 +87,22 @@ impl MetadataFetcher {
     fn target(&self) -> io::Result<Target> {
         let mut state = self.state.lock();
         if let Some(address) = state.leader.and_then(|leader| self.addresses.of(leader)) {
-            return Ok(address);
+            return Ok(Target { address, controller: state.leader, is_search: false });
         }
         state.next = state.next.wrapping_add(1);
-        self.addresses.candidate(state.next).ok_or_else(|| io::Error::other("no controller is configured"))
+        let candidate = self.addresses.candidate(state.next);
+        let (controller, address) = candidate.ok_or_else(|| io::Error::other("no controller is configured"))?;
+        Ok(Target { address, controller, is_search: true })
     }
 
-    async fn connect(&self, (host, port): &Target) -> io::Result<Connection> {
+    async fn connect(&self, (host, port): &Address) -> io::Result<Connection> {
         let name = format!("raft-client-{}", self.node_id);
         let deadline = host::clock::monotonic().plus(self.request_timeout);
         Connection::connect(host, *port, &self.addresses.raft_channel(), -1, name, deadline).await
     }
 
     /// Returns the leader and the epoch that a controller names.
-    async fn leader_at(&self, target: &Target) -> Option<(NodeId, LeaderEpoch)> {
+    async fn leader_at(&self, target: &Address) -> Option<(NodeId, LeaderEpoch)> {
         let request = self.request(Offset(0), LeaderEpoch(0), 1).with_replica_state(ReplicaState::default());
         let mut connection = self.connect(target).await.ok()?;
         let response = connection.call_with_idle_timeout(&request, self.request_timeout).await.ok()?;
@@ -105,36 +110,37 @@ impl MetadataFetcher {
         Some((NodeId(leader.leader_id.0), LeaderEpoch(leader.leader_epoch)))
     }
 
-    async fn call<R: wire::client::ClientRequest>(&self, request: &R) -> io::Result<R::Response> {
-        let target = self.target()?;
-        let cached = self.state.lock().connection.take().filter(|(to, _)| *to == target);
+    async fn call<R: wire::client::ClientRequest>(&self, target: &Target, request: &R) -> io::Result<R::Response> {
+        let address @ (host, port) = &target.address;
+        let cached = self.state.lock().connection.take().filter(|(to, _)| to == address);
         let response = async {
             let mut connection = match cached {
                 Some((_, connection)) => connection,
-                None => self.connect(&target).await?,
+                None => self.connect(address).await?,
             };
             let limit = self.request_timeout + Duration::from_millis(MAX_WAIT_MS.unsigned_abs().into());
             // Use an idle timeout, so that a large response may take longer than `limit` if bytes keep arriving.
             let response = connection.call_with_idle_timeout(request, limit).await?;
-            self.state.lock().connection = Some((target.clone(), connection));
+            self.state.lock().connection = Some((address.clone(), connection));
             Ok(response)
         };
         let response: io::Result<R::Response> = tokio::select! {
             biased;
             response = response => response,
-            () = self.until_replaced(&target) => {
-                return Err(io::Error::other(format!("{}:{}: another controller has taken over", target.0, target.1)));
+            () = self.until_replaced(address) => {
+                return Err(io::Error::other(format!("{host}:{port}: another controller has taken over")));
             }
         };
         response.map_err(|error| {
+            self.leave(target);
             self.forget_leader();
-            io::Error::new(error.kind(), format!("{}:{}: {error}", target.0, target.1))
+            io::Error::new(error.kind(), format!("{host}:{port}: {error}"))
         })
     }
 
     /// Returns when a response is overdue, and pings have revealed a later leader at another address. A controller that
     /// hangs is then left long before the request times out.
-    async fn until_replaced(&self, target: &Target) {
+    async fn until_replaced(&self, target: &Address) {
         host::task::sleep(OVERDUE).await;
         loop {
             let epoch = self.state.lock().epoch;
@@ -151,16 +157,20 @@ impl MetadataFetcher {
         let mut state = self.state.lock();
         // The name may have led to another node. A new connection looks it up again.
         state.connection = None;
-        state.failures = state.failures.saturating_add(1);
-        if let Some(leader) = state.leader.take().filter(|_| state.failures > PATIENCE) {
-            self.addresses.try_other_address(leader);
+        state.leader = None;
+    }
+
+    /// Notes that the expected controller is not at the target's address.
+    fn leave(&self, target: &Target) {
+        if let Some(controller) = target.controller {
+            self.addresses.on_failure(controller, &target.address);
         }
     }
 
     /// Records the leader from a response, unless its epoch is stale. Returns true if the leader or the epoch changed.
     fn update_leader(&self, leader: NodeId, epoch: LeaderEpoch, endpoint: Option<(String, u16)>) -> bool {
         if let (true, Some(address)) = (leader.0 >= 0, endpoint) {
-            self.addresses.learn(leader, address);
+            self.addresses.on_redirect(leader, address);
         }
         self.state.lock().learn(leader, epoch)
     }
@@ -186,8 +196,10 @@ impl MetadataFetcher {
     }
 
     async fn fetch_once(&self, request: &FetchRequest) -> io::Result<Result<MetadataFetchResponse, Redirect>> {
-        let response: FetchResponse = self.call(request).await?;
+        let target = self.target()?;
+        let response: FetchResponse = self.call(&target, request).await?;
         if response.error_code != 0 {
+            self.leave(&target);
             self.forget_leader();
             return Err(self.to_error(response.error_code));
         }
@@ -198,12 +210,10 @@ impl MetadataFetcher {
         let leader = NodeId(leader_id.0);
         let endpoint = node_endpoints.iter().find(|endpoint| endpoint.node_id == leader_id).and_then(address);
         let code = ErrorCode::from_code(partition.error_code).unwrap_or(ErrorCode::UnknownServerError);
+        self.judge_address(&target, code, leader);
         let is_new = self.update_leader(leader, LeaderEpoch(leader_epoch), endpoint);
         match code {
-            ErrorCode::None => {
-                self.state.lock().failures = 0;
-                Ok(Ok(self.to_response(partition)))
-            }
+            ErrorCode::None => Ok(Ok(self.to_response(partition))),
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch if is_new => {
                 Ok(Err(Redirect))
             }
@@ -211,6 +221,19 @@ impl MetadataFetcher {
                 self.forget_leader();
                 Err(self.to_error(partition.error_code))
             }
+        }
+    }
+
+    /// Tells the [`Addresses`] what a response says about the target. `leader` is the leader that the response names.
+    fn judge_address(&self, target: &Target, code: ErrorCode, leader: NodeId) {
+        let names_other = leader.0 >= 0 && Some(leader) != target.controller;
+        match code {
+            ErrorCode::None if target.is_search => self.addresses.on_found(leader, &target.address),
+            ErrorCode::None if names_other => self.leave(target),
+            ErrorCode::None => self.addresses.on_response(leader, &target.address),
+            // The leader's old address may lead to another node, or to the controller that it has replaced.
+            ErrorCode::NotLeaderOrFollower if !target.is_search && !names_other => self.leave(target),
+            _ => {}
         }
     }
 
@@ -287,7 +310,8 @@ impl MetadataSource for MetadataFetcher {
             let topic = describe_quorum_request::TopicData::default()
                 .with_topic_name(text(model::CLUSTER_METADATA.to_owned()).into())
                 .with_partitions(vec![describe_quorum_request::PartitionData::default()]);
-            let response = self.call(&DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
+            let response =
+                self.call(&self.target()?, &DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
             let partition = response.topics.first().and_then(|topic| topic.partitions.first());
             let partition = partition.ok_or_else(|| self.to_error(response.error_code))?;
             if partition.error_code != 0 {
@@ -342,7 +366,7 @@ impl MetadataSource for MetadataFetcher {
                 .with_replica_id(BrokerId(self.node_id.0))
                 .with_max_bytes(i32::try_from(max_bytes).unwrap_or(i32::MAX))
                 .with_topics(vec![topic]);
-            let response = self.call(&request).await?;
+            let response = self.call(&self.target()?, &request).await?;
             let chunk = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
             match chunk {
                 Some(chunk) if response.error_code == 0 && chunk.error_code == 0 => Ok(SnapshotChunk {

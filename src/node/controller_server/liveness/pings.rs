@@ -49,15 +49,20 @@ impl Pinger {
 
     /// Returns `None` if the controller ignores pings.
     pub(super) async fn ping(&self, controller: NodeId, ping: &Ping) -> io::Result<Option<Pong>> {
-        let (host, port) = self.node.address_of(controller).ok_or(io::ErrorKind::AddrNotAvailable)?;
+        let address = self.node.address_of(controller).ok_or(io::ErrorKind::AddrNotAvailable)?;
         let mut request = ApiVersionsRequest {
             client_software_name: "ottla".to_owned(),
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
             ..Default::default()
         };
         own_fields::insert_tag(&mut request.unknown_tags, ping);
-        let response = self.pool.call(&Address { node: controller, host, port }, &request, TIMEOUT).await?;
-        Ok(own_fields::get_tag(&response.unknown_tags))
+        let to = Address { node: controller, host: address.0.clone(), port: address.1 };
+        let response = self.pool.call(&to, &request, TIMEOUT).await;
+        match &response {
+            Ok(_) => self.node.addresses.on_response(controller, &address),
+            Err(_) => self.node.addresses.on_failure(controller, &address),
+        }
+        Ok(own_fields::get_tag(&response?.unknown_tags))
     }
 
     /// Pings the voters on other nodes for this incarnation of the broker, until the future is dropped.

@@ -6,12 +6,14 @@ use std::sync::Arc;
 use host::clock::{self, Instant};
 use host::troubles::Trouble;
 use host::{random, task};
+use model::Offset;
 use tokio::sync::{oneshot, watch};
 
 use super::error::{ApplyError, BadResponse, ObserverFailure};
 use super::replica::{BatchIdentity, LogReplica};
 use super::{MetadataFetchResponse, MetadataSource, ObserverConfig};
 use crate::fetch::{Fetched, SnapshotChunk};
+use crate::files::control::Voter;
 use crate::files::disk;
 use crate::files::position::OffsetAndEpoch;
 use crate::files::snapshot::SnapshotId;
@@ -89,9 +91,11 @@ impl Fetcher {
     /// Runs until it is stopped. An error is fatal: the observer cannot continue.
     pub(super) async fn run(&mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), ObserverFailure> {
         self.suspect_last_batch().await;
+        let replica = self.replica.clone();
+        let logged_voters = disk::blocking(move || replica.unapplied_voters()).await?;
         loop {
+            self.pass_on_voters(logged_voters.as_ref());
             let source = self.source.clone();
-            source.set_voters(self.replica.state_machine().lock().dynamic_voters());
             let mut request = std::pin::pin!(send(&*source, self.next(), self.wait.take(), self.limits()));
             // Check for the stop signal only while waiting for a response, so that it never interrupts a write to disk.
             let response = loop {
@@ -130,6 +134,16 @@ impl Fetcher {
             {
                 self.housekeeping().await?;
             }
+        }
+    }
+
+    /// Tells the source the latest voters. `logged` is the last VotersRecord that the log had at the start. It counts
+    /// before it is applied: that takes a leader, and the voters of the snapshot may all have been replaced.
+    fn pass_on_voters(&self, logged: Option<&(Offset, Vec<Voter>)>) {
+        let state_machine = self.replica.state_machine().lock();
+        match logged {
+            Some((offset, voters)) if *offset >= state_machine.mark().position.end => self.source.set_voters(voters),
+            _ => self.source.set_voters(state_machine.dynamic_voters()),
         }
     }
 

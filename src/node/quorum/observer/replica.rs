@@ -12,6 +12,8 @@ use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
 use super::error::{ApplyError, BadResponse, ObserverFailure};
 use super::{MetadataFetchResponse, committed};
 use crate::fetch::Fetched;
+use crate::files::batches::Entry;
+use crate::files::control::{Control, Voter};
 use crate::files::mark::RaftMark;
 use crate::files::position::OffsetAndEpoch;
 use crate::files::quorum_state::QuorumState;
@@ -65,6 +67,23 @@ impl LogReplica {
     /// Returns the log end offset and epoch, including uncommitted records.
     pub(super) fn log_end(&self) -> OffsetAndEpoch {
         self.state_machine.lock().log_end()
+    }
+
+    /// Returns the last VotersRecord that is in the log but not applied yet, with its offset.
+    pub(super) fn unapplied_voters(&self) -> Option<(Offset, Vec<Voter>)> {
+        let (log, applied) = {
+            let state_machine = self.state_machine.lock();
+            (state_machine.log().clone(), state_machine.mark().position.end)
+        };
+        let mut last = None;
+        // Damage only ends the search. It is dealt with when the records are applied.
+        let _ = log.for_each(applied, |offset, _, entry| {
+            if let Entry::Control(Control::Voters(voters)) = entry {
+                last = Some((offset, voters));
+            }
+            Ok(())
+        });
+        last
     }
 
     /// Returns the last batch of the log, if it has one that can be read.

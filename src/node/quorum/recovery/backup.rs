@@ -1,5 +1,6 @@
 //! Fetches the committed metadata from the active controller, as an observer does.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -11,6 +12,7 @@ use model::batch::Batches;
 use super::Outcome;
 use super::copy::MetadataCopy;
 use crate::fetch::Fetched;
+use crate::files::format::METADATA_DIR;
 use crate::lookahead::{download, replay};
 use crate::observer::MetadataSource;
 
@@ -24,6 +26,16 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub async fn backup(source: &dyn MetadataSource, cluster: &ClusterId) -> anyhow::Result<Outcome> {
     let copy = fetch_all(source).await?;
     Ok(Outcome { archive: copy.to_archive(cluster)?, notes: vec![copy.describe(clock::now())] })
+}
+
+/// Tells `source` the voters that a node's own copy in `log_dir` names, because the configured controllers may all have
+/// been replaced. The node may be running. Blocks on the disk.
+pub fn use_recorded_voters(source: &dyn MetadataSource, log_dir: &Path) {
+    // A copy that cannot be read leaves the configured controllers.
+    let Ok(copy) = MetadataCopy::read(&log_dir.join(METADATA_DIR), &mut Vec::new()) else { return };
+    if let Some(voters) = copy.applied.replay.kraft_state.dynamic_voters() {
+        source.set_voters(voters);
+    }
 }
 
 pub(super) async fn fetch_all(source: &dyn MetadataSource) -> anyhow::Result<MetadataCopy> {

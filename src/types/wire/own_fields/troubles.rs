@@ -14,6 +14,8 @@ schema! {
         warnings: Vec<NodeTrouble>, 0+, tag 0;
         /// True if a listener has had no keys to verify OAuth tokens with, so that its clients cannot log in.
         lacks_oauth_keys: bool, 0+, tag 1;
+        /// The voters of a static quorum that run without `controller.quorum.voters`. Only in DescribeQuorum.
+        unelectable_voters: Vec<i32>, 0+, tag 4;
     }
 
     /// A failure in the node's own words, so that a tool of an earlier release can show it.

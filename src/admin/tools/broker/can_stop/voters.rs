@@ -6,6 +6,8 @@ use std::time::Duration;
 use client::cluster::{Cluster, RETRY_INTERVAL};
 use client::protocol::joined;
 use host::clock::monotonic;
+use host::troubles::Trouble;
+use sorting::Collect as _;
 
 use super::Obstacle;
 use crate::cluster::quorum::{self, Role};
@@ -21,6 +23,8 @@ pub struct Voters {
     voters: BTreeSet<i32>,
     /// The voters that have been caught up since the check began. One that died a moment ago has hardly any lag yet.
     following: BTreeSet<i32>,
+    /// The voters of a static quorum that run without `controller.quorum.voters`.
+    unelectable: BTreeSet<i32>,
 }
 
 /// Polls the quorum until a majority without `stopping` has been heard of, or the time is up.
@@ -31,7 +35,8 @@ pub async fn read(cluster: &mut Cluster, stopping: &BTreeSet<i32>) -> Result<Vot
         let waited_ms = i64::try_from(started.elapsed_ms()).unwrap_or(i64::MAX);
         let quorum = quorum::read(cluster).await?;
         let nodes = quorum.nodes.iter().map(|node| node.id).collect();
-        let mut found = Voters { nodes, voters: BTreeSet::new(), following: BTreeSet::new() };
+        let unelectable = quorum.troubles.iter().flat_map(|it| &it.unelectable_voters).copied().collect_set();
+        let mut found = Voters { nodes, voters: BTreeSet::new(), following: BTreeSet::new(), unelectable };
         for voter in quorum.nodes.iter().filter(|node| node.role != Role::Observer) {
             found.voters.insert(voter.id);
             if voter.role == Role::Leader || voter.lag_ms.is_some_and(|lag| lag <= waited_ms) {
@@ -52,6 +57,24 @@ impl Voters {
     }
 
     pub fn obstacle(&self, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
+        self.lost_majority(stopping).or_else(|| self.lost_candidate(stopping))
+    }
+
+    /// Keeps a rolling restart from leaving only voters that cannot be elected. Those may stop, to be corrected.
+    fn lost_candidate(&self, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
+        let stops_candidate = stopping.iter().any(|id| self.voters.contains(id) && !self.unelectable.contains(id));
+        if self.unelectable.is_empty() || !stops_candidate {
+            return None;
+        }
+        let message = format!(
+            "can never elect voter {}, which runs without controller.quorum.voters while kraft.version is 0: {}",
+            joined(&self.unelectable),
+            Trouble::Unelectable.advice()
+        );
+        Some(Obstacle::new("quorum", message))
+    }
+
+    fn lost_majority(&self, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
         if self.following.difference(stopping).count() >= self.majority() {
             return None;
         }

@@ -12,7 +12,7 @@ use quorum::{Description, Endpoint, VoterState};
 use requests::FileSlice;
 use requests::text::text;
 use sorting::Collect as _;
-use wire::own_fields::{self, ConfirmedQuorum};
+use wire::own_fields::{self, ConfirmedQuorum, NodeTroubles, TaggedFields};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::server::ControllerNode;
@@ -66,6 +66,7 @@ impl Handle<DescribeQuorumRequest> for ControllerNode {
         };
         let mut partition = self.describe(&quorum, has_v2_fields);
         requests::troubles::answer(&request.unknown_tagged_fields, &mut partition.unknown_tagged_fields);
+        self.add_unelectable_voters(&mut partition.unknown_tagged_fields);
         let topic = TopicData::default().with_topic_name(text(METADATA_TOPIC).into()).with_partitions(vec![partition]);
         // Unlike Kafka, list the controllers that are observers too, so that a tool can add one by its id alone.
         let controllers: BTreeSet<NodeId> = quorum.voters.iter().chain(&quorum.observers).map(|it| it.id).collect_set();
@@ -83,6 +84,15 @@ fn is_the_quorum(topics: &[RequestedTopic]) -> bool {
 }
 
 impl ControllerNode {
+    /// Adds the voters that can never be elected to the troubles in a response, if it has any, for `can-stop`.
+    fn add_unelectable_voters(&self, fields: &mut TaggedFields) {
+        let (Some(quorum), Some(mut troubles)) = (&self.quorum, own_fields::get::<NodeTroubles>(fields)) else {
+            return;
+        };
+        troubles.unelectable_voters = quorum.unelectable_voters().iter().map(|voter| voter.0).collect();
+        own_fields::insert(fields, &troubles);
+    }
+
     fn describe(&self, quorum: &Description, with_directories: bool) -> PartitionData {
         let state = |(id, directory): (NodeId, DirectoryId), end: Offset, fetched: Timestamp, caught_up: Timestamp| {
             let response = ReplicaState::default()

@@ -49,12 +49,13 @@ impl Handle<FetchRequest> for ControllerNode {
         let max_bytes = request.max_bytes.max(0) as usize;
         let wait = Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into()).min(MAX_WAIT);
         let deadline = host::clock::monotonic().plus(wait);
+        let listener = context.session().listener.clone();
         HandlerResponse::from_future(async move {
             let (partition, leader) = this.read(observer, &partition, max_bytes.min(MAX_BYTES), deadline).await;
             let topic = FetchableTopicResponse::default()
                 .with_topic_id(Uuid::METADATA_TOPIC.0)
                 .with_partitions(vec![partition]);
-            let endpoint = leader.and_then(|leader| Some((leader, this.address_of(leader)?)));
+            let endpoint = leader.and_then(|leader| Some((leader, this.address_on(&listener, leader)?)));
             let endpoints = endpoint.into_iter().map(|(leader, (host, port))| {
                 NodeEndpoint::default().with_node_id(BrokerId(leader.0)).with_host(text(host)).with_port(port.into())
             });

@@ -43,7 +43,8 @@ impl Handle<FetchSnapshotRequest> for ControllerNode {
         let leader = LeaderIdAndEpoch::default()
             .with_leader_id(BrokerId(status.leader.unwrap_or(NodeId::NONE).0))
             .with_leader_epoch(status.epoch.0);
-        let endpoint = status.leader.and_then(|leader| Some((leader, self.address_of(leader)?)));
+        let listener = &context.session().listener;
+        let endpoint = status.leader.and_then(|leader| Some((leader, self.address_on(listener, leader)?)));
         let endpoints = endpoint.into_iter().map(|(leader, (host, port))| {
             NodeEndpoint::default().with_node_id(BrokerId(leader.0)).with_host(text(host)).with_port(port)
         });

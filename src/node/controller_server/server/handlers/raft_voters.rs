@@ -66,7 +66,8 @@ impl Handle<UpdateRaftVoterRequest> for ControllerNode {
         }
         let (error_code, _) = outcome(self.update_voter(context, request).await);
         let status = self.status.borrow().clone();
-        let (host, port) = status.leader.and_then(|leader| self.address_of(leader)).unwrap_or_default();
+        let listener = &context.session().listener;
+        let (host, port) = status.leader.and_then(|leader| self.address_on(listener, leader)).unwrap_or_default();
         let current_leader = CurrentLeader {
             leader_id: status.leader.unwrap_or(NodeId::NONE),
             leader_epoch: status.epoch,
