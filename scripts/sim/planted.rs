@@ -4,6 +4,7 @@
 mod crashes;
 mod healing;
 mod mirrors;
+mod quorum;
 mod simulated;
 mod small_cluster;
 
@@ -17,7 +18,8 @@ use super::{BUILD, command};
 
 const VARIABLE: &str = "OTTLA_PLANTED";
 const SEEDS: u64 = 1_000;
-const LISTS: &[&[Bug]] = &[crashes::BUGS, healing::BUGS, mirrors::BUGS, simulated::BUGS, small_cluster::BUGS];
+const LISTS: &[&[Bug]] =
+    &[crashes::BUGS, healing::BUGS, mirrors::BUGS, quorum::BUGS, simulated::BUGS, small_cluster::BUGS];
 
 struct Bug {
     name: &'static str,

@@ -21,6 +21,7 @@ mod waits;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU16;
 use std::time::Duration;
 
 use host::simulation::Machine;
@@ -78,6 +79,8 @@ pub struct Clients {
     journal: Arc<Journal>,
     commits: Arc<Mutex<Commits>>,
     shape: Shape,
+    /// By node id, from 1.
+    controller_ports: Vec<Arc<AtomicU16>>,
     phase: Mutex<Phase>,
     wake: Notify,
     tasks: Mutex<BTreeMap<String, Status>>,
@@ -137,6 +140,7 @@ impl Clients {
             journal: cluster.journal.clone(),
             commits: cluster.invariants.commits.clone(),
             shape: cluster.shape.clone(),
+            controller_ports: cluster.nodes.iter().map(|node| node.controller_port.clone()).collect(),
             phase: Mutex::new(Phase::Storm),
             wake: Notify::new(),
             tasks: Mutex::default(),

@@ -17,6 +17,7 @@ use crate::journal::Seconds;
 use crate::node::BROKER_PORT;
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, Shape, TOPIC};
 use crate::rare::Rare;
+use crate::roles;
 use crate::rot;
 use crate::siege::{PEACE_MS, SIEGE_MS};
 use crate::site::Site;
@@ -116,6 +117,10 @@ enum Kind {
     Dns(Dns),
     /// Errors and delays of the remote storage.
     FailingStore,
+    /// A voter runs as a broker only, and then gets its controller role back.
+    RunAsBroker,
+    /// A voter restarts at another address.
+    MoveController,
 }
 
 /// Ends a fault.
@@ -135,6 +140,30 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
     let may_restore = shape.crashes != Crashes::Never && shape.outcast.is_none() && !shape.cleanup.forgets_deletions;
     if may_restore && shape.replication.has_second_copy() && dice.one_in(3) {
         faults.extend(draw_restores(dice, &faults));
+    }
+    let is_stormy = shape.crashes != Crashes::Never && shape.outcast.is_none();
+    if is_stormy && shape.has_dynamic_quorum && shape.controllers.len() > 1 {
+        faults.extend(draw_changes_of_voters(dice, shape));
+    }
+    faults
+}
+
+/// Draws changes of roles and addresses, one after the other. Only one voter moves: if all did, they could lose each
+/// other for good.
+fn draw_changes_of_voters(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
+    const LONGEST_MS: u64 = 15_000;
+    let mover = dice.pick(&shape.controllers);
+    let mut faults = Vec::new();
+    let mut at_ms = dice.below(STORM_MS);
+    while at_ms + LONGEST_MS < STORM_MS {
+        let voter = dice.pick(&shape.controllers);
+        let (id, kind, lasts_ms) = if shape.brokers.contains(&voter) && !dice.one_in(3) {
+            (voter, Kind::RunAsBroker, dice.within(3_000..=LONGEST_MS))
+        } else {
+            (mover, Kind::MoveController, 0)
+        };
+        faults.push(Fault { at_ms, lasts_ms, warning_ms: 0, victim: Victim::Node(id), kind, seed: dice.next_u64() });
+        at_ms += lasts_ms + dice.within(2_000..=20_000);
     }
     faults
 }
@@ -448,6 +477,11 @@ impl Fault {
             Kind::Dns(dns) => {
                 dns.begin(&machine, &others, &mut dice);
                 return Some(Box::new(move |_| Dns::end(&all)));
+            }
+            Kind::RunAsBroker => return Some(roles::run_as_broker(cluster, id)),
+            Kind::MoveController => {
+                roles::move_controller(cluster, id);
+                return None;
             }
             Kind::ClockJump => {
                 let ms = dice.pick(&[-600_000, -5_000, 5_000, 600_000]);

@@ -22,6 +22,7 @@ mod node;
 mod options;
 mod plan;
 mod rare;
+mod roles;
 mod rot;
 mod run;
 mod scale;

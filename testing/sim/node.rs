@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use broker::{FormatOptions, Probe, Running};
@@ -62,10 +62,14 @@ pub struct Node {
     pub spoiled_metadata: Option<SpoiledMetadata>,
     /// What is restored once the node has stopped.
     pub backup: Option<Backup>,
+    /// True if a combined node starts without its controller role.
+    pub is_broker_only: bool,
+    /// The port of its controller at the next start. The administrator knows it too.
+    pub controller_port: Arc<AtomicU16>,
     is_controller: bool,
     has_broken_disk: bool,
     cluster_id: &'static str,
-    config: String,
+    shape: Shape,
     format: FormatOptions,
     process: Arc<Process>,
     journal: Arc<Journal>,
@@ -98,23 +102,24 @@ pub fn metadata_dir() -> PathBuf {
     Path::new(LOG_DIRS[0]).join(METADATA_DIR)
 }
 
-fn config(id: i32, shape: &Shape) -> String {
-    let roles = [
-        (&shape.brokers, "broker", "PLAINTEXT", BROKER_PORT),
-        (&shape.controllers, "controller", "CONTROLLER", CONTROLLER_PORT),
-    ];
-    let roles = roles.iter().filter(|(ids, ..)| ids.contains(&id));
+/// Returns a node's settings. It has the controller role if it has a `controller_port`.
+fn config(id: i32, shape: &Shape, controller_port: Option<u16>) -> String {
+    let broker = shape.brokers.contains(&id).then_some(("broker", "PLAINTEXT", BROKER_PORT));
+    let controller = controller_port.map(|port| ("controller", "CONTROLLER", port));
+    let roles = broker.into_iter().chain(controller);
+    // A broker may keep `controller.quorum.voters` after the quorum has become dynamic.
+    let keeps_static_voters = !shape.controllers.contains(&id) && id % 2 == 0;
     let address = |id: &i32| format!("{}:{CONTROLLER_PORT}", shape.site.host_of(*id));
     let voters = shape.controllers.iter();
     let mut lines = vec![
         format!("node.id={id}"),
-        format!("process.roles={}", joined(roles.clone().map(|role| role.1))),
+        format!("process.roles={}", joined(roles.clone().map(|role| role.0))),
         format!(
             "listeners={}",
-            joined(roles.map(|(_, _, name, port)| format!("{name}://{}:{port}", shape.site.host_of(id))))
+            joined(roles.map(|(_, name, port)| format!("{name}://{}:{port}", shape.site.host_of(id))))
         ),
         format!("log.dirs={}", joined(&shape.log_dirs)),
-        if shape.has_dynamic_quorum {
+        if shape.has_dynamic_quorum && !keeps_static_voters {
             format!("controller.quorum.bootstrap.servers={}", joined(voters.map(address)))
         } else {
             format!("controller.quorum.voters={}", joined(voters.map(|id| format!("{id}@{}", address(id)))))
@@ -166,10 +171,12 @@ impl Node {
             wounds: BTreeMap::new(),
             spoiled_metadata: None,
             backup: None,
+            is_broker_only: false,
+            controller_port: Arc::new(CONTROLLER_PORT.into()),
             is_controller: shape.controllers.contains(&id),
             has_broken_disk: false,
             cluster_id: shape.site.cluster_id(),
-            config: config(id, shape),
+            shape: shape.clone(),
             format: FormatOptions { initial_controllers, ignore_formatted: true, ..FormatOptions::default() },
             process: Arc::default(),
             journal,
@@ -178,12 +185,14 @@ impl Node {
         node
     }
 
-    fn config(&self) -> NodeConfig {
-        NodeConfig::from_text(&self.config, &[]).expect("the simulation's settings are valid")
+    fn config(&self, is_controller: bool) -> NodeConfig {
+        let text = config(self.id, &self.shape, is_controller.then(|| self.controller_port.load(Relaxed)));
+        NodeConfig::from_text(&text, &[]).expect("the simulation's settings are valid")
     }
 
     fn format(&self) {
-        let formatted = self.machine.inspect(|| broker::format(&self.config(), self.cluster_id, self.format.clone()));
+        let config = self.config(self.is_controller);
+        let formatted = self.machine.inspect(|| broker::format(&config, self.cluster_id, self.format.clone()));
         formatted.expect("an empty disk can be formatted");
     }
 
@@ -198,7 +207,8 @@ impl Node {
         self.starts += 1;
         self.down_until_ms = now + 1_000;
         self.process = Arc::new(Process { may_fail: self.has_broken_disk.into(), ..Process::default() });
-        let (config, process, journal) = (self.config(), self.process.clone(), self.journal.clone());
+        let config = self.config(self.is_controller && !self.is_broker_only);
+        let (process, journal) = (self.process.clone(), self.journal.clone());
         let machine = self.machine.clone();
         self.machine.start(async move {
             let Err(reason) = process.run(config).await else { return };

@@ -83,6 +83,9 @@ events! {
     TornJournal "recovery cuts off a torn Raft entry", logged "truncated a torn chunk";
     SnapshotReceived "a node receives a metadata snapshot", logged "received a metadata snapshot";
     VotersChanged "the voters change", logged "changing the voters";
+    VoterRanAsBroker "a voter runs as a broker only";
+    JournalRestarted "a returning voter restarts its Raft journal", logged "restarting the Raft journal";
+    VoterMoved "a voter moves to another address";
     RetryOfCommitted "a producer retries a batch that is committed";
     RetryOfPipeline "a producer retries several batches at once";
     MarkerAfterMove "a marker comes from a coordinator that has moved";

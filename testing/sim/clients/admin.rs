@@ -1,6 +1,7 @@
 //! An administrator who creates and deletes topics, moves replicas and leaders, tiers, and changes the voters.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 
 use client::protocol::{string, topic_name};
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -22,7 +23,7 @@ use super::{Client, Phase, share_member};
 use crate::cleanup::Cleanup;
 use crate::dice::Draw;
 use crate::journal::Journal;
-use crate::node::{CLUSTER_ID, CONTROLLER_PORT, directory_of, host_of};
+use crate::node::{CLUSTER_ID, directory_of, host_of};
 use crate::plan::{Crashes, INTERNAL_PARTITIONS, TOPIC};
 use crate::tuning::Replication;
 
@@ -180,11 +181,15 @@ async fn remove_and_add_voter(client: &mut Client) {
     let code = client.attempt(&To::AnyBroker, 0, &remove, |it| it.error_code).await.map(|reply| reply.code);
     client.tell(format_args!("removes voter {id}: {:?}", code.map(client::error::name)));
     client.pause(3_000).await;
-    let listener =
-        Listener { name: "CONTROLLER".to_owned(), host: host_of(id), port: CONTROLLER_PORT, ..Default::default() };
-    let (timeout_ms, listeners) = (TIMEOUT_MS, vec![listener]);
-    let add =
-        AddRaftVoterRequest { cluster_id, timeout_ms, voter_id, voter_directory_id, listeners, ..Default::default() };
-    let code = client.call(&To::AnyBroker, 0, &add, |it| it.error_code).await.code;
+    let mut add =
+        AddRaftVoterRequest { cluster_id, timeout_ms: TIMEOUT_MS, voter_id, voter_directory_id, ..Default::default() };
+    let code = loop {
+        // The controller may move between two attempts.
+        let port = client.all.controller_ports[id as usize - 1].load(Relaxed);
+        add.listeners = vec![Listener { name: "CONTROLLER".to_owned(), host: host_of(id), port, ..Default::default() }];
+        if let Some(reply) = client.attempt(&To::AnyBroker, 0, &add, |it| it.error_code).await {
+            break reply.code;
+        }
+    };
     client.tell(format_args!("adds voter {id}: {}", client::error::name(code)));
 }
