@@ -133,9 +133,8 @@ impl UserListener {
         let channel = |login| ChannelBuilder {
             tls: self.tls.clone(),
             login,
-            metrics: None,
             shortcut: Some(self.shortcut.clone()),
-            cluster_id: None,
+            ..ChannelBuilder::default()
         };
         match self.needs_login() {
             false => vec![channel(None)],

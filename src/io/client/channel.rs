@@ -10,7 +10,7 @@ use host::net::Stream;
 use telemetry::ChannelMetrics;
 use tls::ClientTls;
 
-use crate::{Login, RequestSender, ResponseReceiver};
+use crate::{BrokerEpochs, Login, RequestSender, ResponseReceiver};
 
 /// Sets up connections to other nodes according to their listener's security protocol. The default is PLAINTEXT.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +25,8 @@ pub struct ChannelBuilder {
     pub shortcut: Option<Shortcut>,
     /// The cluster that the peers must belong to, for [`crate::Connection::expect_node`].
     pub cluster_id: Option<String>,
+    /// The epochs of the peers, if they are the brokers of this node's cluster. Otherwise it stays empty.
+    pub broker_epochs: BrokerEpochs,
 }
 
 /// The address at which a node reaches its own listener. TLS still verifies the advertised host name.

@@ -122,19 +122,32 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns true if the connection should be replaced after this response, which looks the peer's name up again: the
-    /// peer has not said which node it is, and does not lead what it was asked for.
+    /// Returns true if the connection should be replaced after this response, which looks the peer's name up again. That
+    /// is the case if the peer does not lead what it was asked for, and there is a reason to doubt that it is the leader.
     pub fn may_be_wrong_node_after(&self, response: &FetchResponse) -> bool {
-        use ErrorCode::{NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition};
+        use ErrorCode::{NotLeaderOrFollower, UnknownLeaderEpoch, UnknownTopicId, UnknownTopicOrPartition};
         let not_led = [NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition].map(ErrorCode::code);
-        let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-        self.unconfirmed_since.is_some_and(|since| since.elapsed_ms() >= UNCONFIRMED_MS)
-            && partitions.any(|partition| not_led.contains(&partition.error_code))
+        let (mut denies_leading, mut lacks_metadata) = (false, false);
+        for partition in response.responses.iter().flat_map(|topic| &topic.partitions) {
+            denies_leading |= not_led.contains(&partition.error_code);
+            lacks_metadata |= partition.error_code == UnknownLeaderEpoch.code();
+        }
+        let is_unconfirmed = self.unconfirmed_since.is_some_and(|since| since.elapsed_ms() >= UNCONFIRMED_MS);
+        if denies_leading && is_unconfirmed {
+            return true;
+        }
+        // Stale DNS can lead to a broker's predecessor. That process confirms the node id until it learns that it was
+        // replaced, which it cannot while it is cut off from the controllers.
+        (denies_leading || lacks_metadata) && self.name_leads_elsewhere()
+    }
+
+    fn name_leads_elsewhere(&self) -> bool {
+        host::net::names::has_moved(&self.host, self.responses.peer.ip())
     }
 
     /// Returns true if the peer has not said which node it is, and its name has come to lead elsewhere.
     pub(crate) fn has_moved(&self) -> bool {
-        self.unconfirmed_since.is_some() && host::net::names::has_moved(&self.host, self.responses.peer.ip())
+        self.unconfirmed_since.is_some() && self.name_leads_elsewhere()
     }
 
     /// Sends a request and returns its response.

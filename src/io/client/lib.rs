@@ -16,6 +16,7 @@
 //! - [`producer`] writes records, and [`consumer`] reads them, alone or as a member of a group.
 
 mod authentication;
+mod broker_epochs;
 mod channel;
 pub mod cluster;
 mod connection;
@@ -35,6 +36,7 @@ mod tests;
 mod token_login;
 
 pub use authentication::Login;
+pub use broker_epochs::{BrokerEpochs, Registration};
 pub use channel::{ChannelBuilder, Shortcut};
 pub use connection::Connection;
 pub use error::ClientError;

@@ -9,7 +9,7 @@ use model::NodeId;
 use parking_lot::Mutex;
 use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
-use crate::{ChannelBuilder, Connection};
+use crate::{ChannelBuilder, Connection, Registration};
 
 /// The maximum number of idle connections to one node.
 pub(crate) const MAX_IDLE: usize = 8;
@@ -17,8 +17,8 @@ pub(crate) const MAX_IDLE: usize = 8;
 /// shorter than the 10 minutes after which brokers close idle connections by default.
 pub(crate) const MAX_IDLE_TIME: Duration = Duration::from_secs(9 * 60);
 
-/// A pool of connections. An idle connection is reused for the next request to its node, unless the node's address has
-/// changed meanwhile.
+/// A pool of connections. An idle connection is reused for the next request to its node, unless the node's address or
+/// its broker epoch has changed meanwhile. A new epoch also ends the requests that wait for a response.
 #[derive(Debug)]
 pub struct Pool {
     client_id: String,
@@ -40,6 +40,8 @@ pub struct Address {
 #[derive(Debug)]
 struct IdleConnection {
     address: Address,
+    /// The node's registration when the last request was sent.
+    registration: Registration,
     connection: Connection,
     since: Instant,
 }
@@ -54,7 +56,7 @@ impl Pool {
     /// executed.
     ///
     /// # Errors
-    /// The node cannot be reached, or does not respond within the timeout.
+    /// The node cannot be reached, or does not respond within the timeout, or its broker epoch changes.
     pub async fn call<R: ClientRequest>(
         &self,
         to: &Address,
@@ -71,13 +73,18 @@ impl Pool {
     #[compiled_once]
     pub async fn call_any(&self, to: &Address, request: &dyn AnyRequest, timeout: Duration) -> io::Result<AnyResponse> {
         let deadline = monotonic().plus(timeout);
+        let registration = self.channel.broker_epochs.registration_of(to.node);
         let mut connection = match self.take(to, monotonic()) {
             Some(connection) => connection,
             None => self.connect(to, deadline).await?,
         };
-        let response = connection.call_any(request, deadline).await;
+        let response = tokio::select! {
+            biased;
+            error = registration.ended() => Err(error),
+            response = connection.call_any(request, deadline) => response,
+        };
         if response.is_ok() {
-            self.put_back(to, connection);
+            self.put_back(to, registration, connection);
         } else {
             // Close the idle connections to this node, since they are probably broken too.
             self.idle.lock().retain(|idle| idle.address.node != to.node);
@@ -88,31 +95,41 @@ impl Pool {
     /// Opens a new connection, which the pool does not keep.
     ///
     /// # Errors
-    /// The node does not respond before the deadline, or another one does.
+    /// The node does not respond before the deadline, or another one does, or its broker epoch changes.
     #[compiled_once]
     pub async fn connect(&self, to: &Address, deadline: Instant) -> io::Result<Connection> {
-        let client_id = self.client_id.clone();
-        let mut connection = Connection::connect(&to.host, to.port, &self.channel, -1, client_id, deadline).await?;
-        connection.expect_node(to.node, deadline).await?;
-        Ok(connection)
+        let registration = self.channel.broker_epochs.registration_of(to.node);
+        let connecting = async {
+            let client_id = self.client_id.clone();
+            let mut connection = Connection::connect(&to.host, to.port, &self.channel, -1, client_id, deadline).await?;
+            connection.expect_node(to.node, deadline).await?;
+            Ok(connection)
+        };
+        tokio::select! {
+            biased;
+            error = registration.ended() => Err(error),
+            connected = connecting => connected,
+        }
     }
 
-    /// Takes an idle connection to `to` out of the pool. First drops all connections that have been idle for too long.
-    /// Also drops a connection to this node if the node has closed it or now has a different address.
+    /// Takes an idle connection to `to` out of the pool. First drops all connections that have been idle for too long,
+    /// or whose broker has a new epoch. Also drops a connection to this node if the node has closed it or now has a
+    /// different address.
     pub(crate) fn take(&self, to: &Address, now: Instant) -> Option<Connection> {
         let max_idle_ms = MAX_IDLE_TIME.as_secs() * 1_000;
         let mut idle = self.idle.lock();
         idle.retain(|idle| now.ms_since(idle.since) < max_idle_ms);
+        idle.retain(|idle| !idle.registration.has_ended());
         idle.retain(|idle| idle.address.node != to.node || (idle.address == *to && idle.connection.is_idle()));
         idle.retain(|idle| idle.address.node != to.node || !idle.connection.has_moved());
         let newest = idle.iter().rposition(|idle| idle.address == *to)?;
         Some(idle.remove(newest).connection)
     }
 
-    pub(crate) fn put_back(&self, to: &Address, connection: Connection) {
+    pub(crate) fn put_back(&self, to: &Address, registration: Registration, connection: Connection) {
         let mut idle = self.idle.lock();
         if idle.iter().filter(|idle| idle.address.node == to.node).count() < MAX_IDLE {
-            idle.push(IdleConnection { address: to.clone(), connection, since: monotonic() });
+            idle.push(IdleConnection { address: to.clone(), registration, connection, since: monotonic() });
         }
     }
 }

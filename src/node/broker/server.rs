@@ -236,6 +236,7 @@ impl Running {
             let mut channel = channels::inter_broker_channel(&shared_config)?;
             channel.cluster_id = Some(cluster_id.0.clone());
             let metadata = Arc::new(MetadataCache::new(cluster_id.0, shared_config, published));
+            channel.broker_epochs = metadata.broker_epochs().clone();
             let parts = broker::Parts { metadata, logs, controllers: Arc::new(controllers), channel, listener_tls };
             let broker = tokio::select! {
                 biased;

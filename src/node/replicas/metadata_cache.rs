@@ -1,14 +1,16 @@
 //! What a broker knows of the cluster and of itself (`KRaftMetadataCache`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use arc_swap::ArcSwap;
+use client::BrokerEpochs;
 use config::NodeConfig;
 use metadata::Image;
 use model::{BrokerEpoch, LeaderEpoch, NodeId, PartitionIndex, TopicId};
 use replication::follower::Backoff;
+use sorting::Collect as _;
 
 /// The published metadata, and this broker's configuration and epoch, which change with it.
 pub struct MetadataCache {
@@ -16,6 +18,8 @@ pub struct MetadataCache {
     config: Arc<ArcSwap<NodeConfig>>,
     image: ArcSwap<Published>,
     epoch: AtomicI64,
+    /// The epochs of the brokers in `image`.
+    broker_epochs: BrokerEpochs,
 }
 
 /// The metadata that clients see.
@@ -42,7 +46,9 @@ pub struct BrokerAddress {
 impl MetadataCache {
     /// Creates the cache of a broker that has not registered yet.
     pub fn new(cluster_id: String, config: Arc<ArcSwap<NodeConfig>>, published: Published) -> Self {
-        Self { cluster_id, config, image: ArcSwap::from_pointee(published), epoch: AtomicI64::new(-1) }
+        let broker_epochs = BrokerEpochs::default();
+        broker_epochs.set(epochs_in(&published.image));
+        Self { cluster_id, config, image: ArcSwap::from_pointee(published), epoch: AtomicI64::new(-1), broker_epochs }
     }
 
     /// Returns the cluster id.
@@ -87,7 +93,15 @@ impl MetadataCache {
 
     /// Publishes new metadata to the request handlers.
     pub fn publish(&self, published: Published) {
+        let epochs = epochs_in(&published.image);
+        // Store the image first. Whoever reconnects because of a new epoch must find the new address.
         self.image.store(Arc::new(published));
+        self.broker_epochs.set(epochs);
+    }
+
+    /// Returns the epochs of all brokers, which follow the published metadata.
+    pub fn broker_epochs(&self) -> &BrokerEpochs {
+        &self.broker_epochs
     }
 
     /// Returns the id of a topic.
@@ -159,4 +173,8 @@ impl MetadataCache {
     pub fn with_image<T>(&self, read: impl FnOnce(&Image) -> T) -> T {
         read(&self.image.load().image)
     }
+}
+
+fn epochs_in(image: &Image) -> BTreeMap<NodeId, BrokerEpoch> {
+    image.brokers.iter().map(|(id, broker)| (*id, broker.broker_epoch)).collect_map()
 }

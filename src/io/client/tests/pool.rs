@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::pool::{MAX_IDLE, MAX_IDLE_TIME};
-use crate::{ChannelBuilder, Pool};
+use crate::{BrokerEpochs, ChannelBuilder, Pool};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -47,6 +47,32 @@ async fn an_idle_connection_is_reused_while_the_address_is_the_same() {
 }
 
 #[tokio::test]
+async fn a_new_broker_epoch_ends_idle_connections_and_waiting_calls_at_the_same_address() {
+    let (peer, channel) = (Peer::bind(), ChannelBuilder::default());
+    let register = |own: i64, other: i64| {
+        let epochs = [(peer.address.node, own), (NodeId(2), other)];
+        channel.broker_epochs.set(epochs.map(|(node, epoch)| (node, model::BrokerEpoch(epoch))).into());
+    };
+    let pool = Pool::new("test".into(), channel.clone());
+    register(10, 11);
+    let (_, mut connection) = tokio::join!(call(&pool, &peer.address), peer.serve_one(1));
+    register(10, 12);
+    assert_eq!(tokio::join!(call(&pool, &peer.address), connection.serve_one(2)).0.unwrap(), 2);
+
+    register(13, 12);
+    assert!(pool.take(&peer.address, monotonic()).is_none(), "the connection to the predecessor should be closed");
+
+    let hang = async {
+        let mut connection = peer.negotiate().await;
+        connection.request().await;
+        register(14, 12);
+        connection
+    };
+    let (response, _open) = tokio::join!(call(&pool, &peer.address), hang);
+    assert_eq!(response.unwrap_err().kind(), std::io::ErrorKind::ConnectionAborted);
+}
+
+#[tokio::test]
 async fn a_failed_call_closes_the_other_connections_to_the_node() {
     let (peer, pool) = (Peer::bind(), Arc::new(Pool::new("test".into(), ChannelBuilder::default())));
     let mut connections = call_at_once(&pool, &peer, 2).await;
@@ -70,7 +96,7 @@ async fn an_idle_connection_is_not_reused_after_the_peer_closes_it() {
     drop(connection);
     let closed = async {
         while let Some(connection) = pool.take(&peer.address, monotonic()) {
-            pool.put_back(&peer.address, connection);
+            pool.put_back(&peer.address, BrokerEpochs::default().registration_of(peer.address.node), connection);
             host::task::yield_now().await;
         }
     };

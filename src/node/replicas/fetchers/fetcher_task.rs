@@ -36,10 +36,24 @@ pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>, stop: S
     tokio::select! {
         biased;
         () = stop.wait() => {}
-        () = fetch(local.clone(), leader.clone()) => {}
+        () = fetch_from_each_registration(local.clone(), leader.clone()) => {}
         () = space::ask_for_sizes(local.clone(), leader.clone()) => {}
         () = link::probe(local.clone(), leader.clone()) => {}
         () = mirrored_tails::compare_held(local, leader) => {}
+    }
+}
+
+/// Starts over with new connections whenever the leader's broker epoch changes. The old connections may lead to a
+/// process that has lost the leader's id. It could have other records, or never respond.
+async fn fetch_from_each_registration(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
+    let Some(epochs) = local.upgrade().map(|local| local.metadata.broker_epochs().clone()) else { return };
+    loop {
+        let registration = epochs.registration_of(leader.node);
+        tokio::select! {
+            biased;
+            _ = registration.ended() => leader.link.end_waiting(),
+            () = fetch(local.clone(), leader.clone()) => return,
+        }
     }
 }
 
@@ -49,7 +63,7 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     let mut is_interrupted = false;
     let mut restarts = Restarts::new();
     let mut starts_version = 0;
-    // Start a new fetch session: an earlier run of this task may have panicked in the middle of a session.
+    // Start a new fetch session: an earlier run may have panicked or been dropped in the middle of a session.
     leader.fetcher.lock().restart_session();
     while let Some(local) = local.upgrade() {
         // Clear any pending notification: the next request includes all partitions added so far.
