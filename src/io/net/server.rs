@@ -127,6 +127,11 @@ impl Server {
         remaining
     }
 
+    /// Returns the server's tasks, to wait for [`Server::failed`] without borrowing the server.
+    pub fn tasks(&self) -> Essential {
+        self.tasks.clone()
+    }
+
     /// Waits for a failure that stops the server from accepting connections, and returns its reason.
     pub async fn failed(&self) -> &str {
         self.tasks.failed().await

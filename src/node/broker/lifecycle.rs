@@ -5,10 +5,13 @@
 //! 2. [`HeartbeatSender::start`] sends heartbeats until it is stopped.
 //! 3. [`BrokerLifecycle::unfence`] is called when all logs are loaded, and returns once the broker is unfenced.
 //! 4. [`BrokerLifecycle::shut_down`] moves partition leadership to other brokers.
+//!
+//! At any step, the broker's id may go to another process: see [`Replacement`].
 
 mod checks;
 mod pings;
 pub mod registration;
+mod replacement;
 mod restarted_peers;
 #[cfg(test)]
 mod tests;
@@ -23,7 +26,7 @@ use controller_server::{ControllerChannel, Controllers};
 use host::clock::Instant;
 use host::task::{Essential, Worker};
 use host::troubles::Trouble;
-use metadata::MetadataVersion;
+use metadata::{Image, MetadataVersion};
 use model::{ErrorCode, Offset};
 use quorum::LastingWait;
 use replicas::{Contacts, DoubtedReplicas, Healing, MetadataCache};
@@ -34,6 +37,7 @@ use wire::broker_heartbeat::BrokerHeartbeatRequest;
 use wire::own_fields::{self, AwaitsPeers, BrokerState, Doubts, Rulings};
 
 pub use registration::{BrokerRegistration, register, register_as_unclean};
+pub use replacement::Replacement;
 pub use restarted_peers::RestartedPeers;
 
 /// The shorter heartbeat interval. It applies after a failed heartbeat, and while the broker is waiting to be unfenced
@@ -62,6 +66,7 @@ pub struct BrokerLifecycle {
     response: watch::Sender<Option<HeartbeatResponse>>,
     /// True if a failed log directory could not be reported to the controller within `log.dir.failure.timeout.ms`.
     report_timed_out: watch::Sender<bool>,
+    pub replacement: Replacement,
 }
 
 /// The broker's state in a BrokerHeartbeat response.
@@ -86,6 +91,7 @@ impl Default for BrokerLifecycle {
             is_stuck: AtomicBool::new(false),
             response,
             report_timed_out: watch::Sender::new(false),
+            replacement: Replacement::default(),
         }
     }
 }
@@ -232,9 +238,12 @@ impl HeartbeatSender {
         let session_ms = self.metadata.config().kraft.broker_session_timeout_ms;
         let pings = Arc::new(pings::Pings { metadata: self.metadata.clone(), contacts: self.contacts.clone() });
         Worker::essential(tasks, "heartbeats", |stop| async move {
+            // The publisher looks for a successor too, but a slow disk may hold it up.
+            let is_replaced = |image: &Image| self.lifecycle.replacement.check(&self.metadata, image);
             tokio::select! {
                 biased;
                 () = stop.wait() => {}
+                _ = self.controllers.until_applied(is_replaced) => {}
                 () = self.controllers.ping(pings) => {}
                 () = self.lifecycle.watch_workers(&self.contacts, session_ms) => {}
                 () = self.run(reported_offline) => {}

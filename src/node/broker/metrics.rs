@@ -227,7 +227,8 @@ impl web::Pages for NodePages {
                     let content_type = "text/plain; version=0.0.4; charset=utf-8";
                     Some(web::Page::new(StatusCode::OK, content_type, self.collect().await))
                 }
-                "/healthy" | "/ready" if self.sources.is_stuck() => {
+                // A replaced broker is always healthy, because a restart could take its id back.
+                "/healthy" | "/ready" if self.sources.is_stuck() && !self.sources.is_replaced() => {
                     Some(web::Page::text(StatusCode::SERVICE_UNAVAILABLE, "the threads that handle requests are stuck"))
                 }
                 // After a fatal error the process would have exited.
@@ -291,6 +292,10 @@ impl NodePages {
             metadata::write_cluster(&mut page, &applied.image, status.active, unclean_elections);
         }
         let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
+        if self.sources.is_replaced() {
+            // Its last view of the partitions would be counted beside those of their real leaders.
+            return page.into_text();
+        }
         share_groups::write(&mut page, &broker.groups, &broker.share.coordinators).await;
         groups::write_consumer_states(&mut page, &broker.groups).await;
         streams_groups::write(&mut page, &broker.groups).await;
@@ -339,8 +344,15 @@ impl Sources {
         self.broker.as_ref().is_some_and(|(broker, _)| broker.lifecycle.is_stuck())
     }
 
+    fn is_replaced(&self) -> bool {
+        self.broker.as_ref().is_some_and(|(broker, _)| broker.lifecycle.replacement.has_happened())
+    }
+
     /// Returns why this node is not ready, or `None` if it is. A rolling restart must wait until the node is ready.
     fn missing(&self) -> Option<&'static str> {
+        if self.is_replaced() {
+            return Some("another process has registered with this broker's id");
+        }
         if self.status.borrow().leader.is_none() {
             return Some("there is no active controller");
         }

@@ -25,6 +25,7 @@ mod producer_ids;
 mod reassignments;
 mod remote_copies;
 mod remote_reads;
+mod replacement;
 pub(crate) mod share_fetches;
 mod startup;
 mod throttles;

@@ -276,7 +276,7 @@ impl Running {
         let (images, status) = self.metadata.watch();
         Ok(metrics::Sources {
             listeners: self.config.listeners.all.iter().map(|listener| listener.name.clone()).collect(),
-            broker: self.broker.as_ref().map(|broker| (broker.metrics_sources(), broker.server.connection_counts())),
+            broker: self.broker.as_ref().map(|broker| (broker.metrics_sources(), broker.connection_counts.clone())),
             node_id: self.config.node_id,
             naming: metrics::naming(&self.config)?,
             logs: self.logs.clone(),
@@ -398,6 +398,12 @@ impl Running {
                 None => std::future::pending().await,
             }
         };
+        let broker_listeners = async {
+            match &self.broker {
+                Some(broker) => broker.listening.failed().await.to_owned(),
+                None => std::future::pending().await,
+            }
+        };
         // Check for a failed disk or a panic first, to report the root cause: either one also stops the quorum.
         tokio::select! {
             biased;
@@ -405,7 +411,7 @@ impl Running {
             reason = self.tasks.failed() => reason.to_owned(),
             reason = metadata => format!("the metadata can no longer be written: {reason}"),
             reason = lifecycle => reason,
-            reason = server_failed(self.broker.as_ref().map(|broker| &broker.server)) => reason,
+            reason = broker_listeners => reason,
             reason = server_failed(self.controller.as_ref().map(|controller| &controller.server)) => reason,
         }
     }

@@ -75,6 +75,8 @@ troubles! {
     Dns "dns" WARNING "gets slow or no answers from DNS for", "check its name servers; see docs/dns.md";
     Unreached "unreached" DEGRADED "cannot reach the restarted broker",
         "check that DNS has its new address, and the logins between the nodes";
+    Replaced "replaced" DEGRADED "has stopped serving, because another process has registered as broker",
+        "see \"A replaced broker\" in docs/reference/cluster.md";
     Split "split" DEGRADED "sees a second cluster with this cluster's id at",
         "stop the wrong one: see \"A second cluster with the same id\" in docs/controllers.md";
     Unelectable "unelectable" DEGRADED "leads a static quorum that can never elect voter",

@@ -17,7 +17,7 @@ use storage::manager::LogManager;
 use tracing::{info, warn};
 use wire::own_fields::{self, BrokerState};
 
-use super::checks;
+use super::{Replacement, checks};
 
 /// The registration of this incarnation of the broker.
 #[derive(Clone)]
@@ -73,14 +73,20 @@ pub fn registration_request(
 ///
 /// # Errors
 /// The controller rejects the broker or has forgotten its topics, or no controller has registered it within
-/// `initial.broker.registration.timeout.ms`.
+/// `initial.broker.registration.timeout.ms`, or another process has registered right after it.
 pub async fn register(
     metadata: &MetadataCache,
     controllers: &Controllers,
     logs: &Arc<LogManager>,
+    replacement: &Replacement,
     registration: BrokerRegistration,
 ) -> anyhow::Result<()> {
-    metadata.publish(register_incarnation(metadata, controllers, logs, registration).await?);
+    let published = register_incarnation(metadata, controllers, logs, replacement, registration).await?;
+    // The logs must not be loaded by the successor's assignment. The start fails as if the other process had been first.
+    if replacement.check(metadata, &published.image) {
+        bail!("another process has registered as broker {} while this one was starting", metadata.id());
+    }
+    metadata.publish(published);
     Ok(())
 }
 
@@ -93,11 +99,12 @@ pub async fn register_as_unclean(
     metadata: &MetadataCache,
     controllers: &Controllers,
     logs: &Arc<LogManager>,
+    replacement: &Replacement,
     first: BrokerRegistration,
 ) -> anyhow::Result<()> {
     warn!("an eligible replica has lost records since the clean shutdown; registering again, as after a crash");
     let registration = BrokerRegistration { previous_epoch: BrokerEpoch(-1), ..first };
-    register_incarnation(metadata, controllers, logs, registration).await.map(drop)
+    register_incarnation(metadata, controllers, logs, replacement, registration).await.map(drop)
 }
 
 /// Returns metadata that includes the new registration.
@@ -105,9 +112,11 @@ async fn register_incarnation(
     metadata: &MetadataCache,
     controllers: &Controllers,
     logs: &Arc<LogManager>,
+    replacement: &Replacement,
     registration: BrokerRegistration,
 ) -> anyhow::Result<Published> {
     let request = registration_request(metadata, metadata.cluster_id(), registration);
+    replacement.note_own(Uuid(request.incarnation_id));
     let timeout_ms = metadata.config().kraft.initial_broker_registration_timeout_ms.max(1);
     let deadline = host::clock::monotonic().plus_ms(timeout_ms.unsigned_abs().into());
     let mut wait = LastingWait::default();

@@ -16,7 +16,7 @@ async fn partitions_change_fetchers_under_load() {
         image.replay(&ConfigRecord { resource_type, name, value, ..Default::default() }.into());
         host::task::blocking(move || publisher.apply_metadata(Arc::new(image), published.offset)).await.unwrap();
     };
-    let connections = broker(&pair.leader).server.connection_counts();
+    let connections = broker(&pair.leader).connection_counts.clone();
     let has = |count| connections.by_listener().into_iter().map(|(_, count)| count).sum::<u32>() == count;
     set_fetchers(1).await;
     until("one fetcher is connected", || has(1)).await;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use client::ChannelBuilder;
 use controller_server::Controllers;
@@ -9,7 +10,8 @@ use host::task::{BoxFuture, Essential, Worker};
 use kafka_protocol::messages::{
     AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
 };
-use net::{BoundListeners, Server, SharedLimits};
+use net::{BoundListeners, ConnectionCounts, Server, SharedLimits};
+use parking_lot::Mutex;
 use quorum::AppliedImage;
 use remote_storage::RemoteStore;
 use replicas::{Cleaner, ControllerLink, MetadataCache, ReplicaManager};
@@ -41,14 +43,26 @@ pub struct Parts {
     pub listener_tls: Vec<ListenerTls>,
 }
 
-/// A broker that serves clients.
+/// A broker that serves clients, until it is stopped or its id goes to another process.
 pub struct RunningBroker {
     pub node: Arc<Node>,
-    pub server: Server,
+    pub connection_counts: ConnectionCounts,
+    /// The tasks that accept connections.
+    pub listening: Essential,
     pub lifecycle: Arc<BrokerLifecycle>,
     #[cfg(test)]
     pub publisher: Arc<Publisher>,
     pub connector: Connector,
+    /// `None` once the broker was replaced.
+    serving: Arc<Mutex<Option<Serving>>>,
+    /// Stops `serving` if the broker is replaced.
+    replacement_watch: Worker,
+}
+
+/// The listeners and the tasks of a broker.
+struct Serving {
+    node: Arc<Node>,
+    server: Server,
     heartbeats: Worker,
     publishing: Worker,
     housekeeping: Vec<Worker>,
@@ -97,7 +111,8 @@ impl RunningBroker {
         node.storms.producer_ids.configure();
         let (log_dirs, previous_epoch) = (logs.online_ids(), logs.previous_broker_epoch());
         let registration = BrokerRegistration { endpoints, log_dirs, previous_epoch };
-        lifecycle::register(&metadata, &controllers, &logs, registration.clone()).await?;
+        let replacement = &lifecycle.replacement;
+        lifecycle::register(&metadata, &controllers, &logs, replacement, registration.clone()).await?;
         // Load the quotas that were set while this broker was not running. The publisher applies only later changes.
         node.quotas.update(&metadata.published().image);
         let peers = RestartedPeers::new(metadata.clone(), lifecycle.clone(), images.clone(), connector.pool("reach"));
@@ -115,9 +130,12 @@ impl RunningBroker {
         let (loader, newest) = (publisher.clone(), images.clone());
         host::task::blocking(move || loader.load(&newest)).await??;
         let publishing = publisher.start(tasks, images);
-        if sender.must_register_as_unclean().await {
+        // If the broker is replaced from here on, it skips the waits for the controller, and then stops serving at once.
+        if replacement.interrupts(sender.must_register_as_unclean()).await == Some(true) {
             heartbeats.stop().await;
-            lifecycle::register_as_unclean(&metadata, &sender.controllers, &sender.logs, registration).await?;
+            let registering =
+                lifecycle::register_as_unclean(&metadata, &sender.controllers, &sender.logs, replacement, registration);
+            replacement.interrupts(registering).await.transpose()?;
             heartbeats = sender.start(tasks).await;
         }
         let housekeeping = Housekeeping {
@@ -138,18 +156,15 @@ impl RunningBroker {
         let isr_changes = replicas.isr.start(tasks);
         // Refuse connections until now, so that a TCP probe does not take the broker for ready (KAFKA-14658).
         let listening = bound.listen()?;
-        lifecycle.unfence().await;
+        replacement.interrupts(lifecycle.unfence()).await;
         let registry = registry.map(BoundRegistry::serve).transpose()?;
         let server = listening.serve(Arc::new(Service(node.clone())));
         node.watch_response_memory(&server.response_memory());
-        Ok(Self {
+        let (connection_counts, listening) = (server.connection_counts(), server.tasks());
+        let serving = Serving {
             mirrors: node.mirrors.start(),
-            node,
+            node: node.clone(),
             server,
-            lifecycle,
-            #[cfg(test)]
-            publisher,
-            connector,
             heartbeats,
             publishing,
             housekeeping,
@@ -157,6 +172,18 @@ impl RunningBroker {
             isr_changes,
             tiering: replicas.remote.start(),
             registry,
+        };
+        let serving = Arc::new(Mutex::new(Some(serving)));
+        Ok(Self {
+            replacement_watch: stop_if_replaced(tasks, lifecycle.clone(), serving.clone()),
+            node,
+            connection_counts,
+            listening,
+            lifecycle,
+            #[cfg(test)]
+            publisher,
+            connector,
+            serving,
         })
     }
 
@@ -178,19 +205,52 @@ impl RunningBroker {
         })
     }
 
-    /// Hands over the leaderships, and stops all tasks.
+    /// Hands over the leaderships, and stops all tasks. A replaced broker has nothing to hand over.
     pub async fn stop(self) {
         if self.node.config().server.controlled_shutdown_enable {
             let (shutdown, config) = (&self.node.replicas.shutdown, self.node.config());
             shutdown.begin();
-            self.lifecycle.shut_down(|| shutdown.is_needed(config.replication.fetch_wait_max_ms)).await;
+            let handover = self.lifecycle.shut_down(|| shutdown.is_needed(config.replication.fetch_wait_max_ms));
+            self.lifecycle.replacement.interrupts(handover).await;
         }
+        self.replacement_watch.stop().await;
+        let serving = self.serving.lock().take();
+        if let Some(serving) = serving {
+            serving.stop(GRACE).await;
+        }
+    }
+}
+
+/// Starts the task that stops a broker when its id goes to another process. The node does not exit, because a supervisor
+/// would restart it, and the new process could take the id back.
+fn stop_if_replaced(
+    tasks: &Essential,
+    lifecycle: Arc<BrokerLifecycle>,
+    serving: Arc<Mutex<Option<Serving>>>,
+) -> Worker {
+    Worker::essential(tasks, "replacement watch", |stop| async move {
+        tokio::select! {
+            biased;
+            () = lifecycle.replacement.happened() => {}
+            () = stop.wait() => return,
+        }
+        let serving = serving.lock().take();
+        if let Some(serving) = serving {
+            // Requests in flight get no time: their clients should go to the successor.
+            serving.stop(Duration::ZERO).await;
+        }
+    })
+}
+
+impl Serving {
+    /// Closes the listeners, and stops all tasks. Requests in flight have up to `grace` to complete.
+    async fn stop(self, grace: Duration) {
         if let Some(registry) = self.registry {
             registry.cancel().await;
         }
         self.mirrors.cancel().await;
         Worker::stop_all(self.tiering).await;
-        self.server.stop(GRACE).await;
+        self.server.stop(grace).await;
         self.cleaner.stop().await;
         self.isr_changes.stop().await;
         Worker::stop_all(self.housekeeping).await;

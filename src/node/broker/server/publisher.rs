@@ -90,9 +90,12 @@ impl Publisher {
         })
     }
 
-    /// Applies the newest image if it is newer than the published one, and retries postponed partitions. Blocks on
-    /// the disk.
+    /// Applies the newest image if it is newer than the published one, and retries postponed partitions. Does
+    /// nothing once the broker's id has gone to another process. Blocks on the disk.
     fn apply_newest_image(&self, newest: &AppliedImage) {
+        if self.lifecycle.replacement.check(&self.replicas.metadata, &newest.image) {
+            return;
+        }
         let published = self.replicas.metadata.published();
         let offset = newest.end.0 - 1;
         if offset > published.offset {

@@ -117,6 +117,28 @@ impl Lab {
         run(self.node(id), self.nodes[id as usize - 1].1.clone());
     }
 
+    /// Shuts a node down, and starts it with some other settings. Later restarts keep them.
+    pub fn restart_with(&mut self, id: i32, changes: &[(&str, &str)]) {
+        self.stop(id);
+        let config = &mut self.nodes[id as usize - 1].1;
+        let mut settings = config::Settings::clone(&config.layers().file);
+        settings.extend(changes.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+        *config = NodeConfig::from_settings(settings).unwrap();
+        self.restart(id);
+    }
+
+    /// Starts a new machine with the settings and the `node.id` of a node. Returns the number under which the other
+    /// methods know that machine.
+    pub fn start_successor(&mut self, id: i32) -> i32 {
+        let number = self.nodes.len() as i32 + 1;
+        let machine = self.world.add_machine(&format!("node{number}"));
+        machine.add_disk(DIRS[1]);
+        self.nodes.push((machine, self.nodes[id as usize - 1].1.clone()));
+        self.wipe(number);
+        self.restart(number);
+        number
+    }
+
     /// Kills a node, and gives it new disks.
     pub fn wipe(&self, id: i32) {
         self.node(id).wipe_disk();

@@ -25,6 +25,7 @@ mod offline_dirs;
 mod open_transactions;
 mod outages;
 mod own_fields;
+mod replaced;
 mod schemas;
 mod secure_cluster;
 mod shared_syncs;
