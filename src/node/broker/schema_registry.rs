@@ -3,6 +3,7 @@
 
 mod audit;
 mod copy;
+mod forwarding;
 mod http;
 mod job;
 mod keeper;
@@ -19,13 +20,11 @@ use client::{Address, Pool};
 use config::RegistryConfig;
 use host::task::BoxFuture;
 use host::troubles::Trouble;
-use kafka_protocol::messages::DescribeClusterRequest;
 use model::{InternalTopic, NodeId};
 use registry::{Code, Error};
-use replicas::remote::Source;
 use replicas::{Contacts, ReplicaManager};
 use tokio::sync::Semaphore;
-use wire::own_fields::{self, RegistryAnswer, RegistryCall};
+use wire::own_fields::{RegistryAnswer, RegistryCall};
 
 use self::copy::{SchemasCopy, View};
 pub use self::http::BoundRegistry;
@@ -179,17 +178,6 @@ impl SchemaRegistry {
         })
     }
 
-    /// Answers another broker, which takes this one for the leader, or has found the topic empty.
-    pub fn answer_forwarded(&self, call: RegistryCall) -> BoxFuture<'_, RegistryAnswer> {
-        Box::pin(async move {
-            if call.target == keeper::TARGET {
-                return self.tell_highest_ids();
-            }
-            let answered = async { self.attempt(&Job::new(call, self)?, true).await };
-            answered.await.unwrap_or_else(|failure| failure.0)
-        })
-    }
-
     async fn attempt(&self, job: &Arc<Job>, is_forwarded: bool) -> Result<RegistryAnswer, Failure> {
         let mut view = self.copy.current().await?;
         if view.is_blank()
@@ -259,25 +247,6 @@ impl SchemaRegistry {
         let metadata = &self.connector.metadata;
         let (host, port) = metadata.address_of(node, &metadata.config().listeners.inter_broker)?;
         Some(Address { node, host, port })
-    }
-
-    /// Has another broker answer. Gives up when the topic's leader changes.
-    async fn forward(&self, job: &Job, node: NodeId, source: Source) -> Result<RegistryAnswer, Failure> {
-        let address = self.address_of(node).ok_or_else(|| Failure::unavailable("it has no leader"))?;
-        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&job.call));
-        let role = if node == source.leader { "leads" } else { "has the schemas of" };
-        let failed = |cause: &str| Code::Forwarding.with(format!("broker {node}, which {role} {TOPIC}, {cause}"));
-        let response = tokio::select! {
-            biased;
-            response = self.brokers.call(&address, &request, TIMEOUT) => response.map_err(|error| format!("cannot be reached: {error}")),
-            () = self.copy.until_replaced(source) => Err("was replaced".to_owned()),
-        };
-        let response = response.map_err(|cause| Failure::undecided(failed(&cause), job.is_repeatable()))?;
-        match own_fields::get::<RegistryAnswer>(&response.unknown_tagged_fields) {
-            Some(answer) if answer.is_retriable => Err(Failure(answer)),
-            Some(answer) => Ok(answer),
-            None => Err(failed("has no schema registry, or this broker lacks the right ClusterAction").into()),
-        }
     }
 
     /// Keeps the copy up to date, so that it can answer while the topic has no leader. Never returns.

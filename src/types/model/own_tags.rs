@@ -43,6 +43,7 @@ own_tags! {
         "DescribeCluster: a call to the schema registry, and its answer. BrokerRegistration: the broker has one.";
     PRINCIPAL_GROUPS = 0x4fb1, "The principal in an Envelope request: its groups.";
     FILE_DEFAULTS = 0x4fb8, "BrokerRegistration request: the defaults for topics in the broker's file.";
+    IGNORED_REGISTRY_CALL = 0x4fb2, "DescribeCluster response: why a forwarded call to the schema registry was ignored.";
     MIRROR = 0x4fc0,
         "The messages of mirrors, and the mark on their requests and on their records in `__consumer_offsets`.";
     CONFIRMED_QUORUM = 0x4fd0, "DescribeQuorum request: a majority must confirm the high watermark.";

@@ -1,4 +1,4 @@
-//! The schema registry and the loss of a broker's disks.
+//! The schema registry through the loss of a broker's disks, and a change of the inter-broker listener.
 
 use host::troubles::Trouble;
 use kafka_protocol::messages::DescribeClusterRequest;
@@ -83,5 +83,45 @@ fn an_emptied_topic_leaves_the_registry_reading_until_its_mode_is_set() {
             lab.within(5 * SECOND, "the trouble ends", || lab.troubles(broker, Trouble::SchemasLost).is_empty());
         }
         assert_has(&register(&lab, 3, "long"), if mode == "IMPORT" { "needs an id" } else { r#""id":2"# });
+    }
+}
+
+const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+/// Starts a cluster in which broker 1 has the only replica of `_schemas`, and is the first to name a new inter-broker
+/// listener.
+fn amid_a_listener_change(with_authorizer: &[i32]) -> Lab {
+    let mut lab = Lab::with(&[4], SETTINGS);
+    for id in [1, 2, 3] {
+        let mut changes = vec![
+            ("listeners", "PLAINTEXT://:9092,INTERNAL://:9094"),
+            ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT"),
+            ("inter.broker.listener.name", if id == 1 { "INTERNAL" } else { "PLAINTEXT" }),
+        ];
+        if with_authorizer.contains(&id) {
+            changes.extend([("authorizer.class.name", AUTHORIZER), ("super.users", "User:ANONYMOUS")]);
+        }
+        lab.restart_with(id, &changes);
+        lab.world.run_for(3 * SECOND);
+    }
+    lab.create("_schemas", 1, &[1], &[("cleanup.policy", "compact")]);
+    lab
+}
+
+#[test]
+fn schemas_are_registered_and_keep_their_ids_while_the_inter_broker_listener_changes() {
+    let lab = amid_a_listener_change(&[]);
+    assert_has(&register(&lab, 2, "int"), r#""id":1"#);
+    assert_has(&call(&lab, 3, "GET", "/subjects", ""), "int");
+    replace_disks(&lab, 1, 1);
+    assert_has(&register(&lab, 1, "long"), "_schemas has lost its schemas");
+}
+
+#[test]
+fn with_an_authorizer_on_either_broker_the_error_names_the_differing_listeners() {
+    for with_authorizer in [1, 2] {
+        let lab = amid_a_listener_change(&[with_authorizer]);
+        assert_has(&register(&lab, 2, "int"), "has the inter-broker listener INTERNAL, and this broker has PLAINTEXT");
+        assert_has(&register(&lab, 1, "long"), r#""id":1"#);
     }
 }

@@ -41,6 +41,14 @@ schema! {
         /// True if the broker has schemas in memory. It is set in answers to other brokers.
         has_schemas: bool, 0+, tag 0;
     }
+
+    /// Takes the place of the answer if a broker does not let the sender call in a client's name.
+    message IgnoredRegistryCall versions 0-0, flexible 0+ {
+        /// The only listener on which the broker takes such calls. Empty if the sender lacks ClusterAction.
+        inter_broker_listener: String, 0+;
+        /// True if the broker has an authorizer.
+        has_authorizer: bool, 0+;
+    }
 }
 
 impl RegistryCall {
@@ -67,6 +75,10 @@ impl RegistryCall {
 
 impl OwnField for RegistryCall {
     const TAG: i32 = own_tags::REGISTRY;
+}
+
+impl OwnField for IgnoredRegistryCall {
+    const TAG: i32 = own_tags::IGNORED_REGISTRY_CALL;
 }
 
 impl OwnField for RegistryAnswer {

@@ -84,14 +84,12 @@ impl Handle<DescribeClusterRequest> for Node {
         if let Some(registry) = &self.registry
             && let Some(call) = own_fields::get::<own_fields::RegistryCall>(&request.unknown_tagged_fields)
         {
-            let fields = &mut response.unknown_tagged_fields;
-            if call.address.is_empty() {
-                own_fields::insert(fields, &registry.answer_tool(call, context).await);
-            } else if *context.session().listener == *self.config().listeners.inter_broker
-                && self.authorization(context).cluster(AclOperation::ClusterAction)
-            {
-                own_fields::insert(fields, &registry.answer_forwarded(call).await);
-            }
+            let answer = if call.address.is_empty() {
+                own_fields::with(&registry.answer_tool(call, context).await)
+            } else {
+                registry.answer_broker(call, context).await
+            };
+            response.unknown_tagged_fields.extend(answer);
         }
         if request.unknown_tagged_fields.contains_key(&mirroring::TAG) {
             let answer = self.answer_mirror_order(context, &request.unknown_tagged_fields).await;

@@ -1,0 +1,103 @@
+//! Passes a client's request on to another broker, and answers such requests.
+//!
+//! A forwarded call names the client, and the receiver takes the sender's word for it. So a broker accepts it only on its
+//! own inter-broker listener, and sends it only over that listener. While `inter.broker.listener.name` changes in a
+//! rolling restart, two brokers name different listeners, and the receiver ignores the call. Without an authorizer, the
+//! client's name decides nothing. The sender then repeats the call in its own name, as a tool would send it.
+
+use client::Address;
+use host::task::BoxFuture;
+use kafka_protocol::messages::DescribeClusterRequest;
+use model::NodeId;
+use model::acl::AclOperation;
+use registry::Code;
+use replicas::remote::Source;
+use wire::Context;
+use wire::own_fields::{self, IgnoredRegistryCall, RegistryAnswer, RegistryCall, TaggedFields};
+
+use super::job::{Failure, Job};
+use super::{SchemaRegistry, TIMEOUT, TOPIC, keeper};
+
+impl SchemaRegistry {
+    /// Answers another broker, which takes this one for the leader, or has found the topic empty. Returns the tagged
+    /// fields for the response.
+    pub fn answer_broker<'a>(&'a self, call: RegistryCall, context: &'a Context) -> BoxFuture<'a, TaggedFields> {
+        Box::pin(async move {
+            let has_authorizer = self.security.has_authorizer();
+            let mut ignored = IgnoredRegistryCall { has_authorizer, ..Default::default() };
+            if !self.security.authorization(context).cluster(AclOperation::ClusterAction) {
+                return own_fields::with(&ignored);
+            }
+            // This question is not asked in a client's name, so any listener will do. If it were ignored, the sender would
+            // conclude that this broker has no schemas, and give out their ids again.
+            if call.target == keeper::TARGET {
+                return own_fields::with(&self.tell_highest_ids());
+            }
+            let listener = self.inter_broker_listener();
+            if *context.session().listener != *listener {
+                ignored.inter_broker_listener = listener;
+                return own_fields::with(&ignored);
+            }
+            let answered = async { self.attempt(&Job::new(call, self)?, true).await };
+            own_fields::with(&answered.await.unwrap_or_else(|failure| failure.0))
+        })
+    }
+
+    /// Has another broker answer. Gives up when the topic's leader changes.
+    pub(super) async fn forward(&self, job: &Job, node: NodeId, source: Source) -> Result<RegistryAnswer, Failure> {
+        let address = self.address_of(node).ok_or_else(|| Failure::unavailable("it has no leader"))?;
+        let role = if node == source.leader { "leads" } else { "has the schemas of" };
+        let failed = |cause: &str| Code::Forwarding.with(format!("broker {node}, which {role} {TOPIC}, {cause}"));
+        let response = tokio::select! {
+            biased;
+            response = self.call_broker(&address, &job.call) => response.map_err(|error| format!("cannot be reached: {error}")),
+            () = self.copy.until_replaced(source) => Err("was replaced".to_owned()),
+        };
+        let fields = response.map_err(|cause| Failure::undecided(failed(&cause), job.is_repeatable()))?;
+        match own_fields::get::<RegistryAnswer>(&fields) {
+            Some(answer) if answer.is_retriable => Err(Failure(answer)),
+            Some(answer) => Ok(answer),
+            None => Err(failed(&self.why_ignored(&fields)).into()),
+        }
+    }
+
+    /// Sends a call, and repeats it without the client's name if that is safe. Returns the fields of the last response.
+    async fn call_broker(&self, address: &Address, call: &RegistryCall) -> std::io::Result<TaggedFields> {
+        let fields = self.send(address, call).await?;
+        let is_answered = own_fields::is_requested::<RegistryAnswer>(&fields);
+        // A receiver with an authorizer would check this broker's rights in place of the client's.
+        let receiver_authorizes = own_fields::get::<IgnoredRegistryCall>(&fields).is_some_and(|it| it.has_authorizer);
+        if is_answered || receiver_authorizes || self.security.has_authorizer() {
+            return Ok(fields);
+        }
+        let RegistryCall { method, target, body, .. } = call.clone();
+        self.send(address, &RegistryCall { method, target, body, ..RegistryCall::default() }).await
+    }
+
+    async fn send(&self, address: &Address, call: &RegistryCall) -> std::io::Result<TaggedFields> {
+        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(call));
+        Ok(self.brokers.call(address, &request, TIMEOUT).await?.unknown_tagged_fields)
+    }
+
+    /// Explains a response that has no answer. The text follows the name of the broker.
+    fn why_ignored(&self, fields: &TaggedFields) -> String {
+        let own = self.inter_broker_listener();
+        match own_fields::get::<IgnoredRegistryCall>(fields).map(|ignored| ignored.inter_broker_listener) {
+            Some(theirs) if theirs.is_empty() => "does not grant this broker the right ClusterAction".to_owned(),
+            Some(theirs) => format!(
+                "has the inter-broker listener {theirs}, and this broker has {own}; send the request to that broker, or \
+                 wait until both have the same inter.broker.listener.name"
+            ),
+            None if !self.security.has_authorizer() => "has no schema registry".to_owned(),
+            // Releases up to 0.5.0 give no reason.
+            None => format!(
+                "has no schema registry, or has another inter-broker listener than {own}, or does not grant this broker \
+                 the right ClusterAction"
+            ),
+        }
+    }
+
+    fn inter_broker_listener(&self) -> String {
+        self.connector.metadata.config().listeners.inter_broker.to_string()
+    }
+}
