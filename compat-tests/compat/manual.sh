@@ -162,5 +162,15 @@ controllers.replace-a-lost-controller.1
 on 32 controllers.add-a-controller.1
 healthy
 
+# The cluster shrinks, with internal topics that have a minimum ISR of their own.
+ottla group seek billing orders --to-latest
+ottla topic create __transaction_state --partitions 2 --replication-factor 3 --config min.insync.replicas=2
+for each in 31 32 33; do on $each operations.shrink-to-two-brokers.1; on $each operations.rolling-upgrade.1; done
+healthy
+on 33 operations.shrink-to-two-brokers.2
 controllers.remove-a-controller.1
 check
+on 33 operations.shrink-to-two-brokers.3
+healthy
+test "$(ottla topic list --internal | grep -cE '^(orders|__consumer_offsets|__transaction_state) +[0-9]+ +2$')" = 3
+ottla config get --topic __transaction_state min.insync.replicas | grep -E 'min.insync.replicas\W+1'

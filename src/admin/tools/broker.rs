@@ -220,5 +220,11 @@ async fn plan_drain(
     // Select every partition with a replica on these brokers, even if an earlier reassignment is already moving it.
     let is_affected = |it: &&state::PartitionState| it.replicas.iter().any(|id| drained.contains(id));
     let affected: Vec<state::PartitionState> = all.iter().filter(is_affected).cloned().collect();
-    partition::relocate(&affected, &all, hosts, drained, None).map_err(ToolError::Usage)
+    match partition::relocate(&affected, &all, hosts, drained, None) {
+        Ok(plan) => Ok(plan),
+        Err(reason) => match partition::healing::advice_for_drain(cluster, hosts, &affected, drained).await {
+            Some(advice) => Err(ToolError::Usage(format!("{reason}; {advice}"))),
+            None => Err(ToolError::Usage(reason)),
+        },
+    }
 }

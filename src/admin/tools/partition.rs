@@ -5,6 +5,7 @@ mod candidates;
 pub mod elect;
 mod execute;
 mod handover;
+pub(crate) mod healing;
 pub(crate) mod hosts;
 mod log_dirs;
 pub mod low_throttle;

@@ -46,6 +46,8 @@ pub enum Event {
     BrokerReport(BrokerReport),
     /// The replicas that a broker of Ottla does not trust. It precedes the heartbeat that it came with.
     Doubts(Doubts),
+    /// Asks which replicas the controller adds to internal topics. It changes nothing.
+    DescribeReplicaHealing,
     /// Changes a mirror or its topics.
     ChangeMirror(crate::ChangeMirror),
     /// Evidence that a broker's process has ended, though its session has not expired.

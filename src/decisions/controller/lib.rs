@@ -191,6 +191,7 @@ impl Controller {
             Event::SilentBrokers(silent) => self.silent_brokers(image, at, &silent),
             Event::BrokerReport(report) => self.broker_report(image, at, report),
             Event::Doubts(doubts) => self.rule_on_doubts(image, doubts),
+            Event::DescribeReplicaHealing => Decision::reply(self.describe_replica_healing(image)),
             Event::ChangeMirror(request) => self.change_mirror(image, request),
             Event::FenceBroker(broker) => self.fence_broker(image, broker),
             Event::UnregisterBroker(broker) => self.unregister_broker(image, broker),

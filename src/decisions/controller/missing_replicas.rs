@@ -11,7 +11,7 @@ use sorting::Collect as _;
 
 use crate::placement::has_uncordoned_dir;
 use crate::sessions::Elapsed;
-use crate::{Controller, ReassignedPartition, WantedReplicas};
+use crate::{Controller, ReassignedPartition, Reply, WantedReplicas};
 
 const CHECK_MS: i64 = 2_000;
 /// No reassignment begins while a broker copies this many replicas, so that its free space is known for the next ones.
@@ -79,6 +79,21 @@ impl Controller {
             }
         }
         changes
+    }
+
+    /// Tells a tool what [`Self::add_missing_replicas`] would do after a move to fewer replicas. A topic is left out if
+    /// that depends on more than the number of replicas.
+    pub(crate) fn describe_replica_healing(&self, image: &Image) -> Reply {
+        let mut topics = Vec::new();
+        for internal in InternalTopic::with_schemas() {
+            let Some(topic) = image.topic(internal.name()) else { continue };
+            let wanted = self.wanted_replicas(image, topic);
+            if wanted.commits_meanwhile {
+                topics.push((internal, wanted.count));
+            }
+        }
+        let brokers = self.targets(image).iter().map(|target| target.id).collect();
+        Reply::ReplicaHealing { topics, brokers }
     }
 
     /// Returns what all running brokers ask for at least; no replicas if one has not said, as Apache Kafka never does.

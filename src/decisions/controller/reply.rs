@@ -83,6 +83,13 @@ pub enum Reply {
     },
     /// The reply to a broker's report: what the controller has done about it, as lines for its log.
     Healed(Vec<String>),
+    /// The replicas that the controller adds to internal topics.
+    ReplicaHealing {
+        /// The topics to which it adds replicas, each with the number that it aims for.
+        topics: Vec<(model::InternalTopic, usize)>,
+        /// The brokers that can take a replica.
+        brokers: Vec<model::NodeId>,
+    },
     /// The reply to a broker's doubts.
     Rulings(crate::Rulings),
     /// The topics that could not be changed.

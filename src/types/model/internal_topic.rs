@@ -24,9 +24,9 @@ impl InternalTopic {
 
     /// The settings of a broker that give a new internal topic its replication factor.
     pub const REPLICATION_FACTOR_KEYS: [&str; 3] = [
-        "offsets.topic.replication.factor",
-        "transaction.state.log.replication.factor",
-        "share.coordinator.state.topic.replication.factor",
+        Self::Offsets.replication_factor_key(),
+        Self::Transactions.replication_factor_key(),
+        Self::ShareState.replication_factor_key(),
     ];
 
     /// Returns [`Self::ALL`] and [`Self::Schemas`].
@@ -47,6 +47,16 @@ impl InternalTopic {
             Self::ShareState => "__share_group_state",
             Self::RemoteLogMetadata => "__remote_log_metadata",
             Self::Schemas => "_schemas",
+        }
+    }
+
+    /// Returns the setting of a broker that gives it its replication factor.
+    pub const fn replication_factor_key(self) -> &'static str {
+        match self {
+            Self::Offsets | Self::Schemas => "offsets.topic.replication.factor",
+            Self::Transactions => "transaction.state.log.replication.factor",
+            Self::ShareState => "share.coordinator.state.topic.replication.factor",
+            Self::RemoteLogMetadata => "rlmm.config.remote.log.metadata.topic.replication.factor",
         }
     }
 

@@ -37,13 +37,14 @@ own_tags! {
     DIRECTORY_SHORTAGES = 0x4f8a,
         "Fetch and BrokerHeartbeat requests, and DescribeLogDirs: the log directories that are low on space.";
     DROPPED_RECORDS = 0x4f8d, "DescribeLogDirs response: the committed records that were dropped.";
+    REPLICA_HEALING = 0x4f8f, "ListPartitionReassignments: the replicas that the controller adds to internal topics.";
     IN_FLIGHT = 0x4f90, "DescribeCluster: the records that the members of a share group hold.";
     NODE_TROUBLES = 0x4fa0, "DescribeLogDirs and DescribeQuorum: a node's lasting failures and warnings.";
     REGISTRY = 0x4fb0,
         "DescribeCluster: a call to the schema registry, and its answer. BrokerRegistration: the broker has one.";
     PRINCIPAL_GROUPS = 0x4fb1, "The principal in an Envelope request: its groups.";
-    FILE_DEFAULTS = 0x4fb8, "BrokerRegistration request: the defaults for topics in the broker's file.";
     IGNORED_REGISTRY_CALL = 0x4fb2, "DescribeCluster response: why a forwarded call to the schema registry was ignored.";
+    FILE_DEFAULTS = 0x4fb8, "BrokerRegistration request: the defaults for topics in the broker's file.";
     MIRROR = 0x4fc0,
         "The messages of mirrors, and the mark on their requests and on their records in `__consumer_offsets`.";
     CONFIRMED_QUORUM = 0x4fd0, "DescribeQuorum request: a majority must confirm the high watermark.";

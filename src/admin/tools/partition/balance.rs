@@ -121,7 +121,8 @@ pub struct Balanced {
 pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, ToolError> {
     let BalancePlan { brokers, moves, bytes_to_copy, elections, early_elections, too_young, too_hot, warnings } =
         read_plan(cluster, args).await?;
-    let extras = Extras { warnings, early_elections: if args.traffic { early_elections } else { BTreeMap::new() } };
+    let early_elections = if args.traffic { early_elections } else { BTreeMap::new() };
+    let extras = Extras { warnings, early_elections, ..Extras::default() };
     let moved = execute_with(cluster, moves, Vec::new(), &args.execute, extras).await?;
     let mut failure = moved.error().cloned();
     if failure.is_none() && !args.execute.dry_run && !args.execute.no_wait && args.execute.throttle.is_none() {

@@ -40,10 +40,12 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time allowed for a metadata change to reach every broker.
 pub const METADATA_DELAY: Duration = Duration::from_secs(5);
 
-/// What balancing adds to its moves.
+/// What a command adds to its moves.
 #[derive(Debug, Default)]
 pub struct Extras {
     pub warnings: Vec<String>,
+    /// The moves that are reported as failed, and not started.
+    pub refused: BTreeMap<Key, ToolError>,
     /// The leaders to elect as soon as the moves have started.
     pub early_elections: BTreeMap<Key, i32>,
 }
@@ -70,12 +72,12 @@ pub async fn execute_with(
     extras: Extras,
 ) -> Result<Report, ToolError> {
     plan.retain(|planned| planned.from != planned.to || planned.is_reassigning);
-    let mut errors = Errors { warnings: extras.warnings, ..Errors::default() };
+    let mut errors = Errors { moves: extras.refused, warnings: extras.warnings, ..Errors::default() };
     let mut feasible = Plan::new();
     for planned in &plan {
         if let Some(why) = planned.obstacle {
             errors.moves.insert(key(planned), ToolError::kafka(ErrorCode::BrokerNotAvailable, why.to_string()));
-        } else {
+        } else if !errors.moves.contains_key(&key(planned)) {
             feasible.push(planned.clone());
         }
     }

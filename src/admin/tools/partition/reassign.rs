@@ -8,13 +8,13 @@ use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use sorting::Collect as _;
 
-use super::execute::{self, ExecuteArgs, execute};
+use super::execute::{self, ExecuteArgs, execute_with};
 use super::hosts::{Closed, Hosts};
 use super::outcome::{Errors, Key, MoveState, key, report};
 use super::plan::{self, Brokers, Move, Plan};
 use super::reassignment_file::ReassignmentFile;
 use super::state::PartitionState;
-use super::{Selection, low_throttle, state, throttle};
+use super::{Selection, healing, low_throttle, state, throttle};
 use crate::connect::command_line;
 use crate::error::ToolError;
 use crate::report::{Report, note};
@@ -78,7 +78,8 @@ pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolE
             }
         }
     }
-    execute(cluster, plan, dir_moves, &args.execute).await
+    let extras = healing::refuse_undone_moves(cluster, &hosts, &plan).await;
+    execute_with(cluster, plan, dir_moves, &args.execute, extras).await
 }
 
 /// Changes the throttle of the moves in progress, waits for them, or both.

@@ -70,3 +70,35 @@ async fn a_throttle_that_is_too_low_is_reported_and_can_be_raised_during_the_mov
     second.stop().await.unwrap();
     shell.running.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_that_the_controller_would_undo_fails_until_the_broker_is_cordoned() {
+    let controller = &format!("127.0.0.1:{}", super::test_port::free_port());
+    let listeners = format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}");
+    let settings = [
+        ("listeners", listeners.as_str()),
+        ("controller.quorum.bootstrap.servers", controller),
+        ("offsets.topic.replication.factor", "3"),
+    ];
+    let (shell, dir) = (Shell::start(&settings).await, tempfile::tempdir().unwrap());
+    let (second, third) =
+        (add_broker(&shell, controller, dir.path(), 2).await, add_broker(&shell, controller, dir.path(), 3).await);
+    shell.ok(
+        "for topic in __consumer_offsets t; do ottla topic create $topic --partitions 1 --replication-factor 3; done",
+    );
+
+    let shrink = "ottla partition move --topic __consumer_offsets --topic t --broker-list 1,2 --replication-factor 2";
+    let cordon = "ottla config set --broker 3 'cordoned.log.dirs=*'";
+    shell.until(&format!("! {shrink} --dry-run"), |it| it.contains("offsets.topic.replication.factor is 3"));
+    for command in [shrink, "ottla broker drain 3"] {
+        let (code, output) = shell.run(command);
+        let names_ways_out = output.contains(cordon) && output.contains("offsets.topic.replication.factor=2");
+        assert!(code != 0 && names_ways_out, "{command}: {output}");
+    }
+    let left = shell.ok(&format!("{cordon} && {shrink}"));
+    assert!(left.contains("__consumer_offsets") && !left.contains("\nt "), "only t should have moved before: {left}");
+    shell.until("ottla broker drain 3", |it| it == "nothing to move\n");
+    third.stop().await.unwrap();
+    second.stop().await.unwrap();
+    shell.running.stop().await.unwrap();
+}

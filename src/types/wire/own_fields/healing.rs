@@ -188,6 +188,14 @@ schema! {
         internal_topics: Vec<WantedReplicas>, 0+;
     }
 
+    /// The replicas that the controller adds to internal topics, in a ListPartitionReassignments response.
+    message ReplicaHealing versions 0-0, flexible 0+ {
+        /// The topics to which it adds replicas, each with the number that it aims for.
+        topics: Vec<WantedReplicas>, 0+;
+        /// The brokers that can take a replica.
+        brokers: Vec<i32>, 0+;
+    }
+
     /// Replicas that must not be trusted, in a BrokerHeartbeat request. A broker also sends it to get [`Rulings`].
     message Doubts versions 0-0, flexible 0+ {
         /// Its own replicas that are short, but in sync or eligible.
@@ -298,6 +306,10 @@ impl OwnField for ReplicaOrders {
 
 impl OwnField for BrokerState {
     const TAG: i32 = own_tags::BROKER_STATE;
+}
+
+impl OwnField for ReplicaHealing {
+    const TAG: i32 = own_tags::REPLICA_HEALING;
 }
 
 impl OwnField for Doubts {

@@ -1,5 +1,6 @@
 //! ListPartitionReassignments v0: the ongoing reassignments in the metadata (KIP-455).
 
+use controller::{Event, Reply};
 use kafka_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
@@ -9,6 +10,7 @@ use model::PartitionIndex;
 use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::text::{ids, text_or_null, topic_name};
+use wire::own_fields::{self, ReplicaHealing, WantedReplicas};
 use wire::{Context, Handle, HandlerResponse};
 
 use super::not_controller;
@@ -53,7 +55,28 @@ impl Handle<ListPartitionReassignmentsRequest> for ControllerNode {
                 reassignments.collect()
             }
         };
-        ListPartitionReassignmentsResponse::default().with_error_message(None).with_topics(topics).into()
+        let mut response = ListPartitionReassignmentsResponse::default().with_error_message(None).with_topics(topics);
+        if own_fields::is_requested::<ReplicaHealing>(&request.unknown_tagged_fields)
+            && let Some(healing) = self.replica_healing().await
+        {
+            own_fields::insert(&mut response.unknown_tagged_fields, &healing);
+        }
+        response.into()
+    }
+}
+
+impl ControllerNode {
+    /// Returns `None` if this node is not the active controller.
+    async fn replica_healing(&self) -> Option<ReplicaHealing> {
+        let Ok(Reply::ReplicaHealing { topics, brokers }) = self.submit(Event::DescribeReplicaHealing).await else {
+            return None;
+        };
+        let mut healing = ReplicaHealing { brokers: brokers.iter().map(|id| id.0).collect(), ..Default::default() };
+        for (topic, count) in topics {
+            let (name, replicas) = (topic.name().to_owned(), i16::try_from(count).ok()?);
+            healing.topics.push(WantedReplicas { name, replicas, ..Default::default() });
+        }
+        Some(healing)
     }
 }
 
