@@ -23,8 +23,9 @@ use crate::crash::node_failures::replicas;
 use crate::crash::node_failures::state::{self, Partitions};
 use crate::crash::node_failures::test_run::TestRun;
 use crate::crash::node_failures::timeline::{RequestKind, Timeline};
+use crate::crash::node_failures::voters::procedures::Roles;
 use crate::crash::node_failures::{balance, mixed, rot, voters};
-use crate::kit::broker::Kind;
+use crate::kit::broker::{Kind, Quorum};
 use crate::kit::jars::Release;
 use crate::kit::{Cluster, Stopwatch, topology};
 use crate::pause;
@@ -86,7 +87,31 @@ pub fn entries() -> Vec<Entry> {
             voters::take_over_and_give_back(&harness.folder(name)?)
         })
         .tier(Tier::All),
+        changed_voters("cluster voters after procedures, from static, combined", procedures),
+        changed_voters("cluster voters after procedures, from static, separate", procedures),
+        changed_voters("cluster voters after procedures, dynamic, combined", procedures),
+        changed_voters("cluster voters after procedures, dynamic, separate", procedures),
+        changed_voters("cluster voters after logins, static", logins),
+        changed_voters("cluster voters after logins, dynamic", logins),
     ]
+}
+
+fn changed_voters(name: &str, run: fn(&Harness, &str) -> Result<String>) -> Entry {
+    Entry::isolated(name, run).tier(Tier::All).needs(&[])
+}
+
+fn procedures(harness: &Harness, name: &str) -> Result<String> {
+    let roles = if name.ends_with("combined") { Roles::Combined } else { Roles::Separate };
+    if name.contains("from static") {
+        voters::procedures::from_a_static_quorum(&harness.folder(name)?, roles)
+    } else {
+        voters::procedures::with_a_dynamic_quorum(&harness.folder(name)?, roles)
+    }
+}
+
+fn logins(harness: &Harness, name: &str) -> Result<String> {
+    let quorum = if name.ends_with("static") { Quorum::Static } else { Quorum::Dynamic };
+    voters::logins::turn_on(&harness.folder(name)?, quorum)
 }
 
 fn repairs(harness: &Harness, name: &str) -> Result<String> {

@@ -1,6 +1,10 @@
 //! Changes the voters of a dynamic quorum (KIP-853) with Apache Kafka's tool and with Ottla's.
 
+mod aftermath;
 mod controllers;
+pub mod logins;
+pub mod procedures;
+mod stage;
 
 use std::collections::BTreeMap;
 use std::path::Path;
