@@ -139,6 +139,11 @@ impl Lab {
         number
     }
 
+    /// Starts a node that was stopped, with other `settings` for this one start.
+    pub fn start_once_with(&self, id: i32, controllers: &[i32], settings: &str) {
+        run(self.node(id), config_of(id, controllers, settings));
+    }
+
     /// Kills a node, and gives it new disks.
     pub fn wipe(&self, id: i32) {
         self.node(id).wipe_disk();
@@ -296,13 +301,7 @@ impl Lab {
     }
 }
 
-fn start_node(
-    world: &World,
-    id: i32,
-    controllers: &[i32],
-    settings: &str,
-    features: &[(String, i16)],
-) -> (Machine, NodeConfig) {
+pub fn config_of(id: i32, controllers: &[i32], settings: &str) -> NodeConfig {
     let (role, listener) =
         if controllers.contains(&id) { ("controller", "CONTROLLER://:9093") } else { ("broker", "PLAINTEXT://:9092") };
     let text = format!(
@@ -312,7 +311,17 @@ fn start_node(
         joined(controllers.iter().map(|id| format!("{id}@node{id}:9093"))),
         joined(DIRS),
     );
-    let (node, config) = (world.add_machine(&format!("node{id}")), NodeConfig::from_text(&text, &[]).unwrap());
+    NodeConfig::from_text(&text, &[]).unwrap()
+}
+
+fn start_node(
+    world: &World,
+    id: i32,
+    controllers: &[i32],
+    settings: &str,
+    features: &[(String, i16)],
+) -> (Machine, NodeConfig) {
+    let (node, config) = (world.add_machine(&format!("node{id}")), config_of(id, controllers, settings));
     node.add_disk(DIRS[1]);
     let options = broker::FormatOptions { features: features.to_vec(), ..Default::default() };
     node.inspect(|| broker::format(&config, CLUSTER_ID, options)).unwrap();

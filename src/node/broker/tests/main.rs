@@ -7,6 +7,7 @@ mod careless_clients;
 mod client_quotas;
 mod cluster;
 mod compacted_gaps;
+mod controller_addresses;
 mod cut_off;
 mod damage;
 mod deposed;
