@@ -101,7 +101,9 @@ pub(crate) async fn refuse_outgrown_founder(
     config: &QuorumConfig,
 ) -> Result<(), StartError> {
     let founder = Arc::new(Founder::new(peers.clone(), state_machine.clone()));
-    if !founder.may_be_outgrown() {
+    // A node without records has just asked the same controllers, in `refuse_second_founding`.
+    let is_new = state_machine.lock().log().end() == Offset(0);
+    if is_new || !founder.may_be_outgrown() {
         return Ok(());
     }
     let mut probes = JoinSet::new();
