@@ -12,7 +12,8 @@
 //! - Node 3 cannot read an offset from a real id. So voter 2 [presents](last_entry_for) its log to node 3 as the
 //!   synthetic entry for offset 120.
 //!
-//! Neither needs a new message or file, so both work beside voters of earlier releases.
+//! Neither needs a new message or file. Both steps are voter 2's, so node 3 may run an earlier release. If voter 2 runs
+//! one, it compares only the ids, and votes for node 3.
 
 use std::cmp::Ordering;
 
