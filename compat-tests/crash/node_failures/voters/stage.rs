@@ -200,12 +200,14 @@ impl Stage {
         })
     }
 
-    /// Connects to a broker, and logs in if it has a listener for that.
+    /// Connects to a broker, and logs in if it has an authorizer.
     pub fn connect(&self, id: i32) -> Result<Connection> {
         let member = self.get(id)?;
-        let port = member.secure.or(member.open).context("the node has no listener")?.broker;
+        let needs_login = member.settings.contains_key("authorizer.class.name");
+        let ports = if needs_login { member.secure } else { member.open };
+        let port = ports.context("the node has no such listener")?.broker;
         let mut connection = Connection::open_with_timeout(&format!("127.0.0.1:{port}"), RESPONSE_TIMEOUT)?;
-        if member.secure.is_some() {
+        if needs_login {
             connection.call(1, &SaslHandshakeRequest::default().with_mechanism("PLAIN".into()))?;
             let login = SaslAuthenticateRequest::default().with_auth_bytes("\0admin\0admin-secret".into());
             let response = connection.call(1, &login)?;
