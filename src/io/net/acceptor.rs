@@ -5,9 +5,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -17,7 +15,7 @@ use host::net::{Listener, Stream};
 use host::refusals::{Client, Refusal};
 use host::task::JoinSet;
 use host::troubles::Trouble;
-use tokio::sync::Notify;
+use tls::PeerWait;
 
 use crate::connection::{self, Shared};
 use crate::connection_rates::Admission;
@@ -31,21 +29,8 @@ use crate::{Callers, ListenerSpec, PeerInfo, Service};
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The least time between two warnings that descriptors are short.
 const WARNING_INTERVAL_MS: u64 = 10_000;
-/// A listener has `Limits::max_handshakes` handshake slots, and each handshake in progress occupies one. For each slot,
-/// this many connections may wait in a queue. Further connections are closed.
-const QUEUE_FACTOR: usize = 10;
-
-/// The connections from one address that have not completed their handshake.
-#[derive(Default)]
-struct PendingConnections {
-    /// The number of handshakes in progress.
-    started: usize,
-    /// Connections that wait for a handshake slot, with their arrival times. If they were left in the listener's
-    /// backlog, they would hold up clients from other addresses.
-    queued: VecDeque<(Stream, Instant)>,
-    /// Asks one silent connection of this address to give up its slot for the queue.
-    slot_wanted: Arc<Notify>,
-}
+/// The most connections of a listener whose close is delayed by a quota. Each holds a file descriptor.
+const MAX_DELAYED_CLOSES: usize = 500;
 
 /// A bound listener, and the connections whose handshake is in progress.
 pub(crate) struct Acceptor {
@@ -55,13 +40,10 @@ pub(crate) struct Acceptor {
     is_evictable: bool,
     listener: Listener,
     channel_builder: ChannelBuilder,
-    /// The tasks that occupy handshake slots. There are two kinds. One performs a handshake, and returns the client's
-    /// address and, on success, the connection. The other closes a rejected connection after a delay, and returns
-    /// `None`.
-    handshakes: JoinSet<Option<(IpAddr, Option<Transport>)>>,
-    pending: BTreeMap<IpAddr, PendingConnections>,
-    /// Asks one silent connection to give up its slot for the listener's backlog.
-    slot_wanted: Arc<Notify>,
+    /// Each task performs a handshake, and returns the connection if that succeeds.
+    handshakes: JoinSet<Option<Transport>>,
+    /// Each task closes a rejected connection after a delay.
+    delayed_closes: JoinSet<()>,
     /// The time until which accepting is paused by the connection rate limit.
     paused_until: Option<Instant>,
     trials: Trials,
@@ -77,8 +59,7 @@ impl Acceptor {
             channel_builder: spec.tls.clone().map_or(ChannelBuilder::Plaintext, ChannelBuilder::Tls),
             listener,
             handshakes: JoinSet::new(),
-            pending: BTreeMap::new(),
-            slot_wanted: Arc::default(),
+            delayed_closes: JoinSet::new(),
             paused_until: None,
             // Leave most of the reserve to connections that are known to need it.
             trials: Trials::new((reserved_for_peers(open_files()) as usize / 4).max(1)),
@@ -99,18 +80,19 @@ impl Acceptor {
     /// Waits for the next connection whose handshake is complete.
     async fn next<S: Service>(&mut self, registry: &Arc<Registry>, service: &Arc<S>) -> Transport {
         loop {
-            let has_room = self.handshakes.len() < 2 * registry.limits.load().max_handshakes.max(1);
-            if !has_room {
-                self.slot_wanted.notify_one();
-            }
+            // One connection may exceed the limit: only its arrival shows that a stuck handshake has to give way.
+            let has_room = self.handshakes.len() <= registry.limits.load().max_handshakes;
             tokio::select! {
                 biased;
                 Some(ended) = self.handshakes.join_next() => {
-                    if let Ok(Some((ip, transport))) = ended {
-                        self.handshake_ended(ip, &registry.limits.load());
-                        if let Some(transport) = transport {
-                            return transport;
-                        }
+                    if let Ok(Some(transport)) = ended {
+                        return transport;
+                    }
+                }
+                () = close_stuck_handshake(registry, &self.name), if !has_room => {
+                    // Its task is about to end. Until then, the next round would close a second handshake.
+                    if let Some(Ok(Some(transport))) = self.handshakes.join_next().await {
+                        return transport;
                     }
                 }
                 accepted = accept(&self.listener, self.paused_until), if has_room => match accepted {
@@ -130,7 +112,7 @@ impl Acceptor {
     }
 
     /// Counts a new connection towards the connection rate quotas, and starts its handshake. Returns the connection if
-    /// it needs no handshake; `None` if the handshake is in progress or queued, or the connection was rejected.
+    /// it needs no handshake; `None` if the handshake is in progress, or the connection was rejected.
     async fn accepted<S: Service>(
         &mut self,
         stream: Stream,
@@ -138,6 +120,7 @@ impl Acceptor {
         registry: &Arc<Registry>,
         service: &Arc<S>,
     ) -> Option<Transport> {
+        let (stream, reserved) = replace_stuck_handshake(stream, reserved, registry).await.ok()?;
         let needs_trial = match (reserved, service.callers(&self.name)) {
             (Reserved::No, _) | (Reserved::ForPeers, Callers::Peers) => false,
             (Reserved::ForPeers, Callers::Mixed) => true,
@@ -153,15 +136,7 @@ impl Acceptor {
             Admission::Serve(pause) => self.paused_until = (!pause.is_zero()).then(|| monotonic().plus(pause)),
             Admission::Reject(delay) => {
                 refuse(Refusal::Connection, &self.name, stream.peer_addr(), &"connection_creation_rate is exceeded");
-                // Delay the close, so that the client does not reconnect at once. The delay occupies a handshake slot,
-                // so close immediately if slots are scarce.
-                if self.handshakes.len() < limits.max_handshakes / 2 {
-                    self.handshakes.spawn(async move {
-                        host::task::sleep(delay).await;
-                        drop(stream);
-                        None
-                    });
-                }
+                self.close_after(stream, delay);
                 return None;
             }
         }
@@ -171,128 +146,82 @@ impl Acceptor {
             return None;
         }
         if self.channel_builder.has_handshake() {
-            self.start_or_queue_handshake(stream, registry, &limits);
+            self.start_handshake(stream, registry, &limits);
             return None;
         }
         // On a plaintext listener, `handshake` fails only if the client has already disconnected, so ignore the error.
-        self.channel_builder.clone().handshake(stream).await.ok()
+        self.channel_builder.clone().handshake(stream, &PeerWait::default()).await.ok()
     }
 
-    /// Starts the handshake of a new connection. Queues or closes the connection if its address is at a limit.
-    fn start_or_queue_handshake(&mut self, stream: Stream, registry: &Registry, limits: &Limits) {
+    /// Delays the close of a rejected connection, so that its client does not reconnect at once.
+    fn close_after(&mut self, stream: Stream, delay: Duration) {
+        while self.delayed_closes.try_join_next().is_some() {}
+        if self.delayed_closes.len() < MAX_DELAYED_CLOSES {
+            self.delayed_closes.spawn(async move {
+                host::task::sleep(delay).await;
+                drop(stream);
+            });
+        }
+    }
+
+    /// Starts the handshake of a new connection. Closes the connection instead if its address is at its limit.
+    fn start_handshake(&mut self, stream: Stream, registry: &Registry, limits: &Limits) {
         let peer = stream.peer_addr();
         let ip = peer.ip().to_canonical();
-        let (started, queued) = self.pending.get(&ip).map_or((0, 0), |it| (it.started, it.queued.len()));
-        if registry.connections_from(ip) as usize + started + queued >= limits.for_ip(&ip) as usize {
+        let from_ip = registry.connections_from(ip) as usize + registry.handshakes.count_from(&self.name, ip);
+        if from_ip >= limits.for_ip(&ip) as usize {
             refuse(Refusal::Connection, &self.name, peer, &"max.connections.per.ip is reached");
-        } else if self.has_slot(started, limits) {
-            let pending = self.pending.entry(ip).or_default();
-            pending.started += 1;
-            let slot_wanted = pending.slot_wanted.clone();
-            self.start_handshake(stream, slot_wanted, limits);
-        } else if self.may_queue(queued, limits) {
-            let pending = self.pending.entry(ip).or_default();
-            pending.queued.push_back((stream, monotonic()));
-            pending.slot_wanted.notify_one();
-        } else {
-            refuse(Refusal::Connection, &self.name, peer, &"too many handshakes from this IP");
+            return;
         }
-    }
-
-    /// Returns true if an address may start another handshake. `started` is the number that it has in progress.
-    fn has_slot(&self, started: usize, limits: &Limits) -> bool {
-        started < limits.reserved_handshakes() || self.handshakes.len() < limits.max_handshakes
-    }
-
-    /// Returns true if an address may queue another connection. `queued` is the current length of its queue.
-    fn may_queue(&self, queued: usize, limits: &Limits) -> bool {
-        let all_queued = || self.pending.values().map(|it| it.queued.len()).sum::<usize>();
-        queued < QUEUE_FACTOR * limits.reserved_handshakes() || all_queued() < QUEUE_FACTOR * limits.max_handshakes
-    }
-
-    /// Frees the slot of a handshake that has ended, and starts queued handshakes of the same address if possible.
-    fn handshake_ended(&mut self, ip: IpAddr, limits: &Limits) {
-        let Some(mut pending) = self.pending.remove(&ip) else { return };
-        pending.started -= 1;
-        while self.has_slot(pending.started, limits) {
-            let Some((stream, arrived)) = pending.queued.pop_front() else { break };
-            // Skip and close queued connections that have sent nothing for too long, so that they do not delay other
-            // clients at the same address.
-            if arrived.elapsed_ms() < limits.first_byte_ms / 20 || stream.has_unread_bytes() {
-                pending.started += 1;
-                self.start_handshake(stream, pending.slot_wanted.clone(), limits);
-            }
-        }
-        if !pending.queued.is_empty() {
-            pending.slot_wanted.notify_one();
-        }
-        if pending.started > 0 {
-            self.pending.insert(ip, pending);
-        }
-    }
-
-    /// A real client that is cut off comes back, and keeps the listener busy. So a connection is closed early only if it
-    /// is silent and another one needs its slot: a client that is short of CPU may be silent for seconds.
-    fn start_handshake(&mut self, stream: Stream, wanted_by_queue: Arc<Notify>, limits: &Limits) {
-        let is_busy = self.handshakes.len() > limits.max_handshakes / 2;
-        let silence_ms = if is_busy { limits.first_byte_ms / 10 } else { limits.first_byte_ms };
-        let evictable_at = monotonic().plus_ms(silence_ms);
-        let wanted_by_backlog = self.slot_wanted.clone();
-        let evicted = async move {
-            host::task::sleep_until(evictable_at).await;
-            tokio::select! {
-                biased;
-                () = wanted_by_queue.notified() => {}
-                () = wanted_by_backlog.notified() => {}
-            }
-        };
+        let mut ticket = registry.handshakes.begin(&self.name, ip);
         let begin_by = monotonic().plus_ms(limits.first_byte_ms);
         let finish_within = Duration::from_millis(limits.handshake_ms);
         let listener = Arc::clone(&self.name);
-        let peer = stream.peer_addr();
         let channel_builder = self.channel_builder.clone();
         self.handshakes.spawn(async move {
-            let ip = peer.ip().to_canonical();
+            let wait = ticket.wait.clone();
             let has_sent = tokio::select! {
                 biased;
-                has_sent = host::task::timeout_at(begin_by, stream.has_first_byte()) => has_sent.unwrap_or(false),
-                () = evicted => false,
+                has_sent = wait.measure(host::task::timeout_at(begin_by, stream.has_first_byte())) => has_sent.unwrap_or(false),
+                () = ticket.until_chosen() => false,
             };
             // A connection that sends nothing is a liveness probe, not a client that has failed.
             if !has_sent {
                 tracing::debug!(%listener, %peer, "connection closed: the client has sent nothing");
-                return Some((ip, None));
+                drop(stream);
+                return None;
             }
-            // Catch panics: the task must return the client's address, or the handshake slot would never be freed.
-            let handshake = host::task::catch_future_panic(channel_builder.handshake(stream));
-            let result = match host::task::timeout(finish_within, handshake).await {
-                Ok(Ok(result)) => result,
-                Ok(Err(_)) => Err(io::Error::other("the handshake panicked")),
-                Err(_) => Err(io::ErrorKind::TimedOut.into()),
+            let result = tokio::select! {
+                biased;
+                result = host::task::timeout(finish_within, channel_builder.handshake(stream, &wait)) => result,
+                () = ticket.until_chosen() => {
+                    refuse(Refusal::Handshake, &listener, peer, &"the handshake was stuck, and another client needed its place");
+                    return None;
+                }
             };
+            let result = result.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
             if let Err(error) = &result {
                 let reason = format!("{error}; check the client's security.protocol, trust store and certificate");
                 refuse(Refusal::Handshake, &listener, peer, &reason);
             }
-            Some((ip, result.ok()))
+            result.ok()
         });
     }
 
     async fn start_trial<S: Service>(&mut self, stream: Stream, registry: Arc<Registry>, service: Arc<S>) {
         let name = self.name.clone();
         let is_evictable = self.is_evictable;
-        let handshake = self.channel_builder.clone().handshake(stream);
+        let channel_builder = self.channel_builder.clone();
         let serve = move |pass| async move {
-            let transport = handshake.await.ok()?;
+            let transport = channel_builder.handshake(stream, &PeerWait::default()).await.ok()?;
             registry.wait_until_may_accept(&name, is_evictable).await;
             admit(transport, (&name, is_evictable), &registry, &service, Some(pass))
         };
         self.trials.start(serve).await;
     }
 
-    /// Reports that descriptors are short, and asks a silent connection to free one.
+    /// Reports that descriptors are short.
     fn on_shortage(&mut self) {
-        self.slot_wanted.notify_one();
         let cause = format!("the limit of {} open files is nearly reached", open_files());
         Trouble::Accept.recurs(&self.name, &cause, ACCEPT_PAUSE);
         if self.warned_at.is_none_or(|at| at.elapsed_ms() >= WARNING_INTERVAL_MS) {
@@ -300,6 +229,25 @@ impl Acceptor {
             tracing::warn!(listener = %self.name, cause, "closing the new connections of clients");
         }
     }
+}
+
+/// Closes a stuck handshake of a listener, as soon as there is one.
+async fn close_stuck_handshake(registry: &Registry, listener: &str) {
+    while !registry.handshakes.close_stuck(Some(listener)).await {
+        host::task::sleep(ACCEPT_PAUSE).await;
+    }
+}
+
+/// If a new connection has got a reserved descriptor, gives it the descriptor of a stuck handshake instead.
+async fn replace_stuck_handshake(
+    stream: Stream,
+    reserved: Reserved,
+    registry: &Registry,
+) -> io::Result<(Stream, Reserved)> {
+    if reserved != Reserved::No && registry.handshakes.close_stuck(None).await {
+        return stream.renumber();
+    }
+    Ok((stream, reserved))
 }
 
 /// Counts a connection towards the limits and starts its tasks, or closes it.

@@ -21,6 +21,7 @@ mod buffer_pool;
 mod connection;
 mod connection_rates;
 mod frame;
+mod handshakes;
 mod limits;
 mod memory_pool;
 mod reader;

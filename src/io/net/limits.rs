@@ -29,6 +29,16 @@ pub(crate) const COPIED_FILE: u32 = 64 << 10;
 pub(crate) const TICK_MS: u64 = 500;
 /// Memory for unsent responses, and for requests if `queued.max.request.bytes` is not set (Kafka has no limit then).
 pub const DEFAULT_POOL_BYTES: u64 = 256 << 20;
+/// The default of [`Limits::max_handshakes`], if the process has enough memory.
+const MAX_HANDSHAKES: u64 = 10_000;
+/// A process with a memory limit allows one handshake for so many bytes of it. A client can make its handshake hold about
+/// a quarter of this.
+const MEMORY_PER_HANDSHAKE: u64 = 256 << 10;
+
+fn max_handshakes(memory_limit: Option<u64>) -> usize {
+    let affordable = memory_limit.unwrap_or(u64::MAX) / MEMORY_PER_HANDSHAKE;
+    affordable.min(MAX_HANDSHAKES) as usize
+}
 
 /// Limits on connections, requests and responses.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,14 +68,12 @@ pub struct Limits {
     pub connection_creation_rate_per_ip: Arc<quotas::Limits>,
     /// The sampling window over which connection creation rates are measured.
     pub connection_rate_window: quotas::Window,
-    /// Soft limit on concurrent TLS handshakes per listener. At this limit, new connections are queued. But each
-    /// address may still have a few handshakes in progress: up to 1% of the limit. At twice the limit, the listener
-    /// stops accepting connections until a handshake ends.
+    /// Limit on the TLS handshakes in progress on a listener. At this limit, a new connection takes the place of a stuck
+    /// handshake. If none is stuck, the listener accepts no further connection until one is, or until one ends.
     pub max_handshakes: usize,
-    /// Time that a client has to begin its handshake. If more than `max_handshakes / 2` are in progress, one that is silent
-    /// for a tenth of this time loses its slot to one that waits. That way, silent clients cannot keep others out.
+    /// Time that a client has to begin its handshake.
     pub first_byte_ms: u64,
-    /// Time that a client has to finish the handshake that it has begun. In a storm, all slots share the processors, and a
+    /// Time that a client has to finish the handshake that it has begun. In a storm, all handshakes share the processors, and a
     /// client that is cut off comes back. Java's client gives up after 30 seconds at most.
     pub handshake_ms: u64,
     /// Time that a client has to authenticate after connecting to a SASL listener.
@@ -106,7 +114,7 @@ impl Default for Limits {
             max_connection_creation_rate_per_listener: BTreeMap::new(),
             connection_creation_rate_per_ip: Arc::default(),
             connection_rate_window: quotas::Window::new(11, 1),
-            max_handshakes: 1_000,
+            max_handshakes: max_handshakes(host::limits::memory()),
             first_byte_ms: 10_000,
             handshake_ms: 30_000,
             login_ms: 30_000,
@@ -131,11 +139,6 @@ impl Limits {
     /// Returns the maximum number of connections from an address.
     pub(crate) fn for_ip(&self, address: &IpAddr) -> u32 {
         self.max_connections_per_ip_overrides.get(address).copied().unwrap_or(self.max_connections_per_ip)
-    }
-
-    /// Returns the number of handshakes that an address may have in progress even if `max_handshakes` is reached.
-    pub(crate) fn reserved_handshakes(&self) -> usize {
-        (self.max_handshakes / 100).max(1)
     }
 
     /// Returns true if there is any limit on the rate of new connections.

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use crate::buffer_pool::BufferPool;
 use crate::connection::Shared;
 use crate::connection_rates::ConnectionRates;
+use crate::handshakes::Handshakes;
 use crate::limits::{SharedLimits, TICK_MS};
 use crate::memory_pool::MemoryPool;
 use crate::responses::Phase;
@@ -23,6 +24,7 @@ use crate::responses::Phase;
 pub(crate) struct Registry {
     pub(crate) limits: SharedLimits,
     pub(crate) connection_rates: ConnectionRates,
+    pub(crate) handshakes: Arc<Handshakes>,
     /// Memory for request frames. Small frames have a separate pool, so that large ones cannot starve them.
     pub(crate) large: Arc<MemoryPool>,
     pub(crate) small: Arc<MemoryPool>,
@@ -101,6 +103,7 @@ impl Registry {
         let ordinary = all / 8;
         let large = all - small - ordinary;
         Arc::new(Self {
+            handshakes: Arc::default(),
             connection_rates: ConnectionRates::new(&limits.load()),
             limits,
             large: MemoryPool::new(large),

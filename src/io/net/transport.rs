@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use bytes::BufMut;
 use host::fs::File;
 use host::net::{Shutdown, Stream};
-use tls::ServerTls;
+use tls::{PeerWait, ServerTls};
 
 /// Creates the transports of a listener's connections (Kafka's `ChannelBuilder`).
 #[derive(Clone, Debug)]
@@ -78,7 +78,7 @@ impl ChannelBuilder {
     ///
     /// # Errors
     /// The handshake failed, or the client has disconnected.
-    pub(crate) async fn handshake(self, stream: Stream) -> io::Result<Transport> {
+    pub(crate) async fn handshake(self, stream: Stream, wait: &PeerWait) -> io::Result<Transport> {
         let (peer, local) = (stream.peer_addr(), stream.local_addr()?);
         let (read, write, certificate) = match self {
             Self::Plaintext => {
@@ -86,13 +86,13 @@ impl ChannelBuilder {
                 (ReadHalf::Plaintext(read), WriteHalf::Plaintext(write), None)
             }
             Self::Tls(tls) => {
-                let stream = tls.accept(stream).await?;
+                let stream = tls.accept(stream, wait).await?;
                 (ReadHalf::Tls(stream.read), WriteHalf::Tls(stream.write), stream.certificate)
             }
             #[cfg(test)]
             Self::Scrambled => {
                 let (read, write) = stream.split();
-                let (read, write) = scrambled::handshake(read, write).await?;
+                let (read, write) = scrambled::handshake(read, write, wait).await?;
                 (read, write, None)
             }
         };

@@ -40,7 +40,7 @@ impl ClientTls {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let config = self.0.current().await.client.clone().ok_or(io::ErrorKind::Unsupported)?;
         let connection = ClientConnection::new(config, name).map_err(io::Error::other)?;
-        stream::handshake(stream, connection.into()).await
+        stream::handshake(stream, connection.into(), &crate::PeerWait::default()).await
     }
 }
 

@@ -15,7 +15,7 @@ use crate::loaded::Roles;
 use crate::own_keys::OwnKeys;
 use crate::reload::Reloading;
 use crate::settings::{JavaProperties, Settings, SslSettings};
-use crate::{SharedConfig, TlsError, TlsStream, stores, stream, verifier};
+use crate::{PeerWait, SharedConfig, TlsError, TlsStream, stores, stream, verifier};
 
 /// The TLS configuration of a listener: its certificate, and the trust store for client certificates.
 #[derive(Clone, Debug)]
@@ -34,14 +34,14 @@ impl ServerTls {
         Ok(self.0.current().await.server.clone().ok_or(io::ErrorKind::Unsupported)?)
     }
 
-    /// Performs the handshake with a client. Has no timeout.
+    /// Performs the handshake with a client, and counts the waits for that client in `wait`. Has no timeout.
     ///
     /// # Errors
     /// The handshake failed, or the client has disconnected.
     #[compiled_once]
-    pub async fn accept(&self, stream: Stream) -> io::Result<TlsStream> {
+    pub async fn accept(&self, stream: Stream, wait: &PeerWait) -> io::Result<TlsStream> {
         let connection = ServerConnection::new(self.current().await?).map_err(io::Error::other)?;
-        stream::handshake(stream, connection.into()).await
+        stream::handshake(stream, connection.into(), wait).await
     }
 
     /// As [`Self::accept`], for a protocol library such as an HTTP server. Also returns the client's certificate.

@@ -9,6 +9,8 @@ use host::task::{CpuQueue, cpu_bound_in};
 use parking_lot::Mutex;
 use rustls::Connection;
 
+use crate::PeerWait;
+
 /// The number of bytes read from the socket at once: two TLS records of the maximum size.
 const READ: usize = 32 << 10;
 /// The maximum number of bytes encrypted at once, so that one connection does not block a runtime thread for long.
@@ -58,18 +60,18 @@ struct TlsSession {
 }
 
 /// Performs the handshake. Has no timeout.
-pub(crate) async fn handshake(stream: Stream, connection: Connection) -> io::Result<TlsStream> {
+pub(crate) async fn handshake(stream: Stream, connection: Connection, wait: &PeerWait) -> io::Result<TlsStream> {
     let (read, write) = stream.split();
     let session = TlsSession { tls: Mutex::new(connection), sending: tokio::sync::Mutex::default(), socket: write };
     let session = Arc::new(session);
     let mut read =
         ReadHalf { socket: read, received: BytesMut::new(), decrypted: 0, has_ended: false, session: session.clone() };
     loop {
-        session.send().await?;
+        wait.measure(session.send()).await?;
         if !session.tls.lock().is_handshaking() {
             break;
         }
-        if read.receive().await? == 0 {
+        if wait.measure(read.receive()).await? == 0 {
             return Err(ErrorKind::UnexpectedEof.into());
         }
         let processed = match session.handshake_queue() {

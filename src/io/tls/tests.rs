@@ -39,7 +39,7 @@ async fn connect(
 ) -> (std::io::Result<TlsStream>, std::io::Result<TlsStream>) {
     let listener = Listener::bind((Ipv4Addr::LOCALHOST, 0).into(), SocketOptions::default()).unwrap();
     let address = listener.local_addr().unwrap();
-    let accept = async { server.accept(listener.accept().await.unwrap()).await };
+    let accept = async { server.accept(listener.accept().await.unwrap(), &crate::PeerWait::default()).await };
     let connect =
         async { client.connect(Stream::connect(address, SocketOptions::default()).await.unwrap(), host).await };
     tokio::join!(accept, connect)

@@ -2,6 +2,7 @@
 
 use std::io::{self, IoSlice};
 use std::net::{Shutdown, SocketAddr};
+use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 use bytes::BufMut;
@@ -13,6 +14,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use super::SocketOptions;
 use super::listener::canonical;
 use crate::fs::File;
+use crate::limits::{self, Reserved};
 use crate::os;
 #[cfg(feature = "simulation")]
 use crate::simulation::{Io, Socket, Writer};
@@ -90,10 +92,14 @@ impl Stream {
         }
     }
 
-    /// Returns true if bytes have arrived that were not read yet. Does not wait.
-    pub fn has_unread_bytes(&self) -> bool {
-        let socket = real_or!(Whole, &self.inner, socket => socket.has_unread_bytes());
-        matches!(SockRef::from(socket).peek(&mut [std::mem::MaybeUninit::uninit()]), Ok(1..))
+    /// Moves the socket to the lowest free descriptor, and returns what that one is reserved for. Call it after closing
+    /// another connection, so that this one takes its place.
+    pub fn renumber(self) -> io::Result<(Self, Reserved)> {
+        let peer = self.peer;
+        let socket = real_or!(Whole, self.inner, socket => Ok((Self::simulated(socket), Reserved::No)));
+        let moved = socket.into_std()?.try_clone()?;
+        let reserved = Reserved::of(moved.as_raw_fd(), limits::open_files());
+        Ok((Self { inner: Whole::Real(TcpStream::from_std(moved)?), peer }, reserved))
     }
 
     /// Waits for the peer's first byte, without reading it. Returns false if the connection ends first.

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::*;
-use crate::transport::scrambled::{BEGIN, HELLO, scramble};
+use crate::transport::scrambled::{BEGIN, COSTLY, HELLO, scramble};
 use crate::{Caller, Chunk, Frame, RequestOutcome, Response};
 
 /// Responds to an empty request with these chunks, and echoes any other request.
@@ -60,6 +60,29 @@ impl Server {
         client.write_all(first_bytes).await.unwrap();
         client
     }
+
+    /// Connects from the address `127.0.0.HOST`.
+    async fn client_at(&self, host: u8, first_bytes: &[u8]) -> TcpStream {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind((Ipv4Addr::new(127, 0, 0, host), 0).into()).unwrap();
+        let mut client = socket.connect(self.address).await.unwrap();
+        client.write_all(first_bytes).await.unwrap();
+        client
+    }
+}
+
+/// Advances the paused clock in small steps, so that the sockets are polled in between.
+async fn pass_ms(ms: u64) {
+    for _ in 0..ms / 100 {
+        host::task::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Ends a handshake, and checks that the client is served.
+async fn assert_is_served(client: &mut TcpStream) {
+    client.write_all(&[HELLO]).await.unwrap();
+    send(client, b"hello").await;
+    assert_eq!(receive(client, 9).await, b"\0\0\0\x05hello");
 }
 
 async fn send(client: &mut TcpStream, request: &[u8]) {
@@ -98,25 +121,6 @@ async fn a_client_in_the_handshake_does_not_count_as_connected_or_delay_others()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_client_gets_the_full_time_if_it_has_begun_or_nobody_waits() {
-    for (first_bytes, count) in [(&[BEGIN][..], 6), (&[][..], 4)] {
-        let server = serve(Limits { max_handshakes: 4, ..Limits::default() }, vec![]);
-        let mut slow = Vec::new();
-        for _ in 0..count {
-            slow.push(server.client(first_bytes).await);
-        }
-        for _ in 0..30 {
-            host::task::sleep(Duration::from_millis(100)).await;
-        }
-        // This one has found over half of the slots taken.
-        slow[3].write_all(&[HELLO]).await.unwrap();
-        send(&mut slow[3], b"hello").await;
-        assert_eq!(receive(&mut slow[3], 9).await, b"\0\0\0\x05hello");
-        assert!(is_closed(&mut slow[0]).await);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_handshake_that_has_begun_outlasts_a_silent_connection() {
     let server = serve(Limits::default(), vec![]);
     let mut slow = server.client(&[BEGIN]).await;
@@ -133,77 +137,91 @@ async fn a_handshake_that_has_begun_outlasts_a_silent_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
-async fn silent_clients_of_many_addresses_make_room_for_the_backlog() {
-    let start = monotonic();
-    let server = serve(Limits { max_handshakes: 4, ..Limits::default() }, vec![]);
-    let mut silent = Vec::new();
-    for host in 2..13 {
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.bind((Ipv4Addr::new(127, 0, 0, host), 0).into()).unwrap();
-        silent.push(socket.connect(server.address).await.unwrap());
+async fn no_handshake_is_closed_early_unless_another_needs_its_place() {
+    let server = serve(Limits { max_handshakes: 2, ..Limits::default() }, vec![]);
+    let mut slow = [server.client(&[BEGIN]).await, server.client(&[]).await];
+    pass_ms(5_000).await;
+    for client in &mut slow {
+        assert_is_served(client).await;
     }
-    let mut honest = server.client(&[HELLO]).await;
-    send(&mut honest, b"hello").await;
-    assert_eq!(receive(&mut honest, 9).await, b"\0\0\0\x05hello");
-    assert!((1_000..3_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_clients_cannot_keep_others_out() {
-    let start = monotonic();
-    let server = serve(Limits { max_handshakes: 4, ..Limits::default() }, vec![]);
-    let mut silent = Vec::new();
-    for _ in 0..6 {
-        silent.push(server.client(&[]).await);
+async fn at_the_limit_the_handshake_that_has_waited_longest_gives_way() {
+    for first_bytes in [&[BEGIN][..], &[]] {
+        let server = serve(Limits { max_handshakes: 2, ..Limits::default() }, vec![]);
+        let mut oldest = server.client(first_bytes).await;
+        pass_ms(1_000).await;
+        let mut newer = server.client(first_bytes).await;
+        pass_ms(3_000).await;
+        // A byte now and then does not make a handshake younger.
+        oldest.write_all(&[BEGIN]).await.unwrap();
+        pass_ms(200).await;
+        let mut healthy = server.client(&[]).await;
+        pass_ms(200).await;
+        assert_eq!(oldest.try_read(&mut [0]).ok(), Some(0), "the oldest should be closed");
+        assert_is_served(&mut healthy).await;
+        assert_is_served(&mut newer).await;
     }
-    let mut honest = server.client(&[HELLO]).await;
-    send(&mut honest, b"hello").await;
-    assert_eq!(receive(&mut honest, 9).await, b"\0\0\0\x05hello");
-    // Expect a delay of about 1 s. While over half the handshake slots are taken, silent clients time out after 1 s
-    // instead of 10 s. The fourth silent client gets this shorter timeout, so its slot is the first to become free.
-    assert!((1_000..3_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
 }
 
-#[tokio::test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs a second loopback address")]
-async fn silent_clients_do_not_delay_clients_from_other_addresses() {
-    let server = serve(Limits { max_handshakes: 2, first_byte_ms: 600_000, ..Limits::default() }, vec![]);
-    let mut silent = Vec::new();
-    for _ in 0..30 {
-        silent.push(server.client(&[]).await);
-    }
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.bind((Ipv4Addr::new(127, 0, 0, 2), 0).into()).unwrap();
-    let mut honest = socket.connect(server.address).await.unwrap();
-    honest.write_all(&[HELLO]).await.unwrap();
-    send(&mut honest, b"hello").await;
-    let response = host::task::timeout(Duration::from_secs(40), receive(&mut honest, 9)).await;
-    assert_eq!(response.unwrap(), b"\0\0\0\x05hello");
-    assert!(is_closed(silent.last_mut().unwrap()).await, "a connection beyond the queue limit should be closed");
-}
-
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
-async fn a_few_addresses_cannot_take_all_handshake_slots() {
-    let server = serve(Limits { max_handshakes: 4, first_byte_ms: 600_000, ..Limits::default() }, vec![]);
-    let client_at = async |host: u8| {
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.bind((Ipv4Addr::new(127, 0, 0, host), 0).into()).unwrap();
-        socket.connect(server.address).await.unwrap()
+async fn the_address_with_the_most_handshakes_gives_way_first() {
+    let server = serve(Limits { max_handshakes: 3, ..Limits::default() }, vec![]);
+    let mut oldest = server.client_at(2, &[BEGIN]).await;
+    pass_ms(500).await;
+    let mut first_of_two = server.client_at(3, &[BEGIN]).await;
+    pass_ms(500).await;
+    let mut second_of_two = server.client_at(3, &[BEGIN]).await;
+    pass_ms(3_000).await;
+    let mut healthy = server.client_at(4, &[]).await;
+    pass_ms(200).await;
+    assert_eq!(first_of_two.try_read(&mut [0]).ok(), Some(0));
+    for client in [&mut healthy, &mut oldest, &mut second_of_two] {
+        assert_is_served(client).await;
+    }
+    assert!(is_closed(&mut first_of_two).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_storm_of_healthy_clients_waits_in_the_backlog_and_none_is_cut_off() {
+    let server = serve(Limits { max_handshakes: 2, ..Limits::default() }, vec![]);
+    let mut clients = Vec::new();
+    for _ in 0..6 {
+        clients.push(server.client(&[COSTLY, BEGIN]).await);
+    }
+    for at_once in clients.chunks_mut(3) {
+        // Each waits five seconds for a processor, and then one for its client.
+        pass_ms(6_000).await;
+        assert_eq!(server.registry.handshakes.count_from(&"SCRAMBLED".into(), Ipv4Addr::LOCALHOST.into()), 3);
+        for client in at_once.iter_mut() {
+            client.write_all(&[HELLO]).await.unwrap();
+            send(client, b"hello").await;
+        }
+        pass_ms(200).await;
+    }
+    for client in &mut clients {
+        assert_eq!(receive(client, 9).await, b"\0\0\0\x05hello");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_gets_the_descriptor_of_a_handshake_that_is_stuck_on_another_listener() {
+    let server = serve(Limits::default(), vec![]);
+    let address = (Ipv4Addr::LOCALHOST, 0).into();
+    let spec = ListenerSpec { name: "PLAINTEXT".to_owned(), address, tls: None, is_protected: false };
+    let mut acceptor = Acceptor::new(&spec, Listener::bind(address, Default::default()).unwrap());
+    let mut is_admitted_in_a_shortage = async || {
+        let _client = std::net::TcpStream::connect(acceptor.listener.local_addr().unwrap()).unwrap();
+        let stream = acceptor.listener.accept().await.unwrap();
+        acceptor.accepted(stream, Reserved::ForOwnUse, &server.registry, &Arc::new(Door)).await.is_some()
     };
-    let mut silent = Vec::new();
-    for host in [[2; 6], [3; 6], [4; 6]].concat() {
-        silent.push(client_at(host).await);
-    }
-    // Two well-behaved clients connect from the same address. The second has to wait for the first one's handshake
-    // slot.
-    for mut honest in [client_at(5).await, client_at(5).await] {
-        honest.write_all(&[HELLO]).await.unwrap();
-        send(&mut honest, b"hello").await;
-        let response = host::task::timeout(Duration::from_secs(40), receive(&mut honest, 9)).await;
-        assert_eq!(response.unwrap(), b"\0\0\0\x05hello");
-    }
+    let mut stuck = server.client(&[BEGIN]).await;
+    pass_ms(3_000).await;
+    assert!(is_admitted_in_a_shortage().await);
+    assert!(!is_admitted_in_a_shortage().await, "no other handshake is stuck");
+    assert!(is_closed(&mut stuck).await);
 }
 
 #[tokio::test]

@@ -14,6 +14,8 @@ use super::WriteHalf as AnyWriteHalf;
 pub(crate) const HELLO: u8 = b'!';
 /// A client may send this byte before [`HELLO`], to begin the handshake without completing it.
 pub(crate) const BEGIN: u8 = b'.';
+/// A client may send this byte first, to make the handshake wait five seconds for a processor.
+pub(crate) const COSTLY: u8 = b'$';
 /// Every byte on the wire is XORed with this.
 const KEY: u8 = 0x55;
 /// Maximum number of bytes that are scrambled and sent at once, as in a TLS record.
@@ -36,13 +38,18 @@ pub(crate) fn scramble(bytes: &mut [u8]) {
 pub(super) async fn handshake(
     mut read: host::net::ReadHalf,
     write: host::net::WriteHalf,
+    wait: &tls::PeerWait,
 ) -> io::Result<(AnyReadHalf, AnyWriteHalf)> {
     let mut received = BytesMut::new();
-    read.read(&mut received).await?;
-    if received.first() == Some(&BEGIN) {
+    wait.measure(read.read(&mut received)).await?;
+    if received.first() == Some(&COSTLY) {
+        received.advance(1);
+        host::task::sleep(std::time::Duration::from_secs(5)).await;
+    }
+    while received.first() == Some(&BEGIN) {
         received.advance(1);
         if received.is_empty() {
-            read.read(&mut received).await?;
+            wait.measure(read.read(&mut received)).await?;
         }
     }
     if received.is_empty() || received.get_u8() != HELLO {
