@@ -16,6 +16,7 @@ mod load;
 mod parallel;
 mod rounds;
 mod stand_ins;
+mod thread_limit;
 mod turns;
 mod watchdog;
 mod worker;

@@ -13,6 +13,7 @@ use std::sync::OnceLock;
 use tokio::runtime::Handle;
 
 use super::cpu_bound::max_computations;
+use super::thread_limit::affordable_workers;
 use super::watchdog::{Plane, Runtime};
 use super::{MAX_WORKERS, Turns, processors};
 
@@ -38,10 +39,11 @@ pub struct NodeRuntime {
 }
 
 impl NodeRuntime {
-    /// Starts both. The data plane has one worker per processor, up to `max_workers`, and may start enough other threads
-    /// for all reads and writes of `disks` disks to wait at once.
+    /// Starts both. The data plane has one worker per processor, up to `max_workers` and to what the operating system
+    /// allows. It may start enough other threads for all reads and writes of `disks` disks to wait at once.
     pub fn new(disks: usize, max_workers: Option<NonZeroUsize>) -> io::Result<Self> {
-        if let Some(max) = max_workers {
+        let wanted = processors().min(max_workers.map_or(usize::MAX, NonZeroUsize::get));
+        if let Some(max) = NonZeroUsize::new(affordable_workers(wanted)?) {
             MAX_WORKERS.get_or_init(|| max);
         }
         let waiting = disks * 2 * Turns::per_disk() + max_computations() + OTHERS;
