@@ -55,7 +55,9 @@ impl Normalizer {
 
     /// Returns one line for each scalar field, such as `topics[0].partitions[1].error_code: 3`.
     pub fn lines(&mut self, response: &impl Debug) -> Vec<String> {
-        flat(&format!("{response:#?}")).iter().map(|line| self.normalize(line)).collect()
+        let mut lines = Vec::from_iter(flat(&format!("{response:#?}")).iter().map(|line| self.normalize(line)));
+        as_on_a_small_host(&mut lines);
+        lines
     }
 
     /// Returns bytes as text, with a placeholder for the port.
@@ -97,6 +99,17 @@ impl Normalizer {
         line = documentation.replace_all(&line, "documentation: TEXT").into_owned();
         line = time.replace_all(&line, "TIME").into_owned();
         session.replace_all(&line, "session_id: SESSION").into_owned()
+    }
+}
+
+/// Replaces the default of `num.replica.fetchers` on a host with 16 or more processors by that of a smaller one.
+fn as_on_a_small_host(lines: &mut [String]) {
+    let mut follows_name = false;
+    for line in lines {
+        if follows_name && let Some((field, r#""2""# | r#""3""# | r#""4""#)) = line.split_once(": ") {
+            *line = format!(r#"{field}: "1""#);
+        }
+        follows_name = line.ends_with(r#"name: "num.replica.fetchers""#);
     }
 }
 

@@ -247,7 +247,10 @@ fn synonyms(node: &NodeConfig, name: &str, sensitive: bool) -> Vec<Synonym> {
     }
     for name in &names {
         let declared = keys(Scope::Broker).find(|key| key.name == name);
-        if let Some(default) = declared.and_then(default_synonym) {
+        if let Some(mut default) = declared.and_then(default_synonym) {
+            if let (crate::layers::FETCHERS, Some(count)) = (name.as_str(), layers.default_fetchers) {
+                default.value = Some(count.to_string());
+            }
             found.push(Synonym { value: default.value.filter(|_| !sensitive), ..default });
         }
     }

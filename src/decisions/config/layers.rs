@@ -26,7 +26,12 @@ pub struct Layers {
     pub broker: Arc<Settings>,
     /// A warning for each value of `file` that replaces the one that was given.
     pub corrections: Vec<String>,
+    /// The default of `num.replica.fetchers` on this host; `None` for Kafka's default.
+    pub default_fetchers: Option<i32>,
 }
+
+/// The one key whose default depends on the host.
+pub(crate) const FETCHERS: &str = "num.replica.fetchers";
 
 impl Layers {
     /// Returns layers with static settings only. `node.id` and the older `broker.id` default to each other.
@@ -204,6 +209,13 @@ impl Resolved {
             }
         }
         Ok(Self { values, of_listeners, raw })
+    }
+
+    /// Gives a key this value, unless it is set.
+    pub(crate) fn set_default(&mut self, name: &'static str, value: Value) {
+        if !self.raw.contains_key(name) {
+            self.values.insert(name, value);
+        }
     }
 
     pub(crate) fn value(&self, name: &str) -> Option<&Value> {

@@ -7,7 +7,7 @@ use model::NodeId;
 use sorting::Collect as _;
 
 use crate::address::{HostPort, Voter};
-use crate::layers::{Layers, Resolved, Settings, usable};
+use crate::layers::{FETCHERS, Layers, Resolved, Settings, usable};
 use crate::listeners::{Listeners, ip_overrides};
 use crate::remote::{REMOTE_STORAGE_OPTIONS, RemoteMetadataConfig, RemoteStoreConfig};
 use crate::sections::{
@@ -154,7 +154,8 @@ impl NodeConfig {
         let (cluster, mut ignored) = usable(cluster, false);
         let (broker, ignored_per_broker) = usable(broker, true);
         ignored.extend(ignored_per_broker);
-        let mut layers = Layers { file: self.layers.file.clone(), ..Layers::default() };
+        let default_fetchers = self.layers.default_fetchers;
+        let mut layers = Layers { file: self.layers.file.clone(), default_fetchers, ..Layers::default() };
         let defaults = cluster.iter().map(|(name, value)| Dynamic { name, value, per_broker: false });
         let own = broker.iter().map(|(name, value)| Dynamic { name, value, per_broker: true });
         let all: Vec<_> = defaults.chain(own).collect();
@@ -164,10 +165,22 @@ impl NodeConfig {
         Ok((Self::from_layers(layers, true)?, ignored))
     }
 
+    /// Returns a copy of this configuration in which `num.replica.fetchers` defaults to `count`.
+    ///
+    /// # Errors
+    /// None that the original has not had.
+    pub fn with_default_fetchers(&self, count: i32) -> Result<Self, ConfigError> {
+        Self::from_layers(Layers { default_fetchers: Some(count), ..self.layers.clone() }, true)
+    }
+
     /// Builds and validates a configuration. If `clamped` is true, dynamic values of `group.*.assignment.interval.ms`
     /// that are out of bounds are clamped instead of rejected.
     pub(crate) fn from_layers(layers: Layers, clamped: bool) -> Result<Self, ConfigError> {
-        let resolved = Arc::new(Resolved::new(Scope::Broker, layers.effective(clamped))?);
+        let mut resolved = Resolved::new(Scope::Broker, layers.effective(clamped))?;
+        if let Some(count) = layers.default_fetchers {
+            resolved.set_default(FETCHERS, Value::Whole(count.into()));
+        }
+        let resolved = Arc::new(resolved);
         let r = &*resolved;
         let roles = r.list("process.roles");
         let log_dirs = match r.value("log.dirs").and_then(Value::as_list) {

@@ -129,7 +129,7 @@ impl Running {
         host::limits::raise_open_files();
         memory::Pools::log(&config);
         listeners::resolve_host_name(&config).await?;
-        let config = Arc::new(config);
+        let config = Arc::new(config.with_default_fetchers(replicas::default_fetchers(&config))?);
         // The current configuration, swapped at each dynamic change.
         let shared_config: SharedConfig = Arc::new(ArcSwap::new(config.clone()));
         let limits: SharedLimits = listeners::limits(&config, &metadata::Image::default()).await.shared();

@@ -29,6 +29,7 @@ use storage::log::{AppendError, Beginning, StorageError};
 use storage::manager::LogManager;
 use tokio::sync::Notify;
 
+pub use self::sizing::default_fetchers;
 use crate::assignments::Assignments;
 use crate::doubts::DoubtedReplicas;
 use crate::metadata_cache::MetadataCache;
@@ -181,7 +182,7 @@ impl Fetchers {
     }
 
     fn count(&self) -> u32 {
-        sizing::fetchers(&self.local.metadata.config(), host::task::processors(), host::limits::memory())
+        self.local.metadata.config().replication.fetchers.unsigned_abs().max(1)
     }
 
     /// Stops fetching the partition (`removeFetcherForPartitions`).

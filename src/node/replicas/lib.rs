@@ -45,6 +45,7 @@ pub use contact_watch::ContactWatch;
 pub use contacts::Contacts;
 pub use controller_link::ControllerLink;
 pub use doubts::DoubtedReplicas;
+pub use fetchers::default_fetchers;
 pub use handovers::Handovers;
 pub use healing::Healing;
 pub use manager::{ReplicaManager, append, delayed_produce, delete_records, fetch, offsets, validation};

@@ -166,3 +166,28 @@ fn describe_returns_invalid_stored_values_unchanged() {
         assert!(!described.is_default());
     }
 }
+
+#[test]
+fn the_fetchers_of_a_large_host_are_described_and_changed_from_the_number_that_runs() {
+    const KEY: &str = "num.replica.fetchers";
+    let unset = NodeConfig::from_settings(config::preset::single_node()).unwrap().with_default_fetchers(4).unwrap();
+    let with = |value: Option<&str>| Settings::from_iter(value.map(|value| (KEY.to_owned(), value.to_owned())));
+    let node = |value| unset.with_dynamic(&with(value), &Settings::new()).unwrap().0;
+    for (value, runs) in [(None, 4), (Some("1"), 1)] {
+        let described = describe(&node(value), Resource::Broker).unwrap();
+        let described = described.into_iter().find(|config| config.name == KEY).unwrap();
+        assert_eq!((described.value, node(value).replication.fetchers), (Some(runs.to_string()), runs));
+        assert_eq!(described.synonyms.last().unwrap().value.as_deref(), Some("4"));
+    }
+    for (old, new, is_accepted) in [
+        (None, Some("8"), true),
+        (None, Some("9"), false),
+        (None, Some("1"), true),
+        (Some("1"), None, true),
+        (Some("8"), None, true),
+        (Some("1"), Some("4"), false),
+    ] {
+        let result = validate_broker_configs(&node(old), &with(new), false);
+        assert_eq!(result.is_ok(), is_accepted, "from {old:?} to {new:?}");
+    }
+}

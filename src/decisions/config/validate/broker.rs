@@ -7,7 +7,7 @@ use super::{check_copy_lag, check_local_retention, has_duplicates};
 use model::java_order as order;
 
 use crate::dynamic::{decides_logins, why_withheld};
-use crate::layers::{Misplaced, Settings, check_dynamic_value};
+use crate::layers::{FETCHERS, Misplaced, Settings, check_dynamic_value};
 use crate::synonyms::listener_key;
 use crate::validator::Validator;
 use crate::{AlterConfigError, ConfigError, NodeConfig, Scope, TopicConfig, key};
@@ -88,7 +88,7 @@ fn reject_names(mut names: Vec<String>, why: &str) -> Result<(), AlterConfigErro
 fn check_reconfiguration(old: &NodeConfig, new: &NodeConfig) -> Result<(), String> {
     const POOLS: &[&str] = &[
         "num.io.threads",
-        "num.replica.fetchers",
+        FETCHERS,
         "num.recovery.threads.per.data.dir",
         "background.threads",
         "num.network.threads",
@@ -99,6 +99,9 @@ fn check_reconfiguration(old: &NodeConfig, new: &NodeConfig) -> Result<(), Strin
         "remote.log.manager.follower.thread.pool.size",
     ];
     for name in POOLS {
+        if *name == FETCHERS && is_valid_with_one_default_fetcher(old, new) {
+            continue;
+        }
         check_thread_pool(
             name,
             old.resolved.long(name).unwrap_or_default(),
@@ -122,6 +125,13 @@ fn check_reconfiguration(old: &NodeConfig, new: &NodeConfig) -> Result<(), Strin
     check_copy_lag("log.remote.copy.lag.bytes", topic.remote_copy_lag_bytes, "log.local.retention.bytes", local_bytes)
         .map_err(text)?;
     check_listeners(old, new)
+}
+
+/// Returns true if Kafka would accept the change of `num.replica.fetchers`. Its default is 1 on any host, and scripts rely on
+/// that.
+fn is_valid_with_one_default_fetcher(old: &NodeConfig, new: &NodeConfig) -> bool {
+    let count = |node: &NodeConfig| if node.settings().contains_key(FETCHERS) { node.replication.fetchers } else { 1 };
+    check_thread_pool(FETCHERS, count(old).into(), count(new).into()).is_ok()
 }
 
 /// Requires the new size of a thread pool to be between half and double its current size. The log cleaner has its own

@@ -12,16 +12,18 @@ const FREE_BUFFER_BYTES: u64 = 64 << 20;
 /// Free buffers take at most this fraction of a memory limit.
 const FREE_BUFFER_SHARE: u64 = 32;
 
-/// Returns the number of fetchers for each leader and log directory.
-pub(super) fn fetchers(config: &NodeConfig, processors: usize, memory_limit: Option<u64>) -> u32 {
-    if config.settings().contains_key("num.replica.fetchers") {
-        return config.replication.fetchers.unsigned_abs().max(1);
-    }
+/// Returns the default of `num.replica.fetchers` on this host. As a value that is set, it counts for each leader and log
+/// directory.
+pub fn default_fetchers(config: &NodeConfig) -> i32 {
+    fetchers(config, host::task::processors(), host::limits::memory())
+}
+
+fn fetchers(config: &NodeConfig, processors: usize, memory_limit: Option<u64>) -> i32 {
     let mut per_leader = (processors / PROCESSORS_PER_FETCHER).min(MAX_DEFAULT_FETCHERS);
     if let Some(limit) = memory_limit {
         per_leader = per_leader.min((limit / MEMORY_PER_FETCHER) as usize);
     }
-    per_leader.div_ceil(config.log_dirs.len()).max(1) as u32
+    per_leader.div_ceil(config.log_dirs.len()).max(1) as i32
 }
 
 /// Returns the budget for the free response buffers of all fetchers.
@@ -46,11 +48,5 @@ mod tests {
         assert_eq!([1, 15, 16, 24, 32, 192].map(|processors| fetchers(&one_dir, processors, None)), [1, 1, 2, 3, 4, 4]);
         assert_eq!([256, 2048, 65536].map(|mib| fetchers(&one_dir, 64, Some(mib << 20))), [1, 2, 4]);
         assert_eq!(["/a,/b", "/a,/b,/c,/d,/e"].map(|dirs| fetchers(&config("log.dirs", dirs), 64, None)), [2, 1]);
-    }
-
-    #[test]
-    fn a_number_that_is_set_holds_on_any_host() {
-        assert_eq!(fetchers(&config("num.replica.fetchers", "1"), 64, None), 1);
-        assert_eq!(fetchers(&config("num.replica.fetchers", "6"), 2, Some(256 << 20)), 6);
     }
 }
