@@ -1,6 +1,7 @@
 //! Replication throttling (KIP-73, `ReplicationQuotaManager`): the measured rate, and the throttled replicas of a
 //! topic.
 
+mod debt;
 #[cfg(test)]
 mod tests;
 
@@ -8,6 +9,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use model::{NodeId, PartitionIndex, Timestamp};
 use sorting::Collect as _;
+
+use self::debt::Debt;
+pub use self::debt::FetcherId;
 
 /// A rate in bytes per second over the most recent sample windows, and the quota that limits it.
 ///
@@ -25,6 +29,7 @@ pub struct Throttle {
     /// `replication.quota.window.size.seconds`, in milliseconds.
     sample_ms: i64,
     samples: VecDeque<Sample>,
+    debt: Debt,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -42,12 +47,32 @@ impl Throttle {
             samples_max: i64::from(samples.max(1)),
             sample_ms: i64::from(sample_seconds.max(1)) * 1_000,
             samples: VecDeque::new(),
+            debt: Debt::default(),
         }
     }
 
     /// Sets the quota; `i64::MAX` is unlimited.
     pub fn set_bound(&mut self, bytes_per_second: i64) {
+        if bytes_per_second != self.bound {
+            self.debt = Debt::default();
+        }
         self.bound = bytes_per_second;
+    }
+
+    /// As [`Throttle::record`], for the bytes of one fetch response. What they exceed the quota by is [carried over](debt)
+    /// when their sample expires.
+    pub fn record_response(&mut self, fetcher: FetcherId, bytes: usize, now: Timestamp) {
+        self.record(bytes, now);
+        // A quota of 0 would never pay a debt off.
+        if (1..i64::MAX).contains(&self.bound) {
+            let window_ms = self.samples_max * self.sample_ms;
+            self.debt.add(fetcher, self.ms_for(bytes), window_ms, now);
+        }
+    }
+
+    /// Returns the time that the quota allows for so many bytes.
+    fn ms_for(&self, bytes: usize) -> f64 {
+        bytes as f64 * 1_000.0 / self.bound as f64
     }
 
     /// Counts transferred bytes. `now` must come from a monotonic clock.
@@ -89,6 +114,7 @@ impl Throttle {
             total -= i128::from(sample.bytes);
             at = at.max(expiry);
         }
+        at = at.max(self.debt.free_at(self.samples_max * self.sample_ms));
         (at > now).then_some(at)
     }
 

@@ -5,7 +5,7 @@ use config::NodeConfig;
 use host::clock::Instant;
 use host::sync::Mutex;
 use model::{PartitionIndex, Timestamp};
-use replication::throttle::{Throttle, Throttled};
+use replication::throttle::{FetcherId, Throttle, Throttled};
 
 /// The throttles of this broker.
 pub struct Throttles {
@@ -84,6 +84,13 @@ impl Rate {
     /// not exceeded.
     pub fn free_at(&self) -> Option<Timestamp> {
         self.0.lock().free_at(host::clock::uptime())
+    }
+
+    /// Counts the bytes of throttled replicas in one fetch response.
+    pub fn record_response(&self, fetcher: FetcherId, bytes: usize) {
+        if bytes > 0 {
+            self.0.lock().record_response(fetcher, bytes, host::clock::uptime());
+        }
     }
 
     /// Counts bytes that were copied for throttled replicas.

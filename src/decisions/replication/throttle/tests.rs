@@ -81,6 +81,38 @@ fn expired_samples_do_not_count() {
 }
 
 #[test]
+fn fetchers_that_all_get_a_response_at_once_stay_within_a_low_quota() {
+    for (fetchers, response_kib) in [(4, 6_000), (4, 10_000), (1, 30_000), (4, 100)] {
+        let mut throttle = throttle(1_000 * KIB);
+        let mut sent_kib = 0;
+        for now in (0..1_000_000).step_by(100).map(Timestamp) {
+            if !throttle.is_exceeded(now) {
+                for fetcher in 0..fetchers {
+                    throttle.record_response((NodeId(1), fetcher), response_kib << 10, now);
+                    sent_kib += response_kib;
+                }
+            }
+        }
+        assert!((950_000..1_060_000).contains(&sent_kib), "{fetchers} of {response_kib} KiB: {sent_kib}");
+    }
+}
+
+#[test]
+fn in_sync_replicas_leave_a_debt_of_one_response_each_until_the_quota_changes() {
+    let mut throttle = throttle(1_000);
+    for second in 0..=600 {
+        for fetcher in 0..2 {
+            throttle.record_response((NodeId(1), fetcher), 10_000, Timestamp(second * 1_000));
+        }
+    }
+    assert_eq!(throttle.free_at(Timestamp(612_000)), Some(Timestamp(620_000)));
+    throttle.set_bound(1_000);
+    assert!(throttle.is_exceeded(Timestamp(612_000)));
+    throttle.set_bound(1_001);
+    assert!(!throttle.is_exceeded(Timestamp(612_000)));
+}
+
+#[test]
 fn a_changed_quota_applies_at_once() {
     let mut throttle = Throttle::new(11, 1);
     throttle.record(1 << 40, Timestamp(0));

@@ -222,12 +222,25 @@ impl LeaderFetcher {
             Trouble::Fetch.recurs(self.node, error.name(), Duration::ZERO);
             return Vec::new();
         }
+        if local.shutdown.has_begun() && self.has_in_sync_replica(local) {
+            local.shutdown.note_fetch(&response.unknown_tagged_fields);
+        }
         let mut out_of_range = Vec::new();
+        let mut throttled = [(&local.throttles.follower, 0), (&local.throttles.added_replicas, 0)];
         for (key, data) in request::partitions(response) {
             let Some(partition) = local.partitions.get(key.0, key.1) else { continue };
+            let throttle = throttle_of(local, &partition);
+            for (rate, bytes) in &mut throttled {
+                if throttle.is_some_and(|throttle| std::ptr::eq(throttle, *rate)) {
+                    *bytes += data.records.as_ref().map_or(0, |records| records.len());
+                }
+            }
             let _turn = partition.log().disk().writes.take().await;
             let outside = self.handle_partition_guarded(local, key, &data);
             out_of_range.extend(outside.map(|(epoch, next)| (key, epoch, next)));
+        }
+        for (rate, bytes) in throttled {
+            rate.record_response((self.node, self.number), bytes);
         }
         out_of_range
     }
@@ -291,7 +304,6 @@ impl LeaderFetcher {
                             local.doubts.check_refill(&partition, lost_end);
                         }
                         local.metrics.topics.replication_bytes_in.add(fetched.bytes.len() as u64);
-                        throttle_of(local, &partition).inspect(|rate| rate.record(fetched.bytes.len()));
                         let log = partition.log();
                         let (end, last_epoch) = (log.end_offset(), log.latest_epoch());
                         self.update(&partition, epoch, |it| it.appended(end, last_epoch, fetched.high_watermark));

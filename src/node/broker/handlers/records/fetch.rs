@@ -259,10 +259,12 @@ impl Node {
         if !to_follower && let Some(time) = self.quotas.record_fetch(context, size) {
             let SessionResponse { error, session_id, .. } = self.fetches.sessions.finish_throttled(session);
             let error = (error != ErrorCode::None).then_some(error);
-            let response = fetch::Response { error, session_id, topics: vec![], endpoints: vec![] };
+            let response = fetch::Response::empty(error, session_id);
             return HandlerResponse::throttled(HandlerResponse::Chunks(fetch::encode(context, response)), time);
         }
-        self.replicas.throttles.leader.record(throttled);
+        if let Reader::Follower(follower, _) = params.reader {
+            self.replicas.throttles.leader.record_response((follower, context.session().port.into()), throttled);
+        }
         let keys = session.partitions().iter().map(|(key, _)| key);
         let statuses: Vec<_> = keys.clone().cloned().zip(partitions.iter().map(status_of)).collect();
         let random_id = || i32::from_be_bytes(host::random::bytes()) & i32::MAX;
