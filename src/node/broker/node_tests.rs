@@ -122,8 +122,9 @@ impl Pair {
     async fn with(topic_configs: &[(&str, &str)], extra: [&[(&str, &str)]; 2]) -> Self {
         let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let leader = start(1, &dirs[0], extra[0]).await;
+        // No controller accepts the follower's own heartbeats, so its controlled shutdown would wait in vain.
+        let config = node_config(2, &dirs[1], &[&[("controlled.shutdown.enable", "false")], extra[1]].concat());
         // A follower fetches only from a broker with its own cluster id.
-        let config = node_config(2, &dirs[1], extra[1]);
         let options = crate::FormatOptions { standalone: true, ..Default::default() };
         crate::format(&config, leader.cluster_id(), options).unwrap();
         let follower = Running::start(config).await.unwrap();

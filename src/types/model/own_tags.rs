@@ -49,7 +49,7 @@ own_tags! {
         "The messages of mirrors, and the mark on their requests and on their records in `__consumer_offsets`.";
     CONFIRMED_QUORUM = 0x4fd0, "DescribeQuorum request: a majority must confirm the high watermark.";
     COMPACTED_TAIL = 0x4fd8, "A partition in a Fetch response: compaction has removed the end of the diverging epoch.";
-    STOPPING_FOLLOWER = 0x4fe4, "Fetch request: the follower's broker is shutting down.";
+    STOPPING_BROKER = 0x4fe4, "Fetch between brokers: the sender is shutting down.";
     IDENTITY_CHECK = 0x4fe8, "ApiVersions: a controller compares the cluster and node ids with its own.";
     UNREACHED_BROKERS = 0x4fe9, "BrokerHeartbeat request: the brokers that the sender has yet to reach.";
     AWAITS_PEERS = 0x4fea, "BrokerHeartbeat response: another broker has yet to reach this one.";

@@ -6,7 +6,7 @@ pub mod share;
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, TopicId, TopicName};
 
-use crate::own_fields::{CompactedTail, OwnField};
+use crate::own_fields::{CompactedTail, OwnField, StoppingBroker};
 use crate::schema::write_varint;
 use crate::{Chunk, Context, Slice};
 
@@ -21,6 +21,15 @@ pub struct Response<S> {
     pub topics: Vec<Topic<S>>,
     /// The endpoints of the leaders named in [`Partition::current_leader`] (KIP-951).
     pub endpoints: Vec<Endpoint>,
+    /// See [`StoppingBroker`].
+    pub is_stopping: bool,
+}
+
+impl<S> Response<S> {
+    /// Returns a response without topics.
+    pub fn empty(error: Option<ErrorCode>, session_id: i32) -> Self {
+        Self { error, session_id, topics: Vec::new(), endpoints: Vec::new(), is_stopping: false }
+    }
 }
 
 /// A topic of a response.
@@ -114,10 +123,15 @@ pub fn encode<S: Slice>(context: &Context, response: Response<S>) -> Vec<Chunk<S
     for topic in response.topics {
         out.topic(topic);
     }
-    if out.version >= 16 && !response.endpoints.is_empty() {
+    let has_endpoints = out.version >= 16 && !response.endpoints.is_empty();
+    let is_stopping = out.is_flexible() && response.is_stopping;
+    out.tags(u32::from(has_endpoints) + u32::from(is_stopping));
+    if has_endpoints {
         out.endpoints(&response.endpoints);
-    } else {
-        out.tags(0);
+    }
+    if is_stopping {
+        write_varint(&mut out.bytes, StoppingBroker::TAG as u32);
+        out.bytes.put_u8(0);
     }
     out.finish()
 }
@@ -233,7 +247,7 @@ impl<S: Slice> Writer<S> {
             }
             content.put_u8(0);
         }
-        self.bytes.put_slice(&[1, 0]); // One tagged field, with tag 0 (NodeEndpoints).
+        self.bytes.put_u8(0); // Tag 0 (NodeEndpoints).
         write_varint(&mut self.bytes, content.len() as u32);
         self.bytes.put_slice(&content);
     }

@@ -36,3 +36,38 @@ fn brokers_that_stop_together_do_not_wait_for_each_other() {
     (1..=3).for_each(|id| lab.begin_stop(id));
     lab.within(5 * SECOND, "all stop", || (1..=3).all(|id| !lab.node(id).is_running()));
 }
+
+/// Broker 1 leads nothing, and follows broker 2.
+fn start_with_a_follower() -> Lab {
+    let lab = Lab::start();
+    lab.create("t", 1, &[2, 1, 3], &[]);
+    lab.node(4).kill();
+    lab
+}
+
+#[test]
+fn an_in_sync_follower_fetches_until_the_controller_has_taken_it_out_of_the_isr() {
+    let lab = start_with_a_follower();
+    lab.begin_stop(1);
+    lab.world.run_for(20 * SECOND);
+    assert_eq!(lab.write(2, "t", 0, -1), (0, 0));
+    lab.restart(4);
+    lab.within(8 * SECOND, "broker 1 stops", || !lab.node(1).is_running());
+    assert_eq!(lab.write(2, "t", 0, -1), (0, 1));
+}
+
+#[test]
+fn a_follower_does_not_wait_for_a_leader_that_is_stopping_or_dead() {
+    for is_dead in [false, true] {
+        let lab = start_with_a_follower();
+        if is_dead {
+            lab.node(2).kill();
+        } else {
+            // The leader stays, because broker 3 needs it.
+            lab.begin_stop(2);
+        }
+        lab.begin_stop(1);
+        lab.within(5 * SECOND, "broker 1 stops", || !lab.node(1).is_running());
+        assert_eq!(lab.node(2).is_running(), !is_dead);
+    }
+}

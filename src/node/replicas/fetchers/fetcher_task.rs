@@ -17,7 +17,7 @@ use replication::follower::{Follower, FollowerStep, PartitionResponse, SessionSt
 
 use super::tier::Restarts;
 use super::{Cut, LeaderFetcher, LocalReplicas, link, mirrored_tails, request, space, truncation};
-use crate::partition::{FetchedRecords, Partition};
+use crate::partition::{FetchedRecords, Membership, Partition};
 use crate::room;
 use crate::special_timestamps::{EARLIEST, LATEST};
 use crate::throttles::Rate;
@@ -243,6 +243,13 @@ impl LeaderFetcher {
             rate.record_response((self.node, self.number), bytes);
         }
         out_of_range
+    }
+
+    /// Returns true if this broker is in the ISR of a partition that this fetcher follows.
+    fn has_in_sync_replica(&self, local: &LocalReplicas) -> bool {
+        let followed = Vec::from_iter(self.fetcher.lock().log_starts().map(|(key, _)| key));
+        let mut partitions = followed.into_iter().filter_map(|(topic, index)| local.partitions.get(topic, index));
+        partitions.any(|partition| partition.membership() == Membership::InSync)
     }
 
     /// Handles the data of one partition. If that panics, this partition backs off and the other partitions continue.

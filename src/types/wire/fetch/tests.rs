@@ -34,6 +34,7 @@ fn response() -> Response<Bytes> {
     Response {
         error: None,
         session_id: 12,
+        is_stopping: true,
         topics: vec![Topic {
             name: "a-topic".into(),
             id: TopicId::METADATA_TOPIC,
@@ -100,7 +101,11 @@ fn the_encoding_matches_the_codec_in_every_version() {
         expected.put_i32(0);
         let header = ResponseHeader::default().with_correlation_id(77);
         header.encode(&mut expected, FetchResponse::header_version(version)).unwrap();
-        reference(version).encode(&mut expected, version).unwrap();
+        let mut reference = reference(version);
+        if version >= 12 {
+            reference.unknown_tagged_fields.insert(StoppingBroker::TAG, Bytes::new());
+        }
+        reference.encode(&mut expected, version).unwrap();
         let length = expected.len() as i32 - 4;
         expected[..4].copy_from_slice(&length.to_be_bytes());
 

@@ -18,8 +18,8 @@ schema! {
         mechanism: i8, 0+;
     }
 
-    /// Part of the Fetch requests of a follower whose broker is shutting down.
-    message StoppingFollower versions 0-0, flexible 0+ {}
+    /// Part of the Fetch requests of a broker that is shutting down, and of its responses to followers.
+    message StoppingBroker versions 0-0, flexible 0+ {}
 
     /// Part of each BrokerHeartbeat request.
     message UnreachedBrokers versions 0-0, flexible 0+ {
@@ -100,8 +100,8 @@ impl OwnField for UnreachedBrokers {
     const TAG: i32 = own_tags::UNREACHED_BROKERS;
 }
 
-impl OwnField for StoppingFollower {
-    const TAG: i32 = own_tags::STOPPING_FOLLOWER;
+impl OwnField for StoppingBroker {
+    const TAG: i32 = own_tags::STOPPING_BROKER;
 }
 
 impl OwnField for AwaitsPeers {

@@ -104,8 +104,7 @@ impl Node {
             match self.fetches.sessions.begin(session_request(context, request, replica_id), host::clock::now()) {
                 Ok(session) => session,
                 Err(error) => {
-                    let response =
-                        fetch::Response { error: Some(error), session_id: 0, topics: vec![], endpoints: vec![] };
+                    let response = fetch::Response::empty(Some(error), 0);
                     return HandlerResponse::Chunks(fetch::encode(context, response));
                 }
             };
@@ -309,7 +308,8 @@ impl Node {
         // Send the leaders' endpoints only to consumers: followers find them in the metadata.
         let endpoints = if to_follower { Vec::new() } else { self.endpoints_of(&leaders, context) };
         let error = (response.error != ErrorCode::None).then_some(response.error);
-        let response = fetch::Response { error, session_id: response.session_id, topics, endpoints };
+        let is_stopping = to_follower && self.replicas.shutdown.has_begun();
+        let response = fetch::Response { error, session_id: response.session_id, topics, endpoints, is_stopping };
         HandlerResponse::Chunks(fetch::encode(context, response))
     }
 
