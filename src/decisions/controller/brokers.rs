@@ -87,6 +87,7 @@ impl Controller {
         let session = self.sessions.touch(id, request.epoch);
         session.metadata_offset = request.metadata_offset;
         session.unreached = request.unreached;
+        session.lacks_oauth_keys = request.lacks_oauth_keys;
         session.may_shut_down = next == BrokerState::ShutdownNow;
         session.controlled_shutdown_offset = match next {
             BrokerState::ControlledShutdown(Some(shutdown_offset)) => Some(shutdown_offset),

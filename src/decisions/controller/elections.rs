@@ -54,6 +54,11 @@ impl Controller {
                     let message = "The disk of the preferred leader is full.";
                     return Err(ApiError::new(ErrorCode::PreferredLeaderNotAvailable, message));
                 }
+                let has_keys = |id| !self.sessions.lacks_oauth_keys(id);
+                if partition.leader != NodeId::NONE && has_keys(partition.leader) && !has_keys(record.leader) {
+                    let message = "The preferred leader has no OAuth keys, so clients cannot log in there.";
+                    return Err(ApiError::new(ErrorCode::PreferredLeaderNotAvailable, message));
+                }
                 if records.len() >= MAX_RECORDS {
                     return Err(ApiError::code(ErrorCode::UnknownServerError)); // Too many metadata records.
                 }
@@ -91,8 +96,9 @@ impl Controller {
         let defaults = self.effective_config.election_defaults(image);
         let initial_len = records.len();
         let low_on_space = self.reports.low_on_space(image);
+        let may_move = |it: &Partition| !it.has_preferred_leader() || self.sessions.lacks_oauth_keys(it.leader);
         for topic in image.topics() {
-            for (index, partition) in topic.partitions.iter().filter(|(_, it)| !it.has_preferred_leader()) {
+            for (index, partition) in topic.partitions.iter().filter(|(_, it)| may_move(it)) {
                 if records.len() - initial_len >= MAX_ELECTIONS {
                     return true;
                 }

@@ -257,6 +257,8 @@ pub struct BrokerHeartbeat {
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
     /// The epochs of the restarted brokers that this one has yet to reach; `None` from brokers that do not try.
     pub unreached: Option<Vec<BrokerEpoch>>,
+    /// True if a listener has no keys to verify OAuth tokens with, so that its clients cannot log in.
+    pub lacks_oauth_keys: bool,
 }
 
 /// An UpdateFeatures request. All updates are applied, or none.

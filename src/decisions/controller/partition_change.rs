@@ -79,8 +79,8 @@ pub(crate) struct PartitionChange<'a> {
     pub(crate) moved: Option<(NodeId, DirectoryId)>,
     /// A follower that has lost committed records, and so is neither in sync nor eligible.
     pub(crate) short: Option<NodeId>,
-    /// If set, a broker that [awaits its peers](BrokerSessions::awaits_peers) or has a full disk is elected only if no
-    /// other one can be.
+    /// If set, a broker that [awaits its peers](BrokerSessions::awaits_peers), lacks OAuth keys or has a full disk is
+    /// elected only if no other one can be.
     pub(crate) sessions: Option<&'a BrokerSessions>,
 }
 
@@ -206,11 +206,20 @@ impl<'a> PartitionChange<'a> {
         let clean = |leader| Elected { leader, unclean: false };
         let is_reached = |id: &NodeId| !self.sessions.is_some_and(|it| it.awaits_peers(self.image, *id));
         let has_room = |id: &NodeId| self.sessions.is_none_or(|it| it.has_room(self.image, topic, old, *id));
+        let has_keys = |id: &NodeId| !self.sessions.is_some_and(|it| it.lacks_oauth_keys(*id));
+        if self.election == Election::Preferred && !has_keys(&old.leader) {
+            // This leader was elected when no other replica could lead. Any that clients can log in to is better.
+            let is_fit = |id: &&NodeId| is_electable(id) && !self.may_be_dead(**id) && is_reached(id) && has_room(id);
+            if let Some(leader) = self.replicas.iter().filter(is_fit).find(|id| has_keys(id)) {
+                return clean(*leader);
+            }
+        }
         let preferred = self.replicas.first().filter(|id| self.election == Election::Preferred && is_electable(id));
         if let Some(leader) = preferred
             && !self.may_be_dead(*leader)
             && is_reached(leader)
             && has_room(leader)
+            && (has_keys(leader) || !has_keys(&old.leader))
         {
             return clean(*leader);
         }
@@ -219,7 +228,7 @@ impl<'a> PartitionChange<'a> {
         }
         let is_electable = |id: &NodeId| is_electable(id) && !self.may_be_dead(*id);
         let electable = self.replicas.iter().filter(|id| is_electable(id));
-        if let Some(leader) = electable.min_by_key(|id| (!is_reached(id), !has_room(id))) {
+        if let Some(leader) = electable.min_by_key(|id| (!is_reached(id), !has_keys(id), !has_room(id))) {
             return clean(*leader);
         }
         if let Election::Chosen { leader, .. } = self.election {

@@ -56,6 +56,8 @@ pub(crate) struct BrokerSession {
     pub(crate) shortages: Shortages,
     /// See [`crate::BrokerHeartbeat::unreached`]. It covers the registrations up to `metadata_offset`.
     pub(crate) unreached: Option<Vec<BrokerEpoch>>,
+    /// See [`crate::BrokerHeartbeat::lacks_oauth_keys`].
+    pub(crate) lacks_oauth_keys: bool,
     /// The time at which this controller first saw the broker as unfenced.
     unfenced_at: Option<Elapsed>,
 }
@@ -72,6 +74,7 @@ impl BrokerSession {
             may_shut_down: false,
             liveness: Liveness::default(),
             unreached: None,
+            lacks_oauth_keys: false,
             shortages: Shortages::default(),
             unfenced_at: None,
         }
@@ -183,6 +186,11 @@ impl BrokerSessions {
             let has_reached = peer.metadata_offset >= registered_at && !unreached.contains(&session.epoch);
             !has_reached && image.is_active(*id)
         })
+    }
+
+    /// Returns true if the broker's last heartbeat has said that clients with OAuth tokens cannot log in there.
+    pub(crate) fn lacks_oauth_keys(&self, broker: NodeId) -> bool {
+        self.brokers.get(&broker).is_some_and(|session| session.lacks_oauth_keys)
     }
 
     /// Returns the shortage on the disk of a replica, if its broker has reported one.

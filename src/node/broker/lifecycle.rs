@@ -312,6 +312,7 @@ impl HeartbeatSender {
             leaderless: self.healing.leaderless(),
             usable_bytes: self.logs.room_for_replicas().map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
             internal_topics: crate::internal_topics::wanted_replicas(&self.metadata.config()),
+            lacks_oauth_keys: Trouble::OAuthKeys.is_held(),
             ..Default::default()
         };
         let mut unknown_tags = Default::default();

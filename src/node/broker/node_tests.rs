@@ -175,6 +175,7 @@ impl Pair {
     async fn send_heartbeat(&self) {
         let event = Event::BrokerHeartbeat(controller::BrokerHeartbeat {
             unreached: None,
+            lacks_oauth_keys: false,
             broker: NodeId(2),
             epoch: node(&self.follower).metadata.epoch(),
             metadata_offset: Offset(node(&self.leader).published().offset),

@@ -262,3 +262,44 @@ fn an_isr_shrink_bumps_the_leader_epoch_before_metadata_version_3_6() {
     "#]]
     .assert_eq(&written_records(&mut script));
 }
+
+/// Lets time pass, with heartbeats from the `running` brokers. Those in `without_keys` lack OAuth keys.
+fn pass_without_keys(script: &mut Script, seconds: i64, running: &[i32], without_keys: &[i32]) {
+    for _ in 0..seconds {
+        script.now.0 += 1000;
+        for broker in running {
+            let lacks_oauth_keys = without_keys.contains(broker);
+            let heartbeat = BrokerHeartbeat { lacks_oauth_keys, ..heartbeat(script, *broker) };
+            send(script, "heartbeat", Event::BrokerHeartbeat(heartbeat));
+        }
+        send(script, "tick", Event::Tick);
+    }
+}
+
+#[test]
+fn a_broker_without_oauth_keys_leads_only_while_no_other_replica_can() {
+    let leader = |script: &Script| partition(script.shard.latest(), "t", 0).leader.0;
+    let mut script = with_another_leader();
+    let wanted = new_isr(&script, &[2, 3, 1]);
+    alter_isr(&mut script, 2, wanted);
+    pass_without_keys(&mut script, 310, &[1, 2, 3], &[1]);
+    script.text();
+    elect(&mut script, ElectionKind::Preferred, None);
+    assert!(script.text().contains("has no OAuth keys"));
+    assert_eq!(leader(&script), 2);
+
+    fence(&mut script, 2);
+    assert_eq!(leader(&script), 3);
+    fence(&mut script, 3);
+    assert_eq!(leader(&script), 1);
+
+    send_heartbeat(&mut script, 3);
+    let wanted = new_isr(&script, &[1, 3]);
+    alter_isr(&mut script, 1, wanted);
+    pass_without_keys(&mut script, 310, &[1, 3], &[1, 3]);
+    assert_eq!(leader(&script), 1);
+    pass_without_keys(&mut script, 310, &[1, 3], &[1]);
+    assert_eq!(leader(&script), 3);
+    pass_without_keys(&mut script, 310, &[1, 3], &[]);
+    assert_eq!(leader(&script), 1);
+}

@@ -106,6 +106,7 @@ pub(super) fn heartbeat(script: &Script, broker: i32) -> BrokerHeartbeat {
         epoch,
         metadata_offset: Offset(script.shard.next_offset().0 - 1),
         unreached: None,
+        lacks_oauth_keys: false,
         want_fence: false,
         want_shut_down: false,
         offline_log_dirs: vec![],

@@ -122,7 +122,7 @@ troubles! {
     Handshake "handshake" WARNING "fails a TLS handshake with itself on",
         "correct its key store or trust store, unless the other nodes have different ones that match";
     OAuthKeys "oauth_keys" OUTAGE "has no OAuth keys for the listener",
-        "check the JWKS URL and its trust store; the node keeps trying, and clients cannot use its partitions until it has keys or stops";
+        "check the JWKS URL and its trust store; the node keeps trying, and clients with tokens cannot use the partitions that it leads until it has keys";
     IdentityProvider "identity_provider" DEGRADED "cannot renew", RETRIES;
     Storm "storm" WARNING "sees a storm of new",
         "have the application reuse its clients and names; see \"Storms\" in docs/health.md";

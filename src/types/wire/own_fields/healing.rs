@@ -186,6 +186,8 @@ schema! {
         usable_bytes: i64, 0+;
         /// The replication factors that the broker's configuration gives the internal topics.
         internal_topics: Vec<WantedReplicas>, 0+;
+        /// True if a listener has had no keys to verify OAuth tokens with, so that its clients cannot log in.
+        lacks_oauth_keys: bool, 0+, tag 0;
     }
 
     /// The replicas that the controller adds to internal topics, in a ListPartitionReassignments response.

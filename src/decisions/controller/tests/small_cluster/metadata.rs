@@ -207,6 +207,7 @@ impl Quorum {
             epoch,
             metadata_offset: self.next,
             unreached: None,
+            lacks_oauth_keys: false,
             want_fence: false,
             want_shut_down: false,
             offline_log_dirs: vec![],

@@ -119,6 +119,7 @@ impl TestController {
             offline_log_dirs: vec![],
             cordoned_log_dirs: None,
             unreached: None,
+            lacks_oauth_keys: false,
         };
         match self.quorum.submit(Event::BrokerHeartbeat(heartbeat)).await.unwrap() {
             Reply::BrokerHeartbeat(status) => assert!(!status.unwrap().fenced),

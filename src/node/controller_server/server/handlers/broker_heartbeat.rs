@@ -32,6 +32,8 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
             offline_log_dirs: request.offline_log_dirs,
             cordoned_log_dirs: request.cordoned_log_dirs,
             unreached: own_fields::get_tag::<UnreachedBrokers>(&request.unknown_tags).map(|it| it.epochs),
+            lacks_oauth_keys: own_fields::get_tag::<BrokerState>(&request.unknown_tags)
+                .is_some_and(|it| it.lacks_oauth_keys),
         };
         let mut response = BrokerHeartbeatResponse::default();
         let not_controller =
