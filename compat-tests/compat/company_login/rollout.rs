@@ -31,7 +31,7 @@ pub fn check(company: &mut Company, token: &str, keys: &Path) -> Result<()> {
     answers("/healthy", "healthy")?;
     answers("/ready?reached=true", "a listener has no OAuth keys yet")?;
     fails(company, &["cluster", "health"], "has no OAuth keys for the listener USERS")?;
-    fails(company, &["broker", "can-stop", &next.to_string()], &format!("would depend on broker {first}"))?;
+    fails(company, &["broker", "can-stop", &next.to_string()], &format!("broker {first}: has no OAuth keys"))?;
     eventually("the broker itself may stop", || company.admin(&format!("broker can-stop {first}")))?;
 
     let mut connection = Connection::open(&address_for_users(node))?;

@@ -12,7 +12,11 @@ pub fn answer(request: &TaggedFields, response: &mut TaggedFields) {
     if !own_fields::is_requested::<NodeTroubles>(request) {
         return;
     }
-    let mut told = NodeTroubles { lacks_oauth_keys: Trouble::OAuthKeys.is_held(), ..Default::default() };
+    let mut told = NodeTroubles {
+        lacks_oauth_keys: Trouble::OAuthKeys.is_held(),
+        keeps_lost_schemas: Trouble::SchemasLost.is_held(),
+        ..Default::default()
+    };
     let mut lasting = host::troubles::lasting();
     // Each partition's `RemoteLog` tells of these.
     lasting.retain(|failure| failure.kind != Trouble::Tier);

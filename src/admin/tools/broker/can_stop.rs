@@ -1,6 +1,7 @@
 //! `ottla broker can-stop`: whether nodes may stop without an outage. What cannot be checked counts as a reason not to.
 
 mod partitions;
+mod troubles;
 mod voters;
 
 use client::cluster::Cluster;

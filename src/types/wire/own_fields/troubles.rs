@@ -14,6 +14,8 @@ schema! {
         warnings: Vec<NodeTrouble>, 0+, tag 0;
         /// True if a listener has had no keys to verify OAuth tokens with, so that its clients cannot log in.
         lacks_oauth_keys: bool, 0+, tag 1;
+        /// True if the broker has schemas in memory that `_schemas` has lost.
+        keeps_lost_schemas: bool, 0+, tag 2;
         /// The voters of a static quorum that run without `controller.quorum.voters`. Only in DescribeQuorum.
         unelectable_voters: Vec<i32>, 0+, tag 4;
     }

@@ -34,8 +34,6 @@ enum Harm {
     BelowMinIsr(usize),
     /// It would need this broker, which is in sync but takes no records.
     FullDisk(i32),
-    /// It would need this broker, which is in sync but lets no client log in with a token.
-    NoOAuthKeys(i32),
     UnknownMinIsr,
 }
 
@@ -44,8 +42,6 @@ struct Brokers<'a> {
     stopping: &'a BTreeSet<i32>,
     /// Those that have just responded. The ISR still lists a broker for some seconds after its death.
     responding: BTreeSet<i32>,
-    /// Those with a listener that has no OAuth keys.
-    without_keys: BTreeSet<i32>,
     /// The replicas without room for records: broker, topic and partition.
     full: BTreeSet<(i32, String, i32)>,
     /// For each broker with an offline log directory, the replicas in its other ones: topic and partition.
@@ -81,15 +77,6 @@ impl Brokers<'_> {
         }
     }
 
-    /// Brokers without keys may stand in for each other: a restart may be needed to correct their settings.
-    fn harm_by_missing_keys(&self, partition: &PartitionState, needed: usize) -> Option<Harm> {
-        let in_sync = partition.isr.iter().copied().filter(|id| self.serves(*id, partition));
-        let (without_keys, with_keys): (Vec<i32>, Vec<i32>) = in_sync.partition(|id| self.without_keys.contains(id));
-        let blocker = without_keys.into_iter().find(|id| !self.stopping.contains(id))?;
-        let left = with_keys.iter().filter(|id| !self.stopping.contains(id)).count();
-        if left < with_keys.len() && left < needed { Some(Harm::NoOAuthKeys(blocker)) } else { None }
-    }
-
     /// A partition that refuses producers already is no obstacle: a stop may be needed to enlarge the disk.
     fn harm_by_full_disk(&self, partition: &PartitionState, min_isr: usize) -> Option<Harm> {
         let in_sync = partition.isr.iter().copied().filter(|id| self.serves(*id, partition));
@@ -110,13 +97,8 @@ pub async fn obstacles(
     ignored: &[Regex],
 ) -> Result<Vec<Obstacle>, ToolError> {
     let mut obstacles = Vec::new();
-    let mut brokers = Brokers {
-        stopping,
-        responding: BTreeSet::new(),
-        without_keys: BTreeSet::new(),
-        full: BTreeSet::new(),
-        online: BTreeMap::new(),
-    };
+    let mut brokers = Brokers { stopping, responding: BTreeSet::new(), full: BTreeSet::new(), online: BTreeMap::new() };
+    let mut troubles = BTreeMap::new();
     for (id, dirs) in crate::broker::log_dirs(cluster, registered).await {
         let dirs = match dirs {
             Ok(dirs) => dirs,
@@ -128,15 +110,14 @@ pub async fn obstacles(
             Err(_) => continue,
         };
         brokers.responding.insert(id);
-        if own_fields::get::<NodeTroubles>(&dirs.unknown_tagged_fields).is_some_and(|it| it.lacks_oauth_keys) {
-            brokers.without_keys.insert(id);
-        }
+        troubles.insert(id, own_fields::get::<NodeTroubles>(&dirs.unknown_tagged_fields).unwrap_or_default());
         brokers.note_full_disks(id, &dirs);
         brokers.note_offline_dirs(id, &dirs);
         if stopping.contains(&id) {
             obstacles.extend(hidden_topics(cluster, id, &dirs, states).await?);
         }
     }
+    obstacles.extend(super::troubles::obstacles(&troubles, stopping));
     let mut topics = Vec::from_iter(states.chunk_by(|a, b| a.topic == b.topic));
     topics.retain(|partitions| !ignored.iter().any(|pattern| pattern.is_match(&partitions[0].topic)));
     topics.retain(|partitions| partitions.iter().flat_map(|it| &it.replicas).any(|id| stopping.contains(id)));
@@ -182,7 +163,7 @@ fn harm(partition: &PartitionState, min_isr: Option<usize>, brokers: &Brokers<'_
     } else if in_sync < needed {
         Some(Harm::BelowMinIsr(min_isr))
     } else {
-        brokers.harm_by_full_disk(partition, min_isr).or_else(|| brokers.harm_by_missing_keys(partition, needed))
+        brokers.harm_by_full_disk(partition, min_isr)
     }
 }
 
@@ -195,7 +176,6 @@ async fn obstacle(cluster: &mut Cluster, all: &[PartitionState], harm: Harm, har
         Harm::TooFewReplicas(min) => format!("would reject acks=all, with too few other replicas for {MIN_ISR}={min}"),
         Harm::BelowMinIsr(min) => format!("would reject acks=all, with too few replicas in sync for {MIN_ISR}={min}"),
         Harm::FullDisk(id) => format!("would refuse producers, because the disk of broker {id} is full"),
-        Harm::NoOAuthKeys(id) => format!("would depend on broker {id}, which has no OAuth keys"),
         Harm::UnknownMinIsr => format!("cannot be checked: reading {MIN_ISR} needs DescribeConfigs on the topic"),
     };
     let noun = if harmed.len() == 1 { "partition" } else { "partitions" };
@@ -253,9 +233,8 @@ mod tests {
     #[test]
     fn only_replicas_that_are_in_sync_and_respond_stand_in_for_a_broker() {
         let mut brokers = Brokers {
-            stopping: &BTreeSet::from([1, 10]),
-            responding: BTreeSet::from([1, 2, 3, 5, 6, 7, 8, 9, 10]),
-            without_keys: BTreeSet::from([8, 9, 10]),
+            stopping: &BTreeSet::from([1]),
+            responding: BTreeSet::from([1, 2, 3, 5, 6, 7]),
             full: BTreeSet::from([(5, String::new(), 0)]),
             online: BTreeMap::new(),
         };
@@ -273,11 +252,6 @@ mod tests {
             (&[1, 2, 3, 5], &[1, 2, 3, 5], Some(2), None),
             (&[1, 2, 6], &[1, 2, 6], Some(2), Some(Harm::BelowMinIsr(2))),
             (&[1, 2, 7], &[1, 2, 7], Some(2), None),
-            (&[1, 2, 8], &[1, 2, 8], Some(2), Some(Harm::NoOAuthKeys(8))),
-            (&[1, 2, 8], &[1, 2, 8], Some(1), None),
-            (&[1, 8, 9], &[1, 8, 9], Some(1), Some(Harm::NoOAuthKeys(8))),
-            (&[8, 9, 10], &[8, 9, 10], Some(2), None),
-            (&[8, 9, 10], &[8, 10], Some(2), Some(Harm::BelowMinIsr(2))),
             (&[1, 2, 3], &[2], Some(2), None),
             (&[1, 2, 3], &[1, 2], Some(2), Some(Harm::BelowMinIsr(2))),
             (&[1, 2, 4], &[1, 2, 4], Some(2), Some(Harm::BelowMinIsr(2))),

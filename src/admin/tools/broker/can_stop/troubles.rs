@@ -1,0 +1,72 @@
+//! The reasons not to stop that the brokers report themselves, whatever their partitions are.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::protocol::joined;
+use wire::own_fields::NodeTroubles;
+
+use super::Obstacle;
+
+/// `troubles` has an entry for each broker that has responded.
+pub fn obstacles(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>) -> Vec<Obstacle> {
+    let mut obstacles = Vec::new();
+    obstacles.extend(missing_keys(troubles, stopping));
+    obstacles.extend(lost_schemas(troubles, stopping));
+    obstacles
+}
+
+/// Halts a rolling restart at the first broker that has come back without OAuth keys: the next would probably lose its
+/// keys too. A broker without keys may itself stop, because a restart may be needed to correct its settings.
+fn missing_keys(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
+    let stops_broker_with_keys = troubles.iter().any(|(id, it)| stopping.contains(id) && !it.lacks_oauth_keys);
+    if !stops_broker_with_keys {
+        return None;
+    }
+    let (id, _) = troubles.iter().find(|(id, it)| !stopping.contains(id) && it.lacks_oauth_keys)?;
+    let message = "has no OAuth keys, and a broker that restarts may get none either; fix it first";
+    Some(Obstacle::new(format!("broker {id}"), message))
+}
+
+/// Keeps one of the brokers running whose memory has the only copy of the schemas.
+fn lost_schemas(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
+    let keepers = Vec::from_iter(troubles.iter().filter(|(_, it)| it.keeps_lost_schemas).map(|(id, _)| *id));
+    if keepers.is_empty() || keepers.iter().any(|id| !stopping.contains(id)) {
+        return None;
+    }
+    let noun = if keepers.len() == 1 { "broker" } else { "brokers" };
+    let message = format!(
+        "was emptied, and its schemas are only in the memory of {noun} {}; `ottla cluster health` says how to store them again",
+        joined(&keepers)
+    );
+    Some(Obstacle::new("topic _schemas", message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Brokers 1 to 3 respond, and those in `affected` report `trouble`. Returns the subjects of the obstacles.
+    fn subjects(trouble: &NodeTroubles, affected: &[i32], stopping: &[i32]) -> Vec<String> {
+        let of = |id| if affected.contains(&id) { trouble.clone() } else { NodeTroubles::default() };
+        let troubles = BTreeMap::from([1, 2, 3].map(|id| (id, of(id))));
+        let found = obstacles(&troubles, &stopping.iter().copied().collect());
+        found.into_iter().map(|obstacle| obstacle.subject).collect()
+    }
+
+    #[test]
+    fn no_broker_with_oauth_keys_stops_beside_one_without() {
+        let trouble = NodeTroubles { lacks_oauth_keys: true, ..Default::default() };
+        assert_eq!(subjects(&trouble, &[1], &[2]), ["broker 1"]);
+        assert_eq!(subjects(&trouble, &[1], &[1]), [""; 0]);
+        assert_eq!(subjects(&trouble, &[1, 2], &[2]), [""; 0]);
+        assert_eq!(subjects(&trouble, &[1], &[4]), [""; 0], "node 4 is a controller, or is down");
+    }
+
+    #[test]
+    fn the_last_brokers_with_lost_schemas_do_not_stop() {
+        let trouble = NodeTroubles { keeps_lost_schemas: true, ..Default::default() };
+        assert_eq!(subjects(&trouble, &[1, 2], &[1, 3]), [""; 0]);
+        assert_eq!(subjects(&trouble, &[1, 2], &[1, 2]), ["topic _schemas"]);
+        assert_eq!(subjects(&trouble, &[], &[1, 2, 3]), [""; 0]);
+    }
+}
