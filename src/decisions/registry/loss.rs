@@ -4,6 +4,7 @@
 //! emptied, and takes no change: an empty registry would give their ids to other schemas. The operator ends that by
 //! setting the registry's mode, which is a record that all brokers see.
 
+use crate::settings::IMPORT;
 use crate::{Request, State, Subject, Version};
 
 impl State {
@@ -20,6 +21,13 @@ impl State {
     /// set the mode, or the schemas are back.
     pub fn supersedes(&self, kept: &Self) -> bool {
         self.has_own_mode() || kept.all_versions().all(|version| self.has_same(version))
+    }
+
+    /// Returns true between the operator's setting of the mode IMPORT on an emptied topic and the end of the import. A
+    /// schema that is missing then may be about to return. Stored ids show that the topic has had schemas which are gone.
+    pub fn is_being_restored(&self) -> bool {
+        let is_importing = self.modes.get(&Subject::default()).is_some_and(|mode| mode == IMPORT);
+        is_importing && (self.schema_count() == 0 || self.upkeep.has_stored_ids())
     }
 
     fn has_own_mode(&self) -> bool {

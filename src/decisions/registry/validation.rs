@@ -52,6 +52,42 @@ impl SchemaTag {
         self.id.is_some()
     }
 
+    /// Encodes tags for a question to another broker. A tag has a byte each for its part, its strategy and the length of
+    /// its id, and then the id as a record has it.
+    pub fn encode_all(tags: impl IntoIterator<Item = Self>) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for tag in tags {
+            let strategy = match tag.strategy {
+                SubjectStrategy::Topic => 0,
+                SubjectStrategy::Record => 1,
+                SubjectStrategy::TopicRecord => 2,
+            };
+            let id = match tag.id {
+                Some(SchemaId::Number(number)) => [&[0][..], &number.to_be_bytes()].concat(),
+                Some(SchemaId::Guid(guid)) => [&[1][..], &guid.0.to_be_bytes()].concat(),
+                None => Vec::new(),
+            };
+            bytes.extend([u8::from(tag.part == Part::Value), strategy, id.len() as u8]);
+            bytes.extend(id);
+        }
+        bytes
+    }
+
+    /// Reads what [`Self::encode_all`] writes. Returns `None` for other bytes.
+    pub fn decode_all(mut bytes: &[u8]) -> Option<Vec<Self>> {
+        let mut tags = Vec::new();
+        while !bytes.is_empty() {
+            let (&[part, strategy, id_len], rest) = bytes.split_first_chunk()?;
+            let (id, rest) = rest.split_at_checked(id_len.into())?;
+            let part = *[Part::Key, Part::Value].get(usize::from(part))?;
+            let strategies = [SubjectStrategy::Topic, SubjectStrategy::Record, SubjectStrategy::TopicRecord];
+            let strategy = *strategies.get(usize::from(strategy))?;
+            tags.push(Self { part, strategy, id: SchemaId::read(id) });
+            bytes = rest;
+        }
+        Some(tags)
+    }
+
     /// Says why the tag is refused.
     pub fn refusal(self, topic: &str) -> String {
         let part = self.part_name();

@@ -184,7 +184,7 @@ impl SchemaRegistry {
             && !is_forwarded
             && !job.sets_registry_mode()
             && let Some(source) = view.source
-            && let Some(keeper) = self.find_keeper(job).await
+            && let Some(keeper) = self.find_keeper().await
         {
             return self.forward(job, keeper.node, source).await;
         }
@@ -217,7 +217,7 @@ impl SchemaRegistry {
             // Even if the operator gives the lost schemas up, old records must not be read with new ones.
             if end.view.is_blank()
                 && job.sets_registry_mode()
-                && let Some(keeper) = self.find_keeper(job).await
+                && let Some(keeper) = self.find_keeper().await
             {
                 decision.records.push(keeper.highest_ids);
             }

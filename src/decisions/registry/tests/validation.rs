@@ -14,8 +14,9 @@ fn admits(registry: &Registry, strategy: SubjectStrategy, value: Option<&[u8]>, 
     let bytes = builder.build().unwrap();
     let payload = payload(&Batch::first(&bytes).unwrap(), 1 << 20).unwrap();
     let record = payload.records().next().unwrap().unwrap();
-    SchemaTag::all_of(&record, SchemaDemand { key: None, value: Some(strategy) })
-        .all(|it| registry.state.admits("t", it))
+    let tags = Vec::from_iter(SchemaTag::all_of(&record, SchemaDemand { key: None, value: Some(strategy) }));
+    assert_eq!(SchemaTag::decode_all(&SchemaTag::encode_all(tags.clone())).as_ref(), Some(&tags));
+    tags.into_iter().all(|it| registry.state.admits("t", it))
 }
 
 fn admitted_ids(registry: &Registry, strategy: SubjectStrategy) -> Vec<u8> {

@@ -64,7 +64,7 @@ troubles! {
         "start more brokers; only if there will be none, lower the topic's replication factor in their files";
     Coordinator "coordinator" OUTAGE "cannot load the coordinator of", RETRIES;
     SchemasLost "schemas_lost" OUTAGE "has schemas only in memory that are gone from",
-        "do not restart it; to store them again, run `ottla schema export > schemas.json && ottla schema config --mode IMPORT \
+        "do not restart it; to store them again, run `(set -C; ottla schema export > schemas.json) && ottla schema config --mode IMPORT \
          && ottla schema import schemas.json`; only to give them up, run `ottla schema config --mode READWRITE`";
     SharePartition "share_partition" OUTAGE "cannot serve the share partition", RETRIES;
     DeadLetters "dead_letters" DEGRADED "drops the dead letters of", "correct the group's dead-letter topic";

@@ -28,10 +28,14 @@ impl SchemaRegistry {
             if !self.security.authorization(context).cluster(AclOperation::ClusterAction) {
                 return own_fields::with(&ignored);
             }
-            // This question is not asked in a client's name, so any listener will do. If it were ignored, the sender would
+            // These questions are not asked in a client's name, so any listener will do. If they were ignored, the sender would
             // conclude that this broker has no schemas, and give out their ids again.
             if call.target == keeper::TARGET {
                 return own_fields::with(&self.tell_highest_ids());
+            }
+            if let Some(topic) = call.target.strip_prefix(keeper::VALID_TAGS_PREFIX) {
+                let answer = self.tell_valid_tags(topic, &call.body).await;
+                return own_fields::with(&answer.unwrap_or_else(|failure| failure.0));
             }
             let listener = self.inter_broker_listener();
             if *context.session().listener != *listener {

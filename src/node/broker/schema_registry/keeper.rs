@@ -1,18 +1,24 @@
 //! Finds a broker that has kept the schemas of an emptied topic.
 //!
 //! A broker that has started on an empty topic cannot tell it from a new one, and would give out its ids again. So it
-//! asks the others before it answers from such a topic.
+//! asks the others before it answers from such a topic, or refuses a record because of it.
+
+use std::collections::BTreeSet;
 
 use kafka_protocol::messages::DescribeClusterRequest;
 use model::NodeId;
-use registry::{Record, State};
+use registry::{Record, SchemaTag, State};
 use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 
-use super::job::Job;
+use super::job::Failure;
 use super::{STALE_AFTER, SchemaRegistry};
 
 /// The target of the question, which only brokers may ask. Earlier releases answer 404.
 pub const TARGET: &str = "/ottla/highest-ids";
+/// The target of the question which schema tags are valid, followed by the name of the topic. The body has the tags.
+pub const VALID_TAGS_PREFIX: &str = "/ottla/valid-tags/";
+/// Stands for the address of a client where there is none. Without an address, a call would count as a tool's.
+const NO_CLIENT: &str = "0.0.0.0";
 
 /// A broker that has schemas in memory.
 pub struct Keeper {
@@ -23,25 +29,53 @@ pub struct Keeper {
 
 impl SchemaRegistry {
     /// Asks each running broker in turn. One that does not answer is left out.
-    pub(super) async fn find_keeper(&self, job: &Job) -> Option<Keeper> {
+    pub(super) async fn find_keeper(&self) -> Option<Keeper> {
         let metadata = &self.connector.metadata;
         let mut others = metadata.with_image(|image| {
             Vec::from_iter(image.brokers.values().filter(|broker| !broker.fenced).map(|broker| broker.broker_id))
         });
         others.retain(|id| *id != metadata.id());
-        let (method, target) = ("GET".to_owned(), TARGET.to_owned());
-        let call = RegistryCall { method, target, address: job.call.address.clone(), ..RegistryCall::default() };
-        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&call));
         for node in others {
-            let Some(address) = self.address_of(node) else { continue };
-            let Ok(response) = self.brokers.call(&address, &request, STALE_AFTER).await else { continue };
-            let answer: RegistryAnswer = own_fields::get(&response.unknown_tagged_fields).unwrap_or_default();
-            if answer.has_schemas {
+            if let Some(answer) = self.ask(node, TARGET.to_owned(), Vec::new()).await {
                 let highest_ids = Record { value: Some(answer.body.into()), ..State::default().highest_ids() };
                 return Some(Keeper { node, highest_ids });
             }
         }
         None
+    }
+
+    /// Returns those of `tags` that name a schema of the topic, according to a keeper.
+    pub(super) async fn ask_for_valid_tags(
+        &self,
+        keeper: NodeId,
+        topic: &str,
+        tags: &BTreeSet<SchemaTag>,
+    ) -> Result<Vec<SchemaTag>, Failure> {
+        let question = SchemaTag::encode_all(tags.iter().copied());
+        let answer = self.ask(keeper, format!("{VALID_TAGS_PREFIX}{topic}"), question).await;
+        let valid = answer.and_then(|answer| SchemaTag::decode_all(&answer.body));
+        valid.ok_or_else(|| {
+            Failure::unavailable(format!("it was emptied, and broker {keeper} does not tell its schemas"))
+        })
+    }
+
+    /// Returns the answer of another broker, if that broker understands the question and has schemas.
+    async fn ask(&self, node: NodeId, target: String, body: Vec<u8>) -> Option<RegistryAnswer> {
+        let (method, address) = ("GET".to_owned(), NO_CLIENT.to_owned());
+        let call = RegistryCall { method, target, body: body.into(), address, ..RegistryCall::default() };
+        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&call));
+        let response = self.brokers.call(&self.address_of(node)?, &request, STALE_AFTER).await.ok()?;
+        own_fields::get::<RegistryAnswer>(&response.unknown_tagged_fields).filter(|answer| answer.has_schemas)
+    }
+
+    /// Answers the question of [`Self::ask_for_valid_tags`].
+    pub(super) async fn tell_valid_tags(&self, topic: &str, question: &[u8]) -> Result<RegistryAnswer, Failure> {
+        let tags = SchemaTag::decode_all(question).ok_or_else(|| Failure::unavailable("the tags cannot be read"))?;
+        let state = self.copy.loaded().unwrap_or_default().state;
+        let has_schemas = state.schema_count() > 0;
+        let valid = self.admitted.find_valid(state, topic.into(), tags).await?;
+        let body = SchemaTag::encode_all(valid).into();
+        Ok(RegistryAnswer { status: 200, body, has_schemas, ..RegistryAnswer::default() })
     }
 
     /// Answers the question of [`Self::find_keeper`].

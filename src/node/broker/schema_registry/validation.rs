@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use host::sync::Mutex;
 use model::batch::{Batch, BatchError, payload};
-use model::{ErrorCode, TopicId};
-use registry::SchemaTag;
+use model::{ErrorCode, TopicId, TopicName};
+use registry::{SchemaTag, State};
 use replicas::Partition;
 use replicas::append::ProduceError;
 use replication::validate::{Rules, ValidationError};
@@ -41,20 +41,38 @@ impl Admitted {
         if !tags.iter().any(|tag| tag.has_id()) {
             return Ok(());
         }
-        let (state, topic, open) = (view.state.clone(), partition.id.topic.clone(), tags.clone());
+        let open = Vec::from_iter(tags.iter().copied());
+        let valid = self.find_valid(view.state.clone(), partition.id.topic.clone(), open).await?;
+        self.admit(view, partition, valid, tags);
+        Ok(())
+    }
+
+    /// Returns the tags that name a schema of the topic.
+    pub(super) async fn find_valid(
+        &self,
+        state: State,
+        topic: TopicName,
+        mut tags: Vec<SchemaTag>,
+    ) -> Result<Vec<SchemaTag>, Failure> {
         let turn = self.checking.clone().lock_owned().await;
-        let sifted = host::task::blocking(move || {
+        let valid = host::task::blocking(move || {
             let _turn = turn;
-            open.into_iter().partition(|tag| state.admits(&topic, *tag))
+            tags.retain(|tag| state.admits(&topic, *tag));
+            tags
         });
-        let (good, bad): (BTreeSet<_>, _) = sifted.await.map_err(Failure::unavailable)?;
-        *tags = bad;
+        valid.await.map_err(Failure::unavailable)
+    }
+
+    /// Removes the `valid` tags from `tags`, and remembers them until the view changes.
+    fn admit(&self, view: View, partition: &Partition, valid: Vec<SchemaTag>, tags: &mut BTreeSet<SchemaTag>) {
         let mut kept = self.known.lock();
         if !kept.0.is_same(&view) || kept.1.len() > MAX_ADMITTED {
             *kept = (view, BTreeSet::new());
         }
-        kept.1.extend(good.into_iter().map(|tag| (partition.topic_id, tag)));
-        Ok(())
+        for tag in valid {
+            tags.remove(&tag);
+            kept.1.insert((partition.topic_id, tag));
+        }
     }
 }
 
@@ -135,8 +153,27 @@ impl SchemaRegistry {
         if is_open(tags) {
             self.admitted.sift(self.copy.current().await?, partition, tags).await?;
         }
-        if is_open(tags) {
-            self.admitted.sift(self.copy.confirmed().await?, partition, tags).await?;
+        if !is_open(tags) {
+            return Ok(());
+        }
+        let view = self.copy.confirmed().await?;
+        self.admitted.sift(view.clone(), partition, tags).await?;
+        if !is_open(tags) {
+            return Ok(());
+        }
+        // Producers do not retry a refusal, so the loss of the topic must not cause one.
+        if view.state.is_being_restored() && !view.is_kept {
+            return Err(Failure::unavailable("its schemas are being imported"));
+        }
+        if view.is_blank() {
+            if let Some(keeper) = self.find_keeper().await {
+                let valid = self.ask_for_valid_tags(keeper.node, &partition.id.topic, tags).await?;
+                self.admitted.admit(view.clone(), partition, valid, tags);
+            }
+            // The keepers forget their schemas as soon as the operator sets the mode.
+            if is_open(tags) && !self.copy.current().await?.is_same(&view) {
+                return Err(Failure::unavailable("it has changed meanwhile"));
+            }
         }
         Ok(())
     }

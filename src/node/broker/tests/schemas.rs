@@ -2,9 +2,11 @@
 
 use host::troubles::Trouble;
 use kafka_protocol::messages::DescribeClusterRequest;
+use model::ErrorCode;
+use model::batch::BatchBuilder;
 use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 
-use crate::lab::{Lab, SECOND};
+use crate::lab::{Lab, SECOND, produce};
 
 const SETTINGS: &str = "ottla.schema.registry.listener=:8081\noffsets.topic.replication.factor=1";
 
@@ -124,4 +126,30 @@ fn with_an_authorizer_on_either_broker_the_error_names_the_differing_listeners()
         assert_has(&register(&lab, 2, "int"), "has the inter-broker listener INTERNAL, and this broker has PLAINTEXT");
         assert_has(&register(&lab, 1, "long"), r#""id":1"#);
     }
+}
+
+#[test]
+fn a_leader_that_has_started_on_an_emptied_topic_refuses_no_valid_record_for_good() {
+    let lab = Lab::with(&[4], SETTINGS);
+    lab.create("_schemas", 1, &[1], &[("cleanup.policy", "compact")]);
+    assert_has(&call(&lab, 2, "POST", "/subjects/t-value/versions", r#"{"schema":"\"int\""}"#), r#""id":1"#);
+    // Broker 2 has only passed the registration on. This makes it read the schema.
+    assert_has(&call(&lab, 2, "GET", "/subjects", ""), "t-value");
+    replace_disks(&lab, 1, 1);
+    lab.create("t", 1, &[1], &[("confluent.value.schema.validation", "true")]);
+    let write = |schema_id: u8| {
+        let mut batch = BatchBuilder::new(Default::default());
+        batch.append(None, Some(&[0, 0, 0, 0, schema_id, 0]), &[], model::Timestamp(1_800_000_000_000));
+        let response = lab.call(1, 9, &produce("t", [0], 1, &batch.build().unwrap()));
+        ErrorCode::from_code(response.responses[0].partition_responses[0].error_code).unwrap()
+    };
+    assert_eq!([1, 2].map(write), [ErrorCode::None, ErrorCode::InvalidRecord]);
+
+    assert_has(&call(&lab, 2, "PUT", "/mode", r#"{"mode":"IMPORT"}"#), "IMPORT");
+    lab.world.run_for(SECOND);
+    assert_eq!(write(1), ErrorCode::NotEnoughReplicas);
+    let version = r#"{"schema":"\"int\"","id":1,"version":1}"#;
+    assert_has(&call(&lab, 2, "POST", "/subjects/t-value/versions", version), r#""id":1"#);
+    assert_has(&call(&lab, 2, "PUT", "/mode", r#"{"mode":"READWRITE"}"#), "READWRITE");
+    assert_eq!([1, 2].map(write), [ErrorCode::None, ErrorCode::InvalidRecord]);
 }
