@@ -131,7 +131,15 @@ fn a_leader_that_keeps_only_one_follower_is_cut_off_too() {
 }
 
 #[test]
-fn a_leader_from_which_a_broker_fetches_refuses_at_once_and_closes_no_connection() {
+fn a_leader_that_is_alone_in_its_isr_acknowledges_for_the_whole_cut() {
+    let lab = start(&CONTROLLERS, "");
+    [2, 3].into_iter().for_each(|id| lab.stop(id));
+    lab.cut(&[1], &CONTROLLERS);
+    assert_eq!(count(&write_for(&lab, "one", 15 * SECOND), ErrorCode::None), 150);
+}
+
+#[test]
+fn a_leader_from_which_a_broker_fetches_refuses_at_once_and_stores_writes_without_acks() {
     let lab = start(&CONTROLLERS, "");
     lab.create("healthy", 1, &[1, 2], &[]);
     lab.cut(&[1, 2], &[3, 4, 5, 6]);
