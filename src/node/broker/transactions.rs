@@ -142,6 +142,11 @@ impl TransactionCoordinators {
         self.shards.of(id)
     }
 
+    /// Returns the partition of `__transaction_state` that has a transactional id, if this broker coordinates the id.
+    pub fn led_partition_of(&self, id: &str) -> Result<Arc<replicas::Partition>, ErrorCode> {
+        Ok(self.coordinator(id)?.partition().clone())
+    }
+
     /// Sends a request to every transaction coordinator on this broker.
     pub fn send_to_all<C: Call<Request, Response> + Clone>(&self, request: &C) -> Vec<PendingTransactionReply<C>> {
         self.shards.all().iter().map(|coordinator| coordinator.call(request.clone())).collect()

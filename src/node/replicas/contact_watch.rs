@@ -5,8 +5,8 @@
 //! |---|---|---|
 //! | answer | fetch | acknowledges acks=1 alone (`replication::lease`) |
 //! | do not | fetch | acknowledges once the ISR has the records |
-//! | do not | one in the ISR does not | is cut off there: refuses what it cannot acknowledge (`cut_off.rs`) |
-//! | do not | none does | is alone: also sends its clients away |
+//! | do not | one in the ISR does not | is cut off there: refuses new writes that it cannot acknowledge (`cut_off.rs`) |
+//! | do not | none does | is alone: also fails the writes that wait, and sends all its clients away |
 //! | answer | some have told the voters that they cannot fetch | evicts them, or hands over (`followers.rs`) |
 
 mod cut_off;

@@ -2,10 +2,10 @@
 //! acts on it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 
 use host::sync::Mutex;
-use model::NodeId;
+use model::{NodeId, Timestamp};
 use replication::lease::Lease;
 use wire::own_fields::{Complaint, Ping};
 
@@ -21,6 +21,8 @@ pub struct Contacts {
     /// What this broker complains of.
     pub(crate) own: Mutex<Complaint>,
     pub(crate) is_alone: AtomicBool,
+    /// An uptime, or 0 while no partition is cut off. Each fetch reads it, so it has no lock.
+    cut_off_since: AtomicI64,
 }
 
 impl Contacts {
@@ -41,6 +43,21 @@ impl Contacts {
     /// Notes a fetch request of a follower.
     pub fn note_fetch(&self, follower: NodeId) {
         self.fetched.lock().insert(follower);
+    }
+
+    /// Returns the uptime since which some partition [is cut off](crate::Partition::is_cut_off); `None` if none is.
+    pub fn cut_off_since(&self) -> Option<Timestamp> {
+        let since = self.cut_off_since.load(Relaxed);
+        (since != 0).then_some(Timestamp(since))
+    }
+
+    pub(crate) fn set_cut_off_since(&self, since: Option<Timestamp>) {
+        self.cut_off_since.store(since.map_or(0, |since| since.0), Relaxed);
+    }
+
+    /// Returns true if any partition is cut off.
+    pub fn has_cut_off_partitions(&self) -> bool {
+        self.cut_off_since().is_some()
     }
 
     /// Returns true if any partition [is cut off](crate::Partition::is_cut_off), and no broker fetches from this one.

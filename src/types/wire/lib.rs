@@ -36,6 +36,7 @@ pub mod response_shapes;
 pub mod schema;
 mod serve;
 mod session;
+mod stale_leader;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -57,5 +58,6 @@ pub use serve::{
     Work, serve,
 };
 pub use session::{Session, decode_principal, encode_principal, insist_on_groups, java_address};
+pub use stale_leader::{StaleLeader, WaitingWrite};
 pub use table::{Api, Header, HeaderError};
 pub use throttling::{ThrottleTime, forwarded_throttle_time};

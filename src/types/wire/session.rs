@@ -46,7 +46,7 @@ pub struct Session {
     /// Number of partitions that this connection's delayed fetches are waiting on.
     pub delayed_partitions: Arc<AtomicUsize>,
     /// What the client has met on a leader that is cut off.
-    pub stale_leader: Arc<StaleLeader>,
+    pub stale_leader: Arc<crate::StaleLeader>,
     /// The port of the client's connection; 0 if it is unknown.
     pub port: u16,
     /// The name and version of the client's software (KIP-511), see [`Session::software`].
@@ -57,15 +57,6 @@ pub struct Session {
     pub rejected_batches: Arc<crate::RejectedBatches>,
     /// What ends the share sessions that the connection has opened. It is dropped with the connection.
     pub share_sessions: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
-}
-
-/// What a connection has met on a leader that is cut off from its cluster.
-#[derive(Debug, Default)]
-pub struct StaleLeader {
-    /// True once a write was refused.
-    pub was_refused: AtomicBool,
-    /// The uptime at which a fetch first found nothing left to read.
-    pub waiting_since: OnceLock<model::Timestamp>,
 }
 
 impl Session {

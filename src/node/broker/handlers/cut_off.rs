@@ -1,11 +1,18 @@
-//! Gets the clients of a leader that is cut off, and from which no broker fetches, to ask another broker.
+//! Gets the clients of a leader that is cut off to ask another broker.
 //!
-//! This broker's metadata still names it as the leader, and a client may never ask any other. Only a closed connection
-//! makes every client do so. A new connection is served, because this broker may as well be the last one that runs.
+//! This broker's metadata still names it as the leader, and a client may never ask any other. Kafka lets a write wait until
+//! the client gives up on the connection, but our quick refusals keep that from happening. So we close the connection
+//! ourselves. A new connection is served, because this broker may as well be the last one that runs.
+//!
+//! | the broker | closes a connection |
+//! |---|---|
+//! | is alone: no broker fetches from it | at the next Metadata request of a refused producer, and when a client has waited in vain |
+//! | has company | when a client has waited in vain, and has neither written nor read a record of any partition meanwhile |
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use model::NodeId;
+use model::{NodeId, PartitionIndex, TopicId};
+use replicas::Partition;
 use replicas::fetch::FetchPartition;
 use wire::Context;
 
@@ -16,21 +23,38 @@ use crate::share::delivery::ShareFetch;
 const PATIENCE_MS: i64 = 3_000;
 
 impl Node {
+    /// Notes that a connection has written or read records. A broker that is alone sends its client away all the same.
+    pub(crate) fn note_served(&self, context: &Context) {
+        if !self.replicas.contacts().is_alone() {
+            context.session().stale_leader.note_served();
+        }
+    }
+
     /// Notes that a producer has got NOT_LEADER_OR_FOLLOWER although the metadata names this broker.
-    pub(crate) fn note_refused_producer(&self, context: &Context) {
+    pub(crate) fn note_refused_producer(&self, context: &Context, topic: TopicId, index: PartitionIndex) {
         if self.replicas.contacts().is_alone() {
             context.session().stale_leader.was_refused.store(true, Relaxed);
+        } else if self.replicas.partitions.get(topic, index).is_some_and(|partition| partition.is_cut_off()) {
+            self.note_in_vain(context);
         }
+    }
+
+    /// Returns true if a producer has had only refusals for so long that it gets no further one.
+    pub(crate) fn stops_refusing_producer(&self, context: &Context) -> bool {
+        !self.replicas.contacts().is_alone() && self.has_waited_enough(context)
     }
 
     /// Returns true if a Metadata response would only send a refused producer back here.
     pub(crate) fn sends_producer_away(&self, context: &Context) -> bool {
-        context.session().stale_leader.was_refused.load(Relaxed) && self.replicas.contacts().is_alone()
+        if self.replicas.contacts().is_alone() {
+            return context.session().stale_leader.was_refused.load(Relaxed);
+        }
+        self.has_waited_enough(context)
     }
 
     /// Returns true if a consumer has read all that the cut-off partitions have, and has waited for more in vain.
     pub(crate) fn sends_consumer_away(&self, context: &Context, requested: &[FetchPartition]) -> bool {
-        if !self.replicas.contacts().is_alone() {
+        if !self.replicas.contacts().has_cut_off_partitions() {
             return false;
         }
         let mut waits_in_vain = false;
@@ -41,35 +65,58 @@ impl Node {
             }
             waits_in_vain |= partition.is_cut_off();
         }
-        waits_in_vain && has_waited_enough(context)
+        waits_in_vain && self.keeps_waiting_in_vain(context)
     }
 
     /// Returns true if a share consumer has kept fetching from a cut-off partition.
     pub(crate) fn sends_share_consumer_away(&self, context: &Context, fetch: &ShareFetch) -> bool {
-        if !self.replicas.contacts().is_alone() {
+        if !self.replicas.contacts().has_cut_off_partitions() {
             return false;
         }
         let mut partitions = fetch.partitions().filter_map(|(topic, index)| self.replicas.partitions.get(topic, index));
-        partitions.any(|partition| partition.is_cut_off()) && has_waited_enough(context)
+        partitions.any(|partition| partition.is_cut_off()) && self.keeps_waiting_in_vain(context)
     }
 
     /// Returns true if a member has kept sending heartbeats to a coordinator that is cut off. They need no write, so
     /// they would succeed while the member's session expires at the successor.
     pub(crate) fn sends_member_away(&self, context: &Context, group: &str) -> bool {
-        self.replicas.contacts().is_alone()
+        self.replicas.contacts().has_cut_off_partitions()
             && self.groups.led_partition_of(group).is_ok_and(|partition| partition.is_cut_off())
-            && has_waited_enough(context)
+            && self.keeps_waiting_in_vain(context)
     }
 
-    /// Returns true if a client has kept asking for a coordinator, and would again be sent to this broker.
-    pub(crate) fn sends_coordinated_client_away(&self, context: &Context, coordinator: NodeId) -> bool {
-        coordinator == self.metadata.id() && self.replicas.contacts().is_alone() && has_waited_enough(context)
+    /// Returns true if a client has kept asking for a coordinator, and would again be sent to this broker. `partition` is
+    /// that of the coordinator, if it runs here.
+    pub(crate) fn sends_coordinated_client_away(
+        &self,
+        context: &Context,
+        coordinator: NodeId,
+        partition: Option<&Partition>,
+    ) -> bool {
+        let is_stale = self.replicas.contacts().is_alone() || partition.is_some_and(Partition::is_cut_off);
+        coordinator == self.metadata.id() && is_stale && self.keeps_waiting_in_vain(context)
     }
-}
 
-/// Notes that a connection waits in vain. Returns true if it has done so for [`PATIENCE_MS`].
-fn has_waited_enough(context: &Context) -> bool {
-    let now = host::clock::uptime();
-    let since = *context.session().stale_leader.waiting_since.get_or_init(|| now);
-    now.ms_since(since) >= PATIENCE_MS
+    /// Notes a request that is in vain. Returns true if the connection should be closed.
+    fn keeps_waiting_in_vain(&self, context: &Context) -> bool {
+        self.note_in_vain(context);
+        self.has_waited_enough(context)
+    }
+
+    fn note_in_vain(&self, context: &Context) {
+        if let Some(cut_off_since) = self.replicas.contacts().cut_off_since() {
+            context.session().stale_leader.note_in_vain(cut_off_since, host::clock::uptime());
+        }
+    }
+
+    /// Returns true if the requests of a connection have been in vain for [`PATIENCE_MS`] of the current cut.
+    fn has_waited_enough(&self, context: &Context) -> bool {
+        let met = &context.session().stale_leader;
+        let Some(in_vain_since) = met.in_vain_since() else { return false };
+        let Some(cut_off_since) = self.replicas.contacts().cut_off_since() else { return false };
+        if met.has_waiting_write() && !self.replicas.contacts().is_alone() {
+            return false;
+        }
+        in_vain_since >= cut_off_since && host::clock::uptime().ms_since(in_vain_since) >= PATIENCE_MS
+    }
 }

@@ -17,7 +17,6 @@ pub(super) struct CutOff {
     lapsed_ms: i64,
     /// For how long the lease has lapsed while some broker fetches.
     fetched_ms: i64,
-    has_partitions: bool,
 }
 
 impl CutOff {
@@ -27,13 +26,14 @@ impl CutOff {
         let has_lapsed = contacts.lease.lock().has_lapsed(host::clock::uptime());
         self.lapsed_ms = if has_lapsed { self.lapsed_ms + CHECK_MS } else { 0 };
         self.fetched_ms = if has_lapsed && !fetches.are_all_silent() { self.fetched_ms + CHECK_MS } else { 0 };
-        if self.lapsed_ms < LAPSE_MS && !self.has_partitions {
+        let had_partitions = contacts.has_cut_off_partitions();
+        if self.lapsed_ms < LAPSE_MS && !had_partitions {
             return;
         }
         // After a cut from all brokers, their last fetches still count for up to `patience_ms`.
         let serves_others = self.fetched_ms > patience_ms;
         let session_ms = i64::from(replicas.metadata.config().kraft.broker_session_timeout_ms);
-        let mut count = 0;
+        let mut cut_off = Vec::new();
         for partition in replicas.partitions.all() {
             let followers = partition.in_sync_followers();
             let misses_follower = followers.iter().any(|follower| fetches.is_silent(follower.id));
@@ -43,17 +43,29 @@ impl CutOff {
             let limit_ms = if is_kept && !serves_others { session_ms.max(LAPSE_MS) } else { LAPSE_MS };
             let is_cut_off = misses_follower && self.lapsed_ms >= limit_ms;
             partition.set_cut_off(is_cut_off);
-            count += usize::from(is_cut_off);
+            if is_cut_off {
+                cut_off.push(partition);
+            }
         }
-        contacts.is_alone.store(count > 0 && fetches.are_all_silent(), Relaxed);
-        match (self.has_partitions, count) {
-            (false, 1..) => tracing::warn!(
-                partitions = count,
-                "this broker hears neither the controllers nor an in-sync follower; it refuses writes there"
-            ),
-            (true, 0) => tracing::info!("this broker is no longer cut off"),
+        match (had_partitions, cut_off.len()) {
+            (false, count @ 1..) => {
+                contacts.set_cut_off_since(Some(host::clock::uptime()));
+                tracing::warn!(
+                    partitions = count,
+                    "this broker hears neither the controllers nor an in-sync follower; it refuses writes there"
+                );
+            }
+            (true, 0) => {
+                contacts.set_cut_off_since(None);
+                tracing::info!("this broker is no longer cut off");
+            }
             _ => {}
         }
-        self.has_partitions = count > 0;
+        let is_alone = !cut_off.is_empty() && fetches.are_all_silent();
+        let was_alone = contacts.is_alone.swap(is_alone, Relaxed);
+        if is_alone && !was_alone {
+            // The writes that wait for the followers fail now.
+            cut_off.iter().for_each(|partition| partition.wake());
+        }
     }
 }

@@ -61,6 +61,11 @@ impl Partition {
         self.contact.is_cut_off.load(Relaxed)
     }
 
+    /// Returns true if the partition is cut off, and no broker fetches anything from this one.
+    pub(super) fn sends_clients_away(&self) -> bool {
+        self.is_cut_off() && self.brokers.contacts.is_alone()
+    }
+
     pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
         if self.contact.is_cut_off.swap(is_cut_off, Relaxed) != is_cut_off {
             self.wake();

@@ -200,7 +200,12 @@ impl Partition {
         match &*self.role.read() {
             Role::Leader { leader, leader_term: current, .. } if *current == leader_term && !self.is_suspended() => {
                 let outcome = leader.lock().acknowledged(end_offset);
-                if outcome.is_none() && self.is_cut_off() { Some(Err(ErrorCode::NotLeaderOrFollower)) } else { outcome }
+                // The records are in the log, so an error makes a producer without idempotence store them twice. That is
+                // worth it only if this broker has probably been replaced.
+                if outcome.is_none() && self.sends_clients_away() {
+                    return Some(Err(ErrorCode::NotLeaderOrFollower));
+                }
+                outcome
             }
             _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
         }

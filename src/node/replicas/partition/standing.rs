@@ -63,8 +63,7 @@ impl Partition {
     /// Returns true if the leader takes no write, whatever its `acks`.
     pub(super) fn refuses_all_writes(&self) -> bool {
         let would_get_stuck = self.is_handing_over() && self.log.load().disk().is_slow();
-        let sends_clients_away = self.is_cut_off() && self.brokers.contacts.is_alone();
-        self.is_suspended() || would_get_stuck || sends_clients_away
+        self.is_suspended() || would_get_stuck || self.sends_clients_away()
     }
 
     fn is_handing_over(&self) -> bool {

@@ -39,7 +39,7 @@ impl Handle<FindCoordinatorRequest> for Node {
         if !context.finds_many_coordinators() {
             let response = FindCoordinatorResponse::default();
             return match self.coordinator(context, request.key_type, &request.key, &mut tried_creation).await {
-                Ok(broker) if self.sends_coordinated_client_away(context, broker.node) => {
+                Ok(broker) if self.sends_away(context, &broker, request.key_type, &request.key) => {
                     return HandlerResponse::Close;
                 }
                 Ok(broker) => response
@@ -58,7 +58,7 @@ impl Handle<FindCoordinatorRequest> for Node {
         let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
         for key in request.coordinator_keys {
             let coordinator = match self.coordinator(context, request.key_type, &key, &mut tried_creation).await {
-                Ok(broker) if self.sends_coordinated_client_away(context, broker.node) => {
+                Ok(broker) if self.sends_away(context, &broker, request.key_type, &key) => {
                     return HandlerResponse::Close;
                 }
                 Ok(broker) => Coordinator::default()
@@ -94,6 +94,16 @@ fn reject_type(context: &Context, request: &FindCoordinatorRequest) -> FindCoord
 }
 
 impl Node {
+    /// Returns true if the connection should be closed, because this broker is the key's coordinator, and is cut off.
+    fn sends_away(&self, context: &Context, coordinator: &BrokerAddress, key_type: i8, key: &str) -> bool {
+        let partition = match key_type {
+            GROUP => self.groups.led_partition_of(key).ok(),
+            TRANSACTION => self.transactions.led_partition_of(key).ok(),
+            _ => None,
+        };
+        self.sends_coordinated_client_away(context, coordinator.node, partition.as_deref())
+    }
+
     /// Returns the coordinator of a key. All keys of a request share `tried_creation`, so that the request makes at
     /// most one attempt to create the internal topic.
     async fn coordinator(

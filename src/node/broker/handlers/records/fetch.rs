@@ -251,6 +251,9 @@ impl Node {
     ) -> HandlerResponse<FetchResponse, FileSlice> {
         let to_follower = !matches!(params.reader, Reader::Consumer { .. });
         let (bytes, throttled) = (fetched.bytes(), fetched.throttled());
+        if bytes > 0 {
+            self.note_served(context);
+        }
         let partitions = requested.iter().zip(fetched.partitions);
         let partitions: Vec<_> =
             partitions.map(|(requested, read)| self.partition_response(requested, params, read)).collect();

@@ -132,6 +132,7 @@ impl Node {
                 };
                 let response = match result {
                     Ok((partition, append_result)) => {
+                        self.note_served(context);
                         traffic.add(&partition, &append_result.appended, bytes);
                         let mut response = append_response(&append_result.appended);
                         match append_result.acknowledged {
@@ -162,7 +163,9 @@ impl Node {
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let context = context.clone();
         let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+        let waiting_write = context.session().stale_leader.begin_waiting_write();
         HandlerResponse::Later(Box::pin(async move {
+            let _waiting_write = waiting_write;
             let set_error = |at: &(usize, usize), error: ErrorCode| {
                 let topic = responses.get_mut(at.0);
                 if let Some(response) = topic.and_then(|topic| topic.partition_responses.get_mut(at.1)) {
@@ -319,7 +322,8 @@ impl Node {
         responses: Vec<TopicProduceResponse>,
     ) -> HandlerResponse<ProduceResponse, FileSlice> {
         if acks != 0 {
-            return self.produce_response(context, responses).into();
+            let response = self.produce_response(context, responses);
+            return if self.stops_refusing_producer(context) { HandlerResponse::Close } else { response.into() };
         }
         // acks=0 has no response to carry an error, so close the connection: the client then refreshes its metadata.
         let has_failed = responses.iter().flat_map(|topic| &topic.partition_responses).any(|it| it.error_code != 0);
@@ -337,10 +341,11 @@ impl Node {
                     continue;
                 }
                 let topic = if context.topics_by_id() { Some(id.into()) } else { self.metadata.topic_id(name) };
-                let current_leader = topic.and_then(|id| self.metadata.leader_of(id, PartitionIndex(response.index)));
-                let Some((leader, epoch)) = current_leader else { continue };
+                let Some(topic) = topic else { continue };
+                let index = PartitionIndex(response.index);
+                let Some((leader, epoch)) = self.metadata.leader_of(topic, index) else { continue };
                 if leader == self.metadata.id() {
-                    self.note_refused_producer(context);
+                    self.note_refused_producer(context, topic, index);
                 } else if context.has_current_leader() {
                     leaders.insert(leader);
                     response.current_leader =

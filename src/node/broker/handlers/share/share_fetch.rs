@@ -103,6 +103,9 @@ fn begin(node: &Node, context: &Context, request: &ShareFetchRequest) -> Result<
         ((topic, partition.partition_index), Acknowledgement::parse(batches, request.is_renew_ack))
     });
     let acknowledging = begun.acknowledge(parsed.collect_map());
+    if acknowledges {
+        node.note_served(context);
+    }
     let settings = begun.settings;
     if epoch == FINAL_EPOCH {
         delivery.close_session(&begun.key);
@@ -150,6 +153,7 @@ fn response(node: &Node, context: &Context, (acknowledged, fetched): Results, lo
         match outcome {
             Ok(None) => {}
             Ok(Some(delivered)) => {
+                node.note_served(context);
                 data.acquired_records = delivered.records.iter().map(acquired_records).collect();
                 *batches = Some(delivered.batches);
             }
