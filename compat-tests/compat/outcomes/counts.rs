@@ -8,6 +8,8 @@ use anyhow::{Context, Result};
 pub enum Count {
     /// Acknowledged records that cannot be read.
     Lost,
+    /// Records that were stored more than once.
+    Doubled,
     /// Records or requests that got an error.
     Refused,
     /// Waits of several seconds that ran out.
@@ -23,13 +25,21 @@ pub enum Count {
 }
 
 impl Count {
-    const ALL: [Self; 7] =
-        [Self::Lost, Self::Refused, Self::ExpiredWaits, Self::Requests, Self::Syncs, Self::KibRead, Self::KibKept];
+    const ALL: [Self; 8] = [
+        Self::Lost,
+        Self::Doubled,
+        Self::Refused,
+        Self::ExpiredWaits,
+        Self::Requests,
+        Self::Syncs,
+        Self::KibRead,
+        Self::KibKept,
+    ];
 
     /// Returns the most that is no worse than Kafka's count.
     fn limit(self, kafka: u64) -> u64 {
         match self {
-            Self::Lost | Self::Refused | Self::ExpiredWaits => kafka,
+            Self::Lost | Self::Doubled | Self::Refused | Self::ExpiredWaits => kafka,
             Self::Requests | Self::KibKept => kafka + kafka / 10 + 2,
             // Which requests meet in a sync depends on timing.
             Self::Syncs => kafka + kafka / 2 + 20,

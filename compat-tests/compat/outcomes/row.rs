@@ -40,6 +40,12 @@ pub enum Load {
     /// The controllers and one follower are lost. Producers with acks=0 and acks=1 go on writing to a partition that has
     /// lost that follower, and to one that has not.
     LostQuorum,
+    /// The leader and one follower are cut off from the other nodes together. Then a producer comes to that leader.
+    CutOffTogether,
+    /// The controllers are lost, and a follower pauses for six seconds. A producer without idempotence retries each error.
+    PauseWithoutQuorum,
+    /// The controllers are lost, and a follower is told to stop. A producer goes on writing.
+    StopWithoutQuorum,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

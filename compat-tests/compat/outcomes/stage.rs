@@ -183,7 +183,11 @@ impl<'a> Stage<'a> {
 fn nodes_of(row: &Row, kind: Kind, dir: &Path) -> Result<Cluster> {
     match row.load {
         Load::Stream(_, Controllers::Combined) => return topology::in_network(kind, dir, row.broker.all()),
-        Load::Stream(_, Controllers::Separate) | Load::LostQuorum => {
+        Load::Stream(_, Controllers::Separate)
+        | Load::LostQuorum
+        | Load::CutOffTogether
+        | Load::PauseWithoutQuorum
+        | Load::StopWithoutQuorum => {
             return topology::with_separate_controllers(kind, dir, row.broker.all());
         }
         _ => {}

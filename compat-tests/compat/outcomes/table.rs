@@ -202,6 +202,9 @@ fn accidents() -> Vec<Row> {
             .slow(),
         row("a proxy's restart", Load::Stream(ProxyRestart, Separate)).producer("acks=1").replicas(3).slow(),
         row("a healthy partition without a quorum", Load::LostQuorum).replicas(2).slow(),
+        row("two brokers that are cut off together", Load::CutOffTogether).replicas(3).topic(TWO).slow(),
+        row("a follower that pauses without a quorum", Load::PauseWithoutQuorum).replicas(3).topic(TWO).slow(),
+        row("a follower that stops without a quorum", Load::StopWithoutQuorum).replicas(3).topic(TWO).slow(),
     ]);
     rows
 }
