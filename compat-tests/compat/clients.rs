@@ -3,6 +3,7 @@
 
 mod expected_records;
 mod group;
+mod history;
 mod install;
 mod matrix;
 mod partitioner;
@@ -24,6 +25,7 @@ use crate::kit::stopwatch::now_ms;
 use crate::kit::{Broker, Kind, Layout};
 use crate::raw::{Connection, admin, stored};
 use group::GroupScenario;
+pub use history::OldCluster;
 pub use install::Program as Installed;
 use matrix::Outcomes;
 use program::Program;
@@ -38,27 +40,36 @@ const BRIEFLY: [&str; 2] = ["none", "group"];
 
 static OUTCOMES: Mutex<Outcomes> = Mutex::new(Outcomes::new());
 
-/// Returns one check per client and scenario, named `client CLIENT SCENARIO`.
+/// Returns one check per client and scenario, named `client CLIENT SCENARIO`, and those of [`history`].
 pub fn entries(options: &Options) -> Vec<Entry> {
     let not_yet = |scenario: &str| NOT_YET.iter().any(|(it, _)| *it == scenario);
     let is_wanted = |client: &str, scenario: &str| {
         unsupported_reason(client, scenario).is_none() && (options.against == Kind::Kafka || !not_yet(scenario))
     };
-    let mut entries = Vec::new();
+    let mut entries = history::entries(options.against);
     for client in CLIENTS {
         for scenario in SCENARIOS.iter().filter(|scenario| is_wanted(client.name, scenario)) {
             let name = format!("client {} {scenario}", client.name);
-            // Scenarios that stop the broker or need another listener get a broker of their own.
-            let entry = if matches!(*scenario, "reconnect" | "sasl-ssl" | "mtls") {
+            // Scenarios that stop the broker, or need another listener or old logs, get brokers of their own.
+            let entry = if matches!(*scenario, "reconnect" | "sasl-ssl" | "mtls" | "history") {
                 Entry::isolated(name, run)
             } else {
                 Entry::shared(name, run)
             };
-            let is_in_ci = IN_FULL.contains(&client.name) || BRIEFLY.contains(scenario);
-            entries.push(entry.tier(if is_in_ci { Tier::Ci } else { Tier::Slice }).needs(client.program.needs()));
+            entries.push(entry.tier(tier(client, scenario)).needs(client.program.needs()));
         }
     }
     entries
+}
+
+fn tier(client: &Client, scenario: &str) -> Tier {
+    if scenario == "history" || client.name == "kafka-python-2.0" {
+        Tier::All
+    } else if IN_FULL.contains(&client.name) || BRIEFLY.contains(&scenario) {
+        Tier::Ci
+    } else {
+        Tier::Slice
+    }
 }
 
 /// Writes the matrix of clients and scenarios into `docs/compatibility.md`.
@@ -88,6 +99,7 @@ fn run_scenario(harness: &Harness, client: &Client, scenario: &'static str) -> R
     // Add the time to the topic name, because an external broker may still have topics from an earlier run.
     let topic = format!("client-{}-{scenario}-{}", client.name, now_ms());
     match scenario {
+        "history" => harness.old_cluster()?.check(client, &folder),
         "reconnect" => reconnect(harness, client, &topic, &folder).map(|()| String::new()),
         "sasl-ssl" | "mtls" => authenticate(harness, client, scenario, &topic, &folder).map(|()| String::new()),
         // With KIP-848, the broker sets the heartbeat interval. Shorten it, because by default a member takes up to 5 s

@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 
 use super::Options;
+use super::clients::OldCluster;
 use crate::kit::{Broker, Cluster, Kind, Layout, Scratch, Tools};
 
 /// The shared resources. Each broker is started on first use.
@@ -18,6 +19,7 @@ pub struct Harness {
     scratch: Scratch,
     judged: OnceLock<Result<Target, String>>,
     reference: OnceLock<Result<Target, String>>,
+    old_cluster: OnceLock<Result<OldCluster, String>>,
     /// The targets started by `with_broker` and `with_cluster`, by name.
     dedicated: Mutex<BTreeMap<&'static str, Arc<Started>>>,
     /// The folders that [`Harness::folder`] has made, each with the name of its check.
@@ -67,6 +69,7 @@ impl Harness {
             scratch: Scratch::new("compat")?,
             judged: OnceLock::new(),
             reference: OnceLock::new(),
+            old_cluster: OnceLock::new(),
             dedicated: Mutex::default(),
             folders: Mutex::default(),
         })
@@ -90,6 +93,13 @@ impl Harness {
     pub fn reference(&self) -> Result<&Target> {
         let start = || Self::start(Kind::Kafka, &self.path().join("reference"), Layout::default());
         target(self.reference.get_or_init(|| start().map_err(|error| format!("{error:#}"))))
+    }
+
+    /// Returns the judged cluster whose topics have a long history. Checks only read from it.
+    pub fn old_cluster(&self) -> Result<&OldCluster> {
+        let start = || OldCluster::with_all_topics(self.options.against, &self.path().join("old-cluster"));
+        let started = self.old_cluster.get_or_init(|| start().map_err(|error| format!("{error:#}")));
+        started.as_ref().map_err(|error| anyhow!("{error}"))
     }
 
     /// Starts a judged broker and a reference broker that no other check uses.

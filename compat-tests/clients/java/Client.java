@@ -300,6 +300,21 @@ public class Client {
         roundTrip(numbered(0, 10, 20, null), 10, "none", false);
     }
 
+    // Prints the records of each read, which has the form FROM:COUNT.
+    void history(List<String> reads) {
+        TopicPartition at = new TopicPartition(topic, 0);
+        for (String read : reads) {
+            String[] words = read.split(":");
+            long offset = words[0].equals("earliest")
+                ? consumer.beginningOffsets(Collections.singleton(at)).get(at)
+                : Long.parseLong(words[0]);
+            for (ConsumerRecord<byte[], byte[]> it : read(0, offset, Integer.parseInt(words[1]))) {
+                String value = it.value() == null ? "null" : new String(it.value());
+                System.out.println(it.offset() + " " + new String(it.key()) + " " + value);
+            }
+        }
+    }
+
     static void pause() throws Exception {
         System.out.println("ready");
         System.in.read();
@@ -343,7 +358,7 @@ public class Client {
         }
     }
 
-    void run(String scenario) throws Exception {
+    void run(String scenario, List<String> arguments) throws Exception {
         switch (scenario) {
             case "sasl-ssl": case "mtls":
                 roundTrip(numbered(1, 0, 200, null), 0, "none", false);
@@ -385,6 +400,7 @@ public class Client {
                 break;
             case "transactions": transactions(); break;
             case "reconnect": reconnect(); break;
+            case "history": history(arguments); break;
             case "group": group("classic"); break;
             case "group-848": group("consumer"); break;
             default: throw new AssertionError("there is no scenario " + scenario);
@@ -409,7 +425,7 @@ public class Client {
                 System.exit(0);
             }
             Client client = new Client(args[0], args[1], args[2]);
-            client.run(args[2]);
+            client.run(args[2], Arrays.asList(args).subList(3, args.length));
             client.consumer.close();
             client.producers.values().forEach(KafkaProducer::close);
         } catch (Throwable error) {

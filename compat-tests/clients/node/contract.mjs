@@ -85,6 +85,25 @@ async function transactions (client) {
   same('committed records', expected.map(it => it.value), seen.map(it => it.value))
 }
 
+// Prints the records of each read, which has the form FROM:COUNT. This uses the client's group consumer, because only
+// that has the client's own rule for the next offset to fetch.
+async function history (client, reads) {
+  for (const read of reads) {
+    const [from, count] = read.split(':')
+    const seen = []
+    await new Promise((resolve, reject) => {
+      setTimeout(() => reject(new Error(`${seen.length} of ${count} records from ${from}`)), TIMEOUT)
+      const onRecord = (offset, key, value) => {
+        seen.push(`${offset} ${key} ${value ?? 'null'}`)
+        if (seen.length === Number(count)) resolve()
+      }
+      client.consume(from, onRecord).catch(reject)
+    })
+    // Wait for the write, or the exit would cut a long output short.
+    await new Promise(resolve => process.stdout.write(`${seen.join('\n')}\n`, resolve))
+  }
+}
+
 async function admin (client, topic) {
   const made = `${topic}-made`
   await client.create(made, 3, { 'retention.ms': '3600000' })
@@ -149,6 +168,8 @@ async function run (client, topic, scenario) {
       return roundTrip(client, 0, numbered(0, 500), { idempotent: true })
     case 'transactions':
       return transactions(client)
+    case 'history':
+      return history(client, process.argv.slice(5))
     case 'reconnect':
       await roundTrip(client, 0, numbered(0, 10))
       await wait()

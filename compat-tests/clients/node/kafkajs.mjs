@@ -1,5 +1,6 @@
 // kafkajs. Its consumer reads only in a group, so partitions are fetched through its internal cluster and brokers.
 
+import { randomUUID } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { setTimeout as pause } from 'node:timers/promises'
 import zlib from 'node:zlib'
@@ -157,6 +158,16 @@ class Client {
 
   async drop (topic) {
     await (await this.admin()).deleteTopics({ topics: [topic] })
+  }
+
+  // Reads in a new group, until the program exits.
+  async consume (from, onRecord) {
+    const member = this.kafka.consumer({ groupId: randomUUID() })
+    await member.connect()
+    await member.subscribe({ topic: this.topic, fromBeginning: true })
+    const running = member.run({ eachMessage: async ({ message }) => onRecord(message.offset, message.key, message.value) })
+    if (from !== 'earliest') member.seek({ topic: this.topic, partition: 0, offset: from })
+    await running
   }
 
   async join (_, printRecord) {

@@ -1,6 +1,7 @@
 // @platformatic/kafka. Its streams read only in a group, so partitions are read with `Consumer.fetch`, on which the
 // streams are built.
 
+import { randomUUID } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { main, modules, TIMEOUT, tls, user } from './contract.mjs'
 
@@ -120,6 +121,17 @@ class Client {
 
   async drop (topic) {
     await this.admin.deleteTopics({ topics: [topic] })
+  }
+
+  // Reads in a new group, until the program exits.
+  async consume (from, onRecord) {
+    const member = new Consumer({ ...this.common, groupId: randomUUID() })
+    const start = from === 'earliest'
+      ? { mode: 'earliest' }
+      : { mode: 'manual', offsets: [{ topic: this.topic, partition: 0, offset: BigInt(from) }] }
+    for await (const it of await member.consume({ topics: [this.topic], ...start })) {
+      onRecord(it.offset, it.key, it.value)
+    }
   }
 
   async join (groupProtocol, printRecord) {

@@ -104,13 +104,12 @@ class Client:
 
         return self.wait(read())
 
-    def read_all(self, topic, partition):
+    def ends(self, topic, partition):
         async def ends():
             consumer, at = await self.consumer(), TopicPartition(topic, partition)
             return (await consumer.beginning_offsets([at]))[at], (await consumer.end_offsets([at]))[at]
 
-        low, high = self.wait(ends())
-        return self.read(topic, partition, low, high - low)
+        return self.wait(ends())
 
     def offsets_of(self, topic, partition, times):
         async def offset_of(time_):

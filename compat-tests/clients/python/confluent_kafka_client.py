@@ -96,9 +96,8 @@ class Client:
                 seen.append(Record(it.key(), it.value(), it.headers() or (), it.timestamp()[1], it.offset()))
         return seen
 
-    def read_all(self, topic, partition):
-        low, high = self.consumer.get_watermark_offsets(TopicPartition(topic, partition), TIMEOUT)
-        return self.read(topic, partition, low, high - low)
+    def ends(self, topic, partition):
+        return self.consumer.get_watermark_offsets(TopicPartition(topic, partition), TIMEOUT)
 
     def offsets_of(self, topic, partition, times):
         found = []

@@ -43,7 +43,8 @@ def keys(client, topic):
     client.send(topic, None, numbered(range(200)))
     seen = []
     for partition in range(4):
-        seen += client.read_all(topic, partition)
+        low, high = client.ends(topic, partition)
+        seen += client.read(topic, partition, low, high - low)
     same("values", sorted(text(i) for i in range(200)), sorted(it.value for it in seen))
 
 
@@ -99,6 +100,15 @@ def reconnect(client, topic):
     round_trip(client, topic, 0, numbered(range(10, 20)), first=10)
 
 
+def history(client, topic, reads):
+    """Prints the records of each read, which has the form FROM:COUNT."""
+    for read in reads:
+        start, count = read.split(":")
+        offset = client.ends(topic, 0)[0] if start == "earliest" else int(start)
+        for it in client.read(topic, 0, offset, int(count)):
+            print(it.offset, it.key.decode(), "null" if it.value is None else it.value.decode())
+
+
 def group(client, topic, protocol):
     leave = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.readline(), leave.set()), daemon=True).start()
@@ -141,6 +151,8 @@ def run(client, topic, scenario):
         transactions(client, topic)
     elif scenario == "reconnect":
         reconnect(client, topic)
+    elif scenario == "history":
+        history(client, topic, sys.argv[4:])
     elif scenario == "group":
         group(client, topic, "classic")
     elif scenario == "group-848":

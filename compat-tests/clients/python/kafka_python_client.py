@@ -91,10 +91,9 @@ class Client:
                 seen.append(Record(it.key, it.value, it.headers, it.timestamp, it.offset))
         return seen
 
-    def read_all(self, topic, partition):
+    def ends(self, topic, partition):
         at = TopicPartition(topic, partition)
-        low, high = self.consumer().beginning_offsets([at])[at], self.consumer().end_offsets([at])[at]
-        return self.read(topic, partition, low, high - low)
+        return self.consumer().beginning_offsets([at])[at], self.consumer().end_offsets([at])[at]
 
     def offsets_of(self, topic, partition, times):
         at, found = TopicPartition(topic, partition), []

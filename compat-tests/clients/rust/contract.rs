@@ -93,7 +93,7 @@ fn unsupported(what: &str) -> ! {
 /// Runs the scenario given on the command line.
 pub fn main<C: Client>(make: impl FnOnce(&str, &str) -> C) {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let [address, topic, scenario] = args.as_slice() else { panic!("usage: PROGRAM ADDRESS TOPIC SCENARIO") };
+    let [address, topic, scenario, ..] = args.as_slice() else { panic!("usage: PROGRAM ADDRESS TOPIC SCENARIO") };
     let mut client = make(address, topic);
     run(&mut client, topic, scenario);
 }
@@ -143,6 +143,7 @@ fn run(client: &mut impl Client, topic: &str, scenario: &str) {
             wait();
             round_trip(client, 0, numbered(10..20), 10, "none", false);
         }
+        "history" => history(client, std::env::args().skip(4)),
         "group" => client.group("classic", leave_signal()),
         "group-848" => client.group("consumer", leave_signal()),
         other => panic!("there is no scenario {other}"),
@@ -202,6 +203,21 @@ fn times(client: &mut impl Client) {
     assert_eq!(found, [Some(0), Some(1), Some(2), None], "lookups should find the first record at or after the time");
     let first = &client.read(0, 1, 2)[0];
     assert_eq!((first.offset, first.timestamp, &first.value), (1, Some(base + 1000), &Some(text(1))));
+}
+
+/// Prints the records of each read, which has the form `FROM:COUNT`.
+fn history(client: &mut impl Client, reads: impl Iterator<Item = String>) {
+    let text = |bytes: Option<Vec<u8>>| bytes.map_or("null".to_owned(), |it| String::from_utf8_lossy(&it).into_owned());
+    for read in reads {
+        let (from, count) = read.split_once(':').expect("a read should be FROM:COUNT");
+        let offset = match from {
+            "earliest" => client.ends(0).0,
+            number => number.parse().expect("FROM should be an offset"),
+        };
+        for it in client.read(0, offset, count.parse().expect("COUNT should be a number")) {
+            println!("{} {} {}", it.offset, text(it.key), text(it.value));
+        }
+    }
 }
 
 fn admin(client: &mut impl Client, topic: &str) {

@@ -99,7 +99,7 @@ impl Client for Kcat {
         }
         let reader = self.reader.as_mut().expect("a reader should have been started");
         let seen: Vec<Record> = (0..count).map(|_| record(&mut reader.lines)).collect();
-        reader.next = offset + count as i64;
+        reader.next = seen.last().map_or(offset, |last| last.offset + 1);
         seen
     }
 

@@ -4,7 +4,7 @@ mod contract;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
 use contract::{Client, Record, TIMEOUT};
@@ -99,7 +99,10 @@ impl Client for Rskafka {
     fn read(&mut self, partition: i32, mut offset: i64, count: usize) -> Vec<Record> {
         let client = self.partition(partition);
         let mut seen = Vec::new();
+        // This goes on after the last record, as rskafka's `StreamConsumer` does.
+        let deadline = Instant::now() + TIMEOUT;
         while seen.len() < count {
+            assert!(Instant::now() < deadline, "read only {} of {count} records; stuck at {offset}", seen.len());
             let fetch =
                 async { tokio::time::timeout(TIMEOUT, client.fetch_records(offset, 1..10_000_000, 1000)).await };
             for it in self.runtime.block_on(fetch).expect("Fetch should return").expect("Fetch should succeed").0 {

@@ -31,7 +31,10 @@ pub enum Program {
 /// Name and content of a source file.
 type File = (&'static str, &'static str);
 
-const PYTHON: &[File] = &[("requirements.txt", include_str!("../../clients/python/requirements.txt"))];
+const PYTHON: &[File] = &[
+    ("requirements.txt", include_str!("../../clients/python/requirements.txt")),
+    ("requirements-old.txt", include_str!("../../clients/python/requirements-old.txt")),
+];
 
 const NODE: &[File] = &[
     ("package.json", include_str!("../../clients/node/package.json")),
@@ -90,6 +93,7 @@ impl Program {
                 let mut python = Command::new("python3");
                 // Keep Python from writing bytecode into the checkout.
                 python.env("PYTHONPATH", dir.join("packages")).env("PYTHONDONTWRITEBYTECODE", "1");
+                python.env("OTTLA_OLD_PACKAGES", dir.join("packages-old"));
                 python.arg(source(format!("python/{name}.py"))?);
                 python
             }
@@ -158,10 +162,13 @@ impl Program {
 }
 
 fn python(dir: &Path) -> Result<()> {
-    let mut pip = Command::new("python3");
-    pip.args(["-m", "pip", "install", "--quiet", "--no-deps", "--only-binary", ":all:"]);
-    pip.args(["--target", "packages", "--requirement", "requirements.txt"]);
-    run(pip, dir).map(drop)
+    for (target, requirements) in [("packages", "requirements.txt"), ("packages-old", "requirements-old.txt")] {
+        let mut pip = Command::new("python3");
+        pip.args(["-m", "pip", "install", "--quiet", "--no-deps", "--only-binary", ":all:"]);
+        pip.args(["--target", target, "--requirement", requirements]);
+        run(pip, dir)?;
+    }
+    Ok(())
 }
 
 /// Returns the Python version. It is part of the cache key, because wheels are built for a specific version.

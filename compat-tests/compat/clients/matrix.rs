@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use anyhow::{Result, ensure};
 
-use super::table::{CLIENTS, NOT_YET, SCENARIOS, UNSUPPORTED, unsupported_reason};
+use super::table::{CLIENTS, NOT_YET, SCENARIOS, UNREADABLE, UNSUPPORTED, unsupported_reason};
 
 /// Results of the checks by client and scenario. True means passed.
 pub type Outcomes = BTreeMap<(&'static str, &'static str), bool>;
@@ -48,6 +48,15 @@ pub fn markdown(date: &str, outcomes: &Outcomes) -> Result<String> {
         let reasons: Vec<String> = reasons.map(|(_, scenario, reason)| format!("{scenario}: {reason}")).collect();
         if !reasons.is_empty() {
             writeln!(out, "- {}: {}", client.version, reasons.join("; "))?;
+        }
+    }
+    out.push_str(
+        "\nIn `history`, each client reads [the topics of an old cluster](../compat-tests/clients/README.md#history). \
+         These clients skip some topics, which they cannot read on Apache Kafka either:\n\n",
+    );
+    for client in CLIENTS {
+        for (_, topics, reason) in UNREADABLE.iter().filter(|(name, _, _)| *name == client.name) {
+            writeln!(out, "- {} skips `{}`: {reason}", client.version, topics.join("` and `"))?;
         }
     }
     for (scenario, reason) in NOT_YET {

@@ -25,6 +25,7 @@ pub const SCENARIOS: &[&str] = &[
     "group",
     "group-848",
     "share",
+    "history",
 ];
 
 /// A client library, and the test program that runs the scenarios with it.
@@ -51,6 +52,7 @@ pub const CLIENTS: &[Client] = &[
     client("confluent-kafka", "confluent-kafka 2.16.1 (PyPI)", Python("confluent_kafka_client"), Crc32),
     client("rust-rdkafka", "rdkafka 0.39.0 (crates.io)", Rust("rust-rdkafka"), Crc32),
     client("kafka-python", "kafka-python 3.0.12", Python("kafka_python_client"), Murmur2),
+    client("kafka-python-2.0", "kafka-python 2.0.2", Python("old_kafka_python_client"), Murmur2),
     client("aiokafka", "aiokafka 0.14.0", Python("aiokafka_client"), Murmur2),
     client("kafkajs", "kafkajs 2.2.4", Node("kafkajs"), Murmur2),
     client("platformatic", "@platformatic/kafka 2.12.1", Node("platformatic"), Murmur2),
@@ -71,6 +73,10 @@ pub const UNSUPPORTED: &[(&str, &str, &str)] = &[
     ("kcat", "group-848", "Debian's librdkafka 2.0 supports only the classic protocol"),
     ("java-2.8", "group-848", "it supports only the classic protocol"),
     ("kafka-python", "group-848", "it supports only the classic protocol"),
+    ("kafka-python-2.0", "idempotent", "it has no idempotent producer"),
+    ("kafka-python-2.0", "transactions", "it has no transactional producer"),
+    ("kafka-python-2.0", "group-848", "it supports only the classic protocol"),
+    ("kafka-python-2.0", "share", "it has no share consumer"),
     ("aiokafka", "group-848", "it supports only the classic protocol"),
     ("kafkajs", "group-848", "it supports only the classic protocol"),
     ("sarama", "group-848", "it supports only the classic protocol"),
@@ -100,6 +106,18 @@ pub const UNSUPPORTED: &[(&str, &str, &str)] = &[
     ("kafka-go", "share", "it has no share consumer"),
     ("rskafka", "share", "it has no share consumer"),
 ];
+
+/// The topics of the scenario `history` that a client cannot read on Apache Kafka either, with the reason. With
+/// `--against kafka`, the client must fail on each of them.
+pub const UNREADABLE: &[(&str, &[&str], &str)] = &[
+    ("kafka-python-2.0", TRANSACTIONAL, "it delivers transaction markers as records"),
+    ("kafka-go", TRANSACTIONAL, "it delivers transaction markers as records"),
+    ("rskafka", &["transactions"], "it delivers aborted records"),
+    ("rskafka", &["compacted-transactions"], "it cannot decode a transaction marker that compaction has rewritten"),
+    ("rskafka", &["thinned"], "it stalls if a segment ends with a batch whose last record was compacted away"),
+];
+
+const TRANSACTIONAL: &[&str] = &["transactions", "compacted-transactions"];
 
 /// Scenarios that Ottla does not support yet, with the reason. They run only against Apache Kafka. The list may only
 /// shrink.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"reflect"
 	"sort"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -156,6 +157,8 @@ func run(client Client, topic, scenario string) {
 		roundTrip(client, 0, numbered(0, 10), 0, SendOptions{})
 		wait()
 		roundTrip(client, 0, numbered(10, 20), 10, SendOptions{})
+	case "history":
+		history(client, os.Args[4:])
 	case "group":
 		client.Group("classic", leaveSignal())
 	case "group-848":
@@ -260,6 +263,26 @@ func transactions(client Client) {
 	expected := append(numbered(0, 10), numbered(20, 30)...)
 	for i, it := range client.Read(0, 0, len(expected)) {
 		sameBytes("a committed record", expected[i].Value, it.Value)
+	}
+}
+
+// history prints the records of each read, which has the form FROM:COUNT.
+func history(client Client, reads []string) {
+	for _, read := range reads {
+		from, count, _ := strings.Cut(read, ":")
+		var offset int64
+		if from == "earliest" {
+			offset, _ = client.Ends(0)
+		} else {
+			offset = Got(strconv.ParseInt(from, 10, 64))
+		}
+		for _, it := range client.Read(0, offset, Got(strconv.Atoi(count))) {
+			value := string(it.Value)
+			if it.Value == nil || NullIsEmpty && value == "" {
+				value = "null"
+			}
+			fmt.Printf("%d %s %s\n", it.Offset, it.Key, value)
+		}
 	}
 }
 

@@ -1,0 +1,117 @@
+//! Takes the steps of `docs/migrate.md` that remove the batches without records, for the way back to Apache Kafka,
+//! which serves such batches to consumers.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+
+use super::topic::{Topic, ottla};
+use super::topics::{COMPACTED, HOLES, MOVED, PRODUCERS, Recipe, TRIMMED};
+use super::{OldCluster, fragile_clients, in_parallel};
+use crate::compat::harness::Harness;
+use crate::kit::cache;
+use crate::kit::{Kind, paths};
+
+/// A kind of broker and, for Ottla, the program if it is not the one under test.
+type Server<'a> = (Kind, Option<&'a Path>);
+
+const CURRENT: Server<'_> = (Kind::Ottla, None);
+
+pub fn to_kafka(harness: &Harness, name: &str) -> Result<String> {
+    go_back(harness, name, (Kind::Kafka, None), &[COMPACTED, &[TRIMMED, MOVED, HOLES]].concat())
+}
+
+fn go_back(harness: &Harness, name: &str, earlier: Server<'_>, recipes: &[Recipe]) -> Result<String> {
+    let folder = harness.folder(name)?;
+    let mut old = OldCluster::start(Kind::Ottla, &folder, recipes)?;
+    // What Ottla serves must not depend on anything that its cleaner has left in memory.
+    for id in old.cluster.ids() {
+        old.cluster.stop(id)?;
+        start_as(&mut old, id, CURRENT)?;
+    }
+    old.topics.iter_mut().try_for_each(Topic::restore_leader)?;
+    old.read_with_fragile_clients(&folder, |_| true)?;
+
+    check_that_steps_are_needed(&mut old, &folder, earlier)?;
+
+    let addresses = old.cluster.address_list();
+    ottla(&addresses, &format!("config set --topic {} min.cleanable.dirty.ratio=0.4", TRIMMED.name))?;
+    for id in old.cluster.ids() {
+        old.cluster.stop(id)?;
+        prepare_directory(&old, id)?;
+        start_as(&mut old, id, earlier)?;
+    }
+    old.topics.iter_mut().filter(|topic| is_compacted(topic)).try_for_each(Topic::wait_until_compacted)?;
+    old.topics.iter().try_for_each(check_what_is_left)?;
+
+    // No cleaner removes the empty batch of a hole from a topic that is not compacted.
+    let holes = old.topics.iter_mut().find(|topic| topic.name() == HOLES.name).context("no topic has holes")?;
+    let shape = holes.shape()?;
+    let last_empty = shape.batches().filter(|batch| batch.records.is_empty()).last().context("no hole")?;
+    holes.trim(last_empty.base + 1)?;
+
+    old.topics.iter_mut().try_for_each(Topic::restore_leader)?;
+    old.read_with_fragile_clients(&folder, |topic| topic.name() != PRODUCERS.name)?;
+    Ok("both clients fail without the steps, and read each record after them".to_owned())
+}
+
+fn is_compacted(topic: &Topic) -> bool {
+    topic.name() != HOLES.name
+}
+
+/// Starts a stopped broker with this program, and waits until its replicas are in sync.
+fn start_as(old: &mut OldCluster, id: i32, (kind, program): Server<'_>) -> Result<()> {
+    old.cluster.set_program(id, program);
+    old.cluster.set_kind(id, kind);
+    old.cluster.start_again(id)?;
+    old.topics.iter_mut().try_for_each(Topic::wait_until_in_sync)
+}
+
+/// Has one broker run the earlier program, without any step. Both clients must fail when it leads the first topic.
+fn check_that_steps_are_needed(old: &mut OldCluster, folder: &Path, earlier: Server<'_>) -> Result<()> {
+    const BROKER: i32 = 2;
+    old.cluster.stop(BROKER)?;
+    start_as(old, BROKER, earlier)?;
+    old.topics[0].leader.move_to(BROKER)?;
+    in_parallel(fragile_clients(), |client| {
+        let result = old.read(client, &old.topics[0], folder);
+        ensure!(result.is_err(), "{} reads the empty batches, so the steps prove nothing", client.name);
+        Ok(())
+    })?;
+    old.cluster.stop(BROKER)?;
+    start_as(old, BROKER, CURRENT)
+}
+
+/// Runs the manual's commands on the log directory of a stopped broker.
+fn prepare_directory(old: &OldCluster, id: i32) -> Result<()> {
+    let manual = std::fs::read_to_string(paths::checkout()?.join("docs/migrate.md"))?;
+    let block = |start: &str| {
+        let mut paragraphs = manual.split("\n\n");
+        paragraphs.find(|it| it.trim_start().starts_with(start)).with_context(|| format!("the manual lacks `{start}`"))
+    };
+    let mut script = r#"ottla() { "$OTTLA" "$@"; }"#.to_owned();
+    for topic in old.topics.iter().filter(|topic| is_compacted(topic)) {
+        script += &format!("\n{}", block("for dir in")?.replace("TOPIC", topic.name()));
+    }
+    script += &format!("\n{}", block("rm LOG_DIR")?);
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", &script.replace("LOG_DIR", ".")]).env("OTTLA", std::path::absolute(paths::ottla()?)?);
+    cache::run(shell, &old.cluster.log_dir(id)?).map(drop)
+}
+
+/// Checks that each replica has only those empty batches that the manual says remain.
+fn check_what_is_left(topic: &Topic) -> Result<()> {
+    let expected = match topic.name() {
+        // The last batch of each of four producers.
+        name if name == PRODUCERS.name => "pppp",
+        name if name == HOLES.name => "hh",
+        _ => "",
+    };
+    for shape in topic.shapes()? {
+        let shape = shape.to_string();
+        let empty = String::from_iter(shape.matches(['h', 'p']));
+        ensure!(empty == expected, "a replica of {} should have the empty batches `{expected}`: {shape}", topic.name());
+    }
+    Ok(())
+}
