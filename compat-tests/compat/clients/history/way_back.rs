@@ -1,5 +1,5 @@
-//! Takes the steps of `docs/migrate.md` that remove the batches without records, for the way back to Apache Kafka,
-//! which serves such batches to consumers.
+//! Takes the steps of `docs/migrate.md` that remove the batches without records, for the way back to Apache Kafka or to
+//! Ottla 0.4.0. Both serve such batches to consumers.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,11 +7,15 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use super::topic::{Topic, ottla};
-use super::topics::{COMPACTED, HOLES, MOVED, PRODUCERS, Recipe, TRIMMED};
+use super::topics::{COMPACTED, HOLES, LEADERS, MOVED, PRODUCERS, Recipe, TRIMMED};
 use super::{OldCluster, fragile_clients, in_parallel};
 use crate::compat::harness::Harness;
 use crate::kit::cache;
 use crate::kit::{Kind, paths};
+use crate::released::RELEASES;
+
+/// The format that Ottla 0.4.0 released.
+const FORMAT_OF_0_4: u32 = 6;
 
 /// A kind of broker and, for Ottla, the program if it is not the one under test.
 type Server<'a> = (Kind, Option<&'a Path>);
@@ -20,6 +24,12 @@ const CURRENT: Server<'_> = (Kind::Ottla, None);
 
 pub fn to_kafka(harness: &Harness, name: &str) -> Result<String> {
     go_back(harness, name, (Kind::Kafka, None), &[COMPACTED, &[TRIMMED, MOVED, HOLES]].concat())
+}
+
+pub fn to_release(harness: &Harness, name: &str) -> Result<String> {
+    let release = RELEASES.iter().find(|release| release.format == FORMAT_OF_0_4).context("no such release")?;
+    // No topic has an idempotent producer, because this release too keeps the headers of its last five batches.
+    go_back(harness, name, (Kind::Ottla, Some(&release.program()?)), &[LEADERS, TRIMMED, MOVED, HOLES])
 }
 
 fn go_back(harness: &Harness, name: &str, earlier: Server<'_>, recipes: &[Recipe]) -> Result<String> {
