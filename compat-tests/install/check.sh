@@ -101,6 +101,7 @@ way_deb() {
     [ "$(inside 'systemctl show --property MainPID ottla')" = "$node" ]
     inside 'systemd-analyze security --threshold 20 ottla.service | tail -1'
     inside 'systemctl kill --signal KILL ottla && until ottla topic list 2> /dev/null | grep greetings; do sleep 0.2; done'
+    inside 'systemctl kill --signal HUP ottla && sleep 1 && until ottla topic list 2> /dev/null | grep greetings; do sleep 0.2; done'
     inside 'source /usr/share/bash-completion/completions/ottla && complete -p ottla && test -s /usr/share/man/man1/ottla.1.gz'
     inside 'apt-get purge -y ottla && ! systemctl is-active ottla && ls -d /var/lib/ottla/greetings-0'
 }
