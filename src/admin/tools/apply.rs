@@ -15,7 +15,7 @@ mod preview;
 mod prune;
 mod rules;
 mod sources;
-mod state;
+pub mod state;
 mod step;
 mod yaml;
 

@@ -13,6 +13,7 @@ use model::ErrorCode;
 use serde::Serialize;
 use sorting::{Collect as _, Order as _};
 
+use crate::apply::state::commands;
 use crate::changes::Changes;
 use crate::consequences::Forecast;
 use crate::error::{self, ToolError};
@@ -318,7 +319,8 @@ async fn change_one(
             return Err(ToolError::Usage(format!("{} is not set", missing.join(", "))));
         }
     }
-    alter(cluster, resource, changes, is_dry_run).await
+    let results = commands::alter_configs(cluster, &vec![(resource.clone(), changes.to_vec())], is_dry_run).await?;
+    results.into_iter().collect()
 }
 
 /// Returns true if the value is set on the resource itself, rather than inherited.

@@ -3,6 +3,7 @@
 //! A node's [`State`] has its last file, and the [`history`] has what all files have said. From both, [`start`] decides
 //! what is applied, and [`filter`] takes the other values out of the file. A missing topic is always created.
 
+pub mod commands;
 mod filter;
 mod history;
 mod shared;

@@ -66,7 +66,8 @@ pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, To
         outcomes.extend(add_partitions(cluster, args.partitions, &succeeded(&outcomes), true).await?);
         let changes = config_changes(args, &succeeded(&outcomes));
         forecast = Forecast::of_configs(cluster, &changes).await;
-        for ((topic, _), outcome) in changes.iter().zip(configs::alter_all(cluster, &changes, args.dry_run).await?) {
+        let results = crate::apply::state::commands::alter_configs(cluster, &changes, args.dry_run).await?;
+        for ((topic, _), outcome) in changes.iter().zip(results) {
             match outcome {
                 Ok(()) => is_any_configured = true,
                 Err(_) => forecast.forget_topic(&topic.name),

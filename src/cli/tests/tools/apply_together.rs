@@ -134,6 +134,30 @@ async fn a_start_repeats_nothing_that_was_applied_by_hand() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_start_with_an_exported_file_undoes_no_later_command() {
+    const START: &str = "ottla apply f.yaml --state state --shared-state";
+    let shell = Shell::start(&ACLS).await;
+    shell.ok("ottla topic create t --config segment.ms=3h && ottla config set --topic t segment.ms=1h");
+    assert!(!shell.ok("ottla config get --broker-defaults").contains("ottla.applied"));
+    shell.write("f.yaml", "topics: [{name: t}]\n");
+    shell.ok(START);
+
+    shell.ok("ottla config set --topic t retention.bytes=1MiB segment.ms=2h max.message.bytes=1000");
+    shell.ok("ottla acl add --allow-principal User:a --topic t --operation Read");
+    shell.until("ottla export | tee f.yaml", |it| it.contains("User:a"));
+    shell.ok("ottla config unset --topic t retention.bytes && ottla config set --topic t segment.ms=4h");
+    shell.ok("ottla topic alter t --config max.message.bytes=2000 && ottla acl remove --topic t");
+    shell.until("ottla acl list", |it| !it.contains("User:a"));
+    let said = shell.ok(START);
+    for expected in ["bytes stays unset", "ms stays 14400000", "bytes stays 2000", "stays removed", "nothing to do"] {
+        assert!(said.contains(expected), "{expected}: {said}");
+    }
+    shell.write("f.yaml", "topics: [{name: t, configs: {segment.ms: 5h}}]\n");
+    assert!(shell.ok(START).contains("1 change made"));
+    shell.running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_login_without_rights_on_the_cluster_applies_its_topics() {
     let shell = Shell::start(&[ACLS[0], ("allow.everyone.if.no.acl.found", "true")]).await;
     shell.ok("ottla acl add --allow-principal User:ANONYMOUS --cluster --operation ClusterAction");

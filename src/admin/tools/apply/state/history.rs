@@ -2,7 +2,7 @@
 //!
 //! It holds only hashes. Release 0.4.0 reads and writes `versions` and `values`, so their meaning must not change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use sorting::Order as _;
@@ -41,6 +41,9 @@ struct Past {
     /// What a run by hand has replaced, while the files of the nodes may still have it.
     #[serde(skip_serializing_if = "Option::is_none")]
     before_hand: Option<u64>,
+    /// The same for commands such as `ottla config set`. A file may have got any of these values by an export.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    before_commands: BTreeSet<u64>,
     /// The earlier values, each with the revision that has replaced it.
     replaced: BTreeMap<u64, u64>,
 }
@@ -100,7 +103,7 @@ impl History {
     }
 
     pub fn is_replaced_by_hand(&self, key: u64, value: u64) -> bool {
-        self.past.get(&key).is_some_and(|past| past.before_hand == Some(value))
+        self.past.get(&key).is_some_and(|past| past.before_hand == Some(value) || past.before_commands.contains(&value))
     }
 
     /// Records that a file has said a value, and that the cluster has got it.
@@ -144,6 +147,7 @@ impl History {
         self.values.entry(key).or_insert(value);
         if let Some(past) = self.past.get_mut(&key) {
             past.before_hand = None;
+            past.before_commands.clear();
         }
     }
 
@@ -153,6 +157,20 @@ impl History {
         self.values.entry(key).or_insert(value);
         self.say(key, None);
         self.past.entry(key).or_default().set = Some(UNSET);
+    }
+
+    /// Records that a command has replaced or removed a value. What the files have said and set stays as it is, so that
+    /// the new value still counts as an operator's choice.
+    pub fn replace_by_command(&mut self, key: u64, old: u64) {
+        // A file that has this value is known to have no edit.
+        if self.last_said(key) == Some(old) {
+            return;
+        }
+        self.revision = self.revision.saturating_add(1);
+        let past = self.past.entry(key).or_default();
+        let replaced_at = past.replaced.entry(old).or_default();
+        *replaced_at = self.revision.max(*replaced_at);
+        past.before_commands.insert(old);
     }
 
     /// Keeps a return to this earlier value from counting as a rollback.
@@ -182,6 +200,7 @@ impl History {
     pub fn limit(&mut self) {
         for past in self.past.values_mut() {
             keep_newest(&mut past.replaced, MAX_VALUES_PER_KEY, |revision| *revision);
+            past.before_commands.retain(|value| past.replaced.contains_key(value));
         }
         keep_newest(&mut self.past, MAX_CHANGED_KEYS, |past| past.replaced.values().copied().max().unwrap_or(0));
     }

@@ -116,9 +116,7 @@ async fn record_values(cluster: &mut Cluster, applied: &State, outcomes: &[Outco
     if history == before {
         return Ok(());
     }
-    // A denied change would enter the audit log. Brokers tell its rights only to a login with Describe.
-    let rights = crate::inventory::cluster_rights(cluster).await?;
-    if rights.allow(AclOperation::Describe) && !rights.allow(AclOperation::AlterConfigs) {
+    if !may_write(cluster).await? {
         return Ok(());
     }
     // Leave no config of Ottla's in a cluster of Apache Kafka.
@@ -127,6 +125,13 @@ async fn record_values(cluster: &mut Cluster, applied: &State, outcomes: &[Outco
     }
     // The other half is left for the files of the nodes.
     shared::write(cluster, &history, shared::MAX_PARTS / 2).await
+}
+
+/// Returns false if this login is known to lack the right to write the history. A denied change would enter the audit log.
+pub(super) async fn may_write(cluster: &mut Cluster) -> Result<bool, ToolError> {
+    // Brokers tell its rights only to a login with Describe.
+    let rights = crate::inventory::cluster_rights(cluster).await?;
+    Ok(!rights.allow(AclOperation::Describe) || rights.allow(AclOperation::AlterConfigs))
 }
 
 /// A login that could apply a file without rights on the cluster must go on working.
