@@ -150,7 +150,8 @@ pub const SHAPES: &[Shapes] = &[
         names: "
             AddPartitionsToTxn AllocateProducerIds AlterConfigs AlterPartition AssignReplicasToDirs
             BrokerRegistration ControllerRegistration CreateTopics DeleteTopics DescribeQuorum Envelope Fetch
-            FetchSnapshot IncrementalAlterConfigs ListOffsets Metadata SaslAuthenticate SaslHandshake",
+            FetchSnapshot IncrementalAlterConfigs ListOffsets Metadata OffsetForLeaderEpoch SaslAuthenticate
+            SaslHandshake",
     },
     Shapes {
         path: "src/types/wire/tool_response_shapes.rs",

@@ -31,7 +31,7 @@ const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 /// The directory in which Kafka's images expect key stores and the files with their passwords.
 const SECRETS: &str = "/etc/kafka/secrets";
 
-/// Formats any unformatted log directories, and runs the node. `overrides` take precedence over the variables.
+/// Formats the node if it is new, and runs it. `overrides` take precedence over the variables.
 pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> {
     // Skip variables that are not UTF-8: they cannot be settings.
     let variables: Variables = std::env::vars_os()
@@ -47,18 +47,27 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     if args.print {
         return Ok(print(&settings).context("the settings cannot be printed")?);
     }
-    let config = serve::resolve(settings)?;
+    let mut config = serve::resolve(settings)?;
     mounts.check_no_data_is_left(&config.log_dirs).map_err(Failure::InvalidUsage)?;
     leave_root(&config).map_err(Failure::InvalidUsage)?;
     let apply = Apply::requested(&config).map_err(Failure::InvalidUsage)?;
     if !bitnami::skips_format(&variables) {
         format(&config, cluster_id.as_deref().unwrap_or(CLUSTER_ID))?;
+        config.may_format_all_log_dirs = true;
     }
     let id = config.node_id;
     serve::run(config, apply, || announce(id))
 }
 
 fn format(config: &NodeConfig, cluster_id: &str) -> anyhow::Result<()> {
+    let dirs = Vec::from_iter(config.log_dirs.iter().chain([&config.metadata_log_dir]));
+    let formatted = dirs.iter().filter(|dir| host::fs::exists(Path::new(dir).join("meta.properties"))).count();
+    if formatted == 0 {
+        broker::check_holds_no_data(config)?;
+    } else if formatted < dirs.len() {
+        // A volume may be missing, and a format would give it up. The node formats what it finds to be new.
+        return Ok(());
+    }
     match broker::format(config, cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() }) {
         Ok(messages) => messages.iter().for_each(|message| tracing::info!("{message}")),
         // The directories are already formatted with another cluster id. Keep that id and only warn, as Kafka's image

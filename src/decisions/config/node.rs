@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::NodeId;
+use model::{DirectoryId, NodeId};
 use sorting::Collect as _;
 
 use crate::address::{HostPort, Voter};
@@ -52,6 +52,10 @@ pub struct NodeConfig {
     pub metadata_log_dir: String,
     /// `cordoned.log.dirs`: directories that get no new replicas. `*` is replaced by all log directories.
     pub cordoned_log_dirs: Vec<String>,
+    /// `ottla.lost.log.dir.ids`: the directories whose records the operator has given up.
+    pub lost_log_dir_ids: Vec<DirectoryId>,
+    /// True if the node may start although only `metadata.log.dir` is formatted. No key sets this, only `ottla container`.
+    pub may_format_all_log_dirs: bool,
     /// `controller.quorum.voters`; empty if the controllers are found through `bootstrap_servers`.
     pub voters: Vec<Voter>,
     /// `controller.quorum.bootstrap.servers`.
@@ -198,6 +202,8 @@ impl NodeConfig {
             is_controller: roles.iter().any(|role| role == "controller"),
             listeners: Listeners::new(r)?,
             cordoned_log_dirs: if cordoned.iter().any(|d| d == "*") { log_dirs.clone() } else { cordoned.to_vec() },
+            lost_log_dir_ids: lost_log_dir_ids(r)?,
+            may_format_all_log_dirs: false,
             log_dirs,
             metadata_log_dir,
             voters: r.list("controller.quorum.voters").iter().map(|e| Voter::parse(e)).collect::<Result<_, _>>()?,
@@ -333,6 +339,12 @@ fn add_consistent<'a>(bound: &Listeners, layers: &mut Layers, configs: &[Dynamic
         return configs.to_vec();
     }
     configs.chunks(configs.len().div_ceil(2)).flat_map(|half| add_consistent(bound, layers, half)).collect()
+}
+
+fn lost_log_dir_ids(resolved: &Resolved) -> Result<Vec<DirectoryId>, ConfigError> {
+    const KEY: &str = "ottla.lost.log.dir.ids";
+    let parse = |id: &String| id.parse().map_err(|_| ConfigError::invalid(KEY, id, "Not the id of a directory"));
+    resolved.get::<Vec<String>>(KEY)?.iter().map(parse).collect()
 }
 
 /// Returns the address of the metrics listener. If the console is enabled without an address, uses the default port.

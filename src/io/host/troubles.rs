@@ -167,6 +167,8 @@ impl Register {
                         | Trouble::Unelectable
                         | Trouble::CertificateExpired
                         | Trouble::DiskFull
+                        | Trouble::MissingDirectory
+                        | Trouble::TwoLogs
                         | Trouble::SchemasLost
                         | Trouble::OAuthKeys
                 ) || kind.is_warning();

@@ -9,12 +9,14 @@ mod cleaner;
 mod compaction_pause;
 mod create;
 mod describe;
+mod duplicates;
 mod future_logs;
 mod housekeeping;
 mod intact;
 mod lifecycle;
 mod load;
 mod losses;
+mod missing;
 pub(crate) mod names;
 mod open;
 mod space;
@@ -41,8 +43,8 @@ pub use cleaner::{CleaningJob, CompactionDelay};
 pub use create::{CreateError, LogSpec};
 pub use describe::{DirInfo, LogInfo};
 pub use future_logs::ReplaceError;
-pub use load::{LoadError, LoadSummary};
-pub use names::is_too_long_to_move;
+pub use load::LoadSummary;
+pub use names::{is_log_name, is_too_long_to_move};
 pub use open::LogManagerError;
 
 use changes::Changes;
@@ -75,6 +77,10 @@ pub struct LogManagerConfig {
     pub file_delete_delay_ms: i64,
     /// `metadata.log.dir`. Only its space is managed here.
     pub metadata_dir: Option<PathBuf>,
+    /// The cluster id to go by if none of the log directories is formatted. Without it, that is an error.
+    pub cluster_id: Option<ClusterId>,
+    /// `ottla.lost.log.dir.ids`.
+    pub lost_dir_ids: Vec<DirectoryId>,
     /// How much space is kept free.
     pub space: SpaceConfig,
 }
@@ -95,6 +101,8 @@ impl LogManagerConfig {
             producer_expiration_check_ms: 600_000,
             file_delete_delay_ms: 60_000,
             metadata_dir: None,
+            cluster_id: None,
+            lost_dir_ids: Vec::new(),
             space: SpaceConfig::default(),
         }
     }
@@ -119,6 +127,9 @@ pub struct LogManager {
     unopened: Mutex<BTreeMap<TopicPartition, Unopened>>,
     /// See [`LogManager::set_in_sync_elsewhere`].
     in_sync_elsewhere: Mutex<std::collections::BTreeSet<TopicPartition>>,
+    missing: Mutex<missing::MissingDirs>,
+    /// The stray logs with committed records that the current logs lack.
+    needed_strays: Mutex<Vec<duplicates::NeededStray>>,
     losses: Mutex<losses::Losses>,
     intact: Mutex<intact::IntactLogs>,
     starts_version: AtomicU64,
@@ -132,6 +143,8 @@ struct Directory {
     dir: Arc<LogDir>,
     /// The directory's file lock; `None` after shutdown, or if the directory was never online.
     lock: Mutex<Option<DirLock>>,
+    /// False until the directory has its `meta.properties`. It may be the mount point of a missing disk.
+    is_formatted: AtomicBool,
     /// The clean shutdown marker found at startup, if any.
     clean: Option<CleanShutdown>,
     /// True once all logs of the directory are loaded. Until then, a shutdown writes neither the checkpoints nor the
@@ -162,13 +175,15 @@ struct Deleted {
     due: Timestamp,
 }
 
-/// A log that could not be opened, because its files are corrupt or its recovery has no room.
+/// A log that could not be opened, because its files are corrupt, its recovery has no room, or it may be the wrong copy.
 #[derive(Debug)]
 struct Unopened {
     path: PathBuf,
     dir: Arc<LogDir>,
     awaited: Option<space::AwaitedRecovery>,
-    _trouble: Held,
+    /// The copies of which none could be chosen, the preferred one first.
+    undecided: Vec<Hosted>,
+    _trouble: Option<Held>,
 }
 
 impl LogManager {

@@ -47,6 +47,8 @@ pub struct ControllerNode {
     pub(crate) addresses: Arc<Addresses>,
     pub(crate) cluster_id: ClusterId,
     observers: Mutex<Observers>,
+    /// When a node of another cluster was last logged.
+    other_cluster_logged: Mutex<Option<host::clock::Instant>>,
     pub(crate) witness: Arc<Witness>,
     admission: Admission,
     /// `None` if no authorizer is configured: every request is allowed.
@@ -83,6 +85,7 @@ impl ControllerNode {
             addresses,
             cluster_id,
             observers: Mutex::default(),
+            other_cluster_logged: Mutex::default(),
             witness: Arc::default(),
             admission: Admission::default(),
             own_session,

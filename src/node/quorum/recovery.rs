@@ -24,7 +24,7 @@ mod verify;
 pub use archive::Archive;
 pub use backup::{backup, use_recorded_voters};
 pub use damaged::set_damaged_copy_aside;
-pub use node::{StoppedNode, restore, salvage};
+pub use node::{StoppedNode, ignored_path, is_newer_copy, restore, salvage};
 pub use rebuild::{Choices, rebuild};
 pub use verify::verify;
 

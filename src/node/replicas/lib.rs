@@ -39,6 +39,7 @@ mod throttles;
 pub mod tiered_storage;
 mod topic_settings;
 mod unfit;
+mod waiting;
 
 pub use cleaner::Cleaner;
 pub use contact_watch::ContactWatch;
@@ -59,3 +60,4 @@ pub use room::{DiskFull, Room};
 pub use shutdown::Shutdown;
 pub use start_error::StartError;
 pub use unfit::UnfitLeaders;
+pub use waiting::WaitingReplicas;

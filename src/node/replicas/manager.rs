@@ -39,6 +39,7 @@ use crate::read::remote::RemoteReads;
 use crate::remote::RemoteLogManager;
 use crate::shutdown::Shutdown;
 use crate::throttles::Throttles;
+use crate::waiting::WaitingReplicas;
 
 /// All replicas on this broker.
 ///
@@ -66,6 +67,8 @@ pub struct ReplicaManager {
     pub healing: Arc<Healing>,
     /// The replicas that lack committed records.
     pub doubts: Arc<DoubtedReplicas>,
+    /// The replicas that wait for a missing log directory.
+    pub waiting: Arc<WaitingReplicas>,
     /// The replication throttles.
     pub throttles: Arc<Throttles>,
     /// The counters.
@@ -131,6 +134,7 @@ impl ReplicaManager {
             given_up_unopened: Mutex::default(),
             reads: Reads { partitions: partitions.clone(), remote: remote_reads, throttles: throttles.clone() },
             healing: Arc::new(healing),
+            waiting: Arc::new(WaitingReplicas::new(metadata.clone(), logs.clone(), partitions.clone(), others.clone())),
             doubts,
             metadata,
             logs,

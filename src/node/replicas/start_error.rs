@@ -1,7 +1,5 @@
 //! Why the replicas of a broker cannot start.
 
-use storage::manager::LoadError;
-
 /// The message is meant for the operator.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -16,7 +14,4 @@ pub enum StartError {
         .0.join(", ")
     )]
     TiersOff(Vec<String>),
-    /// The logs cannot be loaded.
-    #[error(transparent)]
-    Logs(#[from] LoadError),
 }

@@ -119,6 +119,7 @@ client_requests! {
     Fetch(FetchRequest) 17;
     ListOffsets(ListOffsetsRequest) 10;
     Metadata(MetadataRequest) 12;
+    OffsetForLeaderEpoch(OffsetForLeaderEpochRequest) 4;
     ApiVersions(ApiVersionsRequest) 4;
     CreateTopics(CreateTopicsRequest) 7, controller_errors: topics(error_code);
     DeleteTopics(DeleteTopicsRequest) 6, downgraded: delete_topics, controller_errors: responses(error_code);

@@ -284,6 +284,18 @@ shapes! {
         cluster_authorized_operations 8-10: int32;
         error_code 13+: int16;
     }
+    OffsetForLeaderEpoch, flexible 4+ {
+        throttle_time_ms 2+: int32;
+        topics 0+: array {
+            topic 0+: string;
+            partitions 0+: array {
+                error_code 0+: int16;
+                partition 0+: int32;
+                leader_epoch 1+: int32;
+                end_offset 0+: int64;
+            }
+        }
+    }
     ReadShareGroupState, flexible 0+ {
         results 0+: array {
             topic_id 0+: uuid;

@@ -1,7 +1,7 @@
 //! The keys that Ottla has in addition to those of Apache Kafka 4.4. DescribeConfigs lists only those that are set.
 
 use crate::key::keys;
-use crate::validator::{any, at_least};
+use crate::validator::{Validator, any, at_least};
 
 keys! {
     pub(super) ROWS;
@@ -41,6 +41,8 @@ keys! {
         "A dynamic ottla.disk.min.free.bytes counts only beside an equal value of this key. Ottla's controllers set it by themselves.";
     "ottla.disk.reserve.bytes" Long "-1" at_least(-1), Low ReadOnly,
         "Size of the file ottla-reserve, on which a node lives when something else has filled its disk. -1 means 4 MiB, and more as the logs grow. 0 keeps none.";
+    "ottla.lost.log.dir.ids" List "" Validator::List { of: &[], empty: true, null: false }, Low ReadOnly,
+        "Ids of log directories that are gone for good, as health names them. The broker creates their replicas again, even if no other broker has the records.";
     "ottla.scrub.interval.ms" Long "604800000" at_least(0), Medium ReadOnly,
         "Time over which the scrubber reads all segments of a log directory, to find damage. 0 turns it off.";
     "ottla.scrub.max.bytes.per.second" Long "16777216" at_least(65_536), Low ReadOnly,

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -71,6 +71,7 @@ struct Parts {
     steps: AtomicU64,
     disk: Mutex<Disk>,
     second_disk: OnceLock<(PathBuf, Mutex<Disk>)>,
+    is_second_disk_mounted: AtomicBool,
     mount: OnceLock<(PathBuf, Machine)>,
     max_open_files: AtomicU64,
     state: Mutex<State>,
@@ -99,7 +100,19 @@ impl Machine {
         });
         let (name, steps, mount) = (name.to_owned(), AtomicU64::new(0), OnceLock::new());
         let (second_disk, max_open_files) = (OnceLock::new(), AtomicU64::new(OPEN_FILES));
-        Self(Arc::new(Parts { core, index, name, steps, disk, second_disk, mount, max_open_files, state }))
+        let is_second_disk_mounted = AtomicBool::new(true);
+        Self(Arc::new(Parts {
+            core,
+            index,
+            name,
+            steps,
+            disk,
+            second_disk,
+            is_second_disk_mounted,
+            mount,
+            max_open_files,
+            state,
+        }))
     }
 
     /// Returns the host name.
@@ -260,6 +273,13 @@ impl Machine {
         self.0.second_disk.set((path, Mutex::new(disk))).expect("a machine has at most two disks");
     }
 
+    /// Kills the process, and mounts or unmounts the disk of [`Machine::add_disk`]. While that disk is unmounted, its
+    /// paths lead to the first disk.
+    pub fn set_second_disk_mounted(&self, is_mounted: bool) {
+        self.kill();
+        self.0.is_second_disk_mounted.store(is_mounted, Relaxed);
+    }
+
     /// Sets the limit on open files. Sockets do not count.
     pub fn limit_open_files(&self, count: u64) {
         self.0.max_open_files.store(count, Relaxed);
@@ -382,7 +402,8 @@ impl Machine {
     }
 
     pub(super) fn disk_with(&self, path: &Path) -> MutexGuard<'_, Disk> {
-        match (self.0.mount.get(), self.0.second_disk.get()) {
+        let second_disk = self.0.second_disk.get().filter(|_| self.0.is_second_disk_mounted.load(Relaxed));
+        match (self.0.mount.get(), second_disk) {
             (Some((point, server)), _) if path.starts_with(point) => server.disk(),
             (_, Some((point, disk))) if path.starts_with(point) => disk.lock(),
             _ => self.disk(),

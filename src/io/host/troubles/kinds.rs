@@ -86,6 +86,14 @@ troubles! {
     DiskFull "disk_full" OUTAGE "has a full disk at", FREE_SPACE;
     DiskFilling "disk_filling" WARNING "is running out of space at", FREE_SPACE;
     Log "log" DEGRADED "cannot open the log of", "see \"A damaged log\" in docs/operations.md";
+    MissingDirectory "missing_directory" DEGRADED "lacks the log directory",
+        "mount its disk or put it back into log.dirs, and restart the broker; only to give up its records, add its id to \
+         ottla.lost.log.dir.ids; see \"A missing disk\" in docs/recovery.md";
+    TwoLogs "two_logs" DEGRADED "has two different logs of", "see \"Two logs of one partition\" in docs/recovery.md";
+    StrayRecords "stray_records" WARNING "has set aside committed records in",
+        "save what you need, and delete that folder; see \"Two logs of one partition\" in docs/recovery.md";
+    OtherCluster "other_cluster" WARNING "is called with another cluster's id by",
+        "check that the disks of both nodes are mounted; see \"A new cluster by mistake\" in docs/recovery.md";
     Metadata "metadata" DEGRADED "has a damaged copy of the metadata in",
         "run `ottla metadata backup`, and check the disk; see \"One damaged copy\" in docs/recovery.md";
     MetadataReplaced "metadata_replaced" WARNING "has replaced a damaged copy of the metadata in", "check the disk";

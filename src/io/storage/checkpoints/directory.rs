@@ -73,6 +73,11 @@ impl DirCheckpoints {
         self.on_disk.lock().get(RECOVERY_POINT).is_some_and(|offsets| offsets.contains_key(at))
     }
 
+    /// Returns whether a high watermark of the log is on disk.
+    pub fn has_high_watermark(&self, at: &TopicPartition) -> bool {
+        self.on_disk.lock().get(super::HIGH_WATERMARK).is_some_and(|offsets| offsets.contains_key(at))
+    }
+
     /// Returns whether a log start offset of the log is on disk.
     pub fn has_log_start(&self, at: &TopicPartition) -> bool {
         self.on_disk.lock().get(LOG_START).is_some_and(|offsets| offsets.contains_key(at))

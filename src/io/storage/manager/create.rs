@@ -20,6 +20,10 @@ pub enum CreateError {
     /// The directory that contains the log, or may contain it, is offline.
     #[error("the log of {0} may be in a directory that is offline")]
     Offline(TopicPartition),
+    /// The log may be in a directory that is missing, or two logs differ. Ask again with
+    /// [`LogSpec::is_led_elsewhere`] once that is true.
+    #[error("this broker may lack the right log of {0}, and no other broker leads that partition")]
+    AwaitsLeader(TopicPartition),
     /// The existing log belongs to a deleted topic of the same name.
     #[error("the log of {at} belongs to topic id {found}, not to {expected}")]
     OtherTopic {
@@ -43,7 +47,7 @@ impl CreateError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::OtherTopic { .. } => ErrorCode::InconsistentTopicId,
-            Self::Offline(_) | Self::Corrupt(_) | Self::Open(_) => ErrorCode::KafkaStorageError,
+            Self::Offline(_) | Self::AwaitsLeader(_) | Self::Corrupt(_) | Self::Open(_) => ErrorCode::KafkaStorageError,
         }
     }
 }
@@ -57,6 +61,8 @@ pub struct LogSpec {
     pub topic_id: TopicId,
     /// The assigned directory in the metadata (KIP-858). `None` and reserved ids do not select a directory.
     pub assigned: Option<DirectoryId>,
+    /// True if another broker has just confirmed that it leads the partition.
+    pub is_led_elsewhere: bool,
     /// The topic configuration.
     pub config: LogConfig,
     /// The directory that [`LogManager::place`] has chosen.
@@ -85,7 +91,8 @@ impl LogManager {
         assigned: Option<DirectoryId>,
         config: &LogConfig,
     ) -> Result<Arc<Log>, CreateError> {
-        let spec = LogSpec { at: at.clone(), topic_id, assigned, config: config.clone(), placed: None };
+        let config = config.clone();
+        let spec = LogSpec { at: at.clone(), topic_id, assigned, is_led_elsewhere: false, config, placed: None };
         let mut made = self.get_or_create_all(vec![spec]);
         made.pop().unwrap_or_else(|| Err(CreateError::Offline(at.clone())))
     }
@@ -95,7 +102,7 @@ impl LogManager {
     pub fn place(&self, specs: &mut [LogSpec]) {
         let mut counts = self.counts();
         for spec in specs {
-            spec.placed = self.dirs_of(&spec.at).into_iter().next().or_else(|| self.choose_dir(spec, &mut counts));
+            spec.placed = self.dirs_of(&spec.at).into_iter().next().or_else(|| self.choose_dir(spec, &mut counts).ok());
         }
     }
 
@@ -107,8 +114,8 @@ impl LogManager {
     /// logs, cordoned, full and slow directories are avoided if possible. If a directory fails during the call, the same
     /// rules choose another directory.
     ///
-    /// A stricter rule applies while any directory is offline: a log with an assigned directory is created only if that
-    /// directory is online on this broker. If it is not, the log may already exist on the failed disk.
+    /// A log whose assigned directory is not online may exist on a disk that has failed or is missing. The module
+    /// `missing` says when it is created all the same.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Result<Arc<Log>, CreateError>> {
         let change = self.changes.begin();
         let names: Vec<TopicPartition> = specs.iter().map(|spec| spec.at.clone()).collect();
@@ -130,7 +137,7 @@ impl LogManager {
         let mut jobs = Vec::new();
         for (result, spec) in specs {
             let placed = match self.find(change, &spec) {
-                Ok(None) => self.choose_dir(&spec, &mut counts).ok_or_else(|| CreateError::Offline(spec.at.clone())),
+                Ok(None) => self.choose_dir(&spec, &mut counts),
                 Ok(Some(log)) => {
                     set(results, result, Ok(log));
                     continue;
@@ -149,6 +156,7 @@ impl LogManager {
     fn find(&self, change: &Change<'_>, spec: &LogSpec) -> Result<Option<Arc<Log>>, CreateError> {
         let at = &spec.at;
         self.resume_recovery(spec)?;
+        self.decide_among_copies(change, spec)?;
         let hosted = self.logs.read().get(at).cloned();
         if let Some(Hosted { log, dir }) = hosted {
             match log.topic_id() {
@@ -175,8 +183,13 @@ impl LogManager {
                 change.of(at, || self.discard_future_log_locked(at));
                 Ok(None)
             }
-            // Only the future log was found, so the current log is in an offline directory. Do not create another.
-            Some(_) => Err(CreateError::Offline(at.clone())),
+            // Only the future log was found, so the current log is in a directory that has failed or is missing.
+            Some(_) if self.has_failed_dir() => Err(CreateError::Offline(at.clone())),
+            Some(_) if spec.is_led_elsewhere => {
+                change.of(at, || self.discard_future_log_locked(at));
+                Ok(None)
+            }
+            Some(_) => Err(CreateError::AwaitsLeader(at.clone())),
         }
     }
 
@@ -192,27 +205,23 @@ impl LogManager {
         counts
     }
 
-    /// Chooses the directory for a new log, and increments its entry in `counts`. Returns `None` if the log may exist
-    /// in an offline directory, or no directory is online.
-    fn choose_dir(&self, spec: &LogSpec, counts: &mut [usize]) -> Option<Arc<LogDir>> {
-        // Ignore directory ids below 100. They are reserved, for example to mark a lost directory.
-        let assigned = spec.assigned.filter(|id| id.0.as_u128() >= 100);
-        let assigned_dir = assigned.and_then(|id| self.dirs().find(|dir| dir.is_online() && dir.id() == id));
-        // Do not create a log that may exist in an offline directory. A log that was never assigned a directory is
-        // taken to be new.
-        let may_exist = spec.assigned.is_some_and(|id| id != DirectoryId::UNASSIGNED_DIR);
-        if assigned_dir.is_none() && may_exist && self.has_offline() {
-            return None;
+    /// Chooses the directory for a new log, and increments its entry in `counts`. Fails if the log may exist in a
+    /// directory that has failed or is missing, or if no directory is online.
+    fn choose_dir(&self, spec: &LogSpec, counts: &mut [usize]) -> Result<Arc<LogDir>, CreateError> {
+        let assigned_dir = self.dirs().find(|dir| dir.is_online() && Some(dir.id()) == spec.assigned);
+        if assigned_dir.is_none() {
+            self.check_may_create_elsewhere(spec)?;
         }
         let preferred = spec.placed.clone().or_else(|| self.preferred_dirs.lock().remove(&spec.at));
         let preferred = preferred.filter(|dir| dir.is_online());
         let online = self.dirs().zip(counts.iter()).filter(|(dir, _)| dir.is_online());
         let drawbacks = |dir: &LogDir| (dir.is_cordoned(), dir.disk().volume.level(), dir.disk().is_slow());
         let least_used = || online.min_by_key(|(dir, count)| (drawbacks(dir), **count)).map(|(dir, _)| dir);
-        let dir = preferred.as_ref().or(assigned_dir).or_else(least_used)?.clone();
+        let dir = preferred.as_ref().or(assigned_dir).or_else(least_used);
+        let dir = dir.ok_or_else(|| CreateError::Offline(spec.at.clone()))?.clone();
         let count = self.dirs().zip(counts).find(|(other, _)| Arc::ptr_eq(other, &dir));
         count.into_iter().for_each(|(_, count)| *count += 1);
-        Some(dir)
+        Ok(dir)
     }
 
     /// Creates logs in parallel. Returns the specs whose directory failed, with their result indexes, for a retry in

@@ -41,10 +41,14 @@ impl LogManager {
 
     /// Deletes the files of a log that could not be opened; returns false if there are none.
     fn delete_unopened(&self, partition: &TopicPartition) -> bool {
-        let Some(Unopened { path, dir, .. }) = self.unopened.lock().remove(partition) else { return false };
-        let to = dir.path().join(names::deleted(partition));
-        if dir.is_online() && dir.watch(host::fs::rename(&path, &to)).is_ok() {
-            self.schedule_path_deletion(to, None, dir);
+        let Some(Unopened { path, dir, undecided, .. }) = self.unopened.lock().remove(partition) else { return false };
+        let mut copies = vec![(path, dir)];
+        copies.extend(undecided.into_iter().skip(1).map(|copy| (copy.log.dir(), copy.dir)));
+        for (path, dir) in copies {
+            let to = dir.path().join(names::deleted(partition));
+            if dir.is_online() && dir.watch(host::fs::rename(&path, &to)).is_ok() {
+                self.schedule_path_deletion(to, None, dir);
+            }
         }
         true
     }
@@ -55,7 +59,7 @@ impl LogManager {
     pub fn shutdown(&self, epoch: BrokerEpoch) {
         let _lock = self.changes.exclude_all();
         self.take_failed_dirs_offline();
-        let logs: Vec<_> = self.all_hosted().into_iter().chain(self.all_future_logs()).collect();
+        let logs = [self.all_hosted(), self.all_future_logs(), self.all_undecided()].concat();
         let threads = self
             .config
             .recovery_threads_per_dir

@@ -32,25 +32,6 @@ pub struct LoadSummary {
     pub took_ms: u64,
 }
 
-/// Why the logs cannot be loaded, for reasons other than a disk failure.
-#[derive(Debug, thiserror::Error)]
-pub enum LoadError {
-    /// A partition has records in two directories, and the metadata assigns it to neither.
-    #[error(
-        "partition {at} is in {} and in {}: a directory failed during a move. Compare their last segments with \
-         `ottla log dump`, and move the log that ends earlier out of its log directory",
-        .first.display(), .second.display()
-    )]
-    Duplicate {
-        /// The partition.
-        at: TopicPartition,
-        /// The first directory.
-        first: PathBuf,
-        /// The second directory.
-        second: PathBuf,
-    },
-}
-
 /// A log to be opened.
 struct Job<'a> {
     directory: &'a Directory,
@@ -85,8 +66,9 @@ impl LogManager {
         is_stray: impl Fn(&TopicPartition, Option<TopicId>) -> bool + Sync,
         assigned: impl Fn(&TopicPartition) -> Option<DirectoryId>,
         now: Timestamp,
-    ) -> Result<LoadSummary, LoadError> {
+    ) -> LoadSummary {
         let started = host::clock::monotonic();
+        self.format_new_dirs(now);
         // Remove the clean shutdown markers only now, just before the logs are opened. A startup that fails earlier has
         // changed no log, and must not count as an unclean shutdown.
         for directory in self.dirs.iter().filter(|directory| directory.clean.is_some() && directory.dir.is_online()) {
@@ -108,7 +90,7 @@ impl LogManager {
         let strays = AtomicUsize::new(0);
         let opened = host::task::parallel("log-recovery", threads, jobs, |job| {
             if !job.directory.dir.is_online() {
-                return Ok(None);
+                return None;
             }
             let id = match self.read_topic_id(&job.at, &job.path) {
                 Err(OpenError::Io(error)) => return Self::fail_dir(&job, &error),
@@ -116,7 +98,7 @@ impl LogManager {
             };
             if is_stray(&job.at, id.as_ref().ok().copied().flatten()) {
                 strays.fetch_add(1, Ordering::Relaxed);
-                return mark_stray(&job).map_or_else(|error| Self::fail_dir(&job, &error), |()| Ok(None));
+                return mark_stray(&job).map_or_else(|error| Self::fail_dir(&job, &error), |()| None);
             }
             let options = open_options(&job, config_of(&job.at.topic), id.as_ref().ok().copied().flatten());
             // This holds only now, so a log that has to wait for room is opened without it.
@@ -125,27 +107,28 @@ impl LogManager {
                 Ok(log) => {
                     self.note_opened(&job.at, &log, &options);
                     let hosted = Hosted { log: log.into(), dir: job.directory.dir.clone() };
-                    Ok(Some((job.at, job.is_future, hosted)))
+                    Some((job.at, job.is_future, hosted))
                 }
                 Err(OpenError::Io(error)) => Self::fail_dir(&job, &error),
                 Err(error) => {
                     self.leave_unopened(job, options, &error);
-                    Ok(None)
+                    None
                 }
             }
         });
-        let (mut logs, mut future_logs) = (BTreeMap::new(), Vec::new());
-        for result in opened {
-            match result? {
-                None => {}
-                Some((at, true, hosted)) => future_logs.push((at, hosted)),
-                Some((at, false, hosted)) => {
-                    let kept = match logs.remove(&at) {
-                        Some(other) => keep_assigned(&at, other, hosted, assigned(&at))?,
-                        None => hosted,
-                    };
-                    logs.insert(at, kept);
-                }
+        let mut copies: BTreeMap<TopicPartition, Vec<Hosted>> = BTreeMap::new();
+        let mut future_logs = Vec::new();
+        for (at, is_future, hosted) in opened.into_iter().flatten() {
+            if is_future {
+                future_logs.push((at, hosted));
+            } else {
+                copies.entry(at).or_default().push(hosted);
+            }
+        }
+        let mut logs = BTreeMap::new();
+        for (at, copies) in copies {
+            if let Some(kept) = self.choose_copy(&at, copies, assigned(&at)) {
+                logs.insert(at, kept);
             }
         }
         let future_logs = self.resolve_future_logs(&mut logs, future_logs);
@@ -171,7 +154,7 @@ impl LogManager {
         self.take_failed_dirs_offline();
         let loaded = LoadSummary { logs: count, recovered, strays, future_logs: moving, took_ms: started.elapsed_ms() };
         tracing::info!(logs = count, recovered, strays, moving, took_ms = loaded.took_ms, "loaded all logs");
-        Ok(loaded)
+        loaded
     }
 
     /// Returns the logs to open in a directory, and schedules the removal of logs with the suffix `-delete`.
@@ -188,7 +171,10 @@ impl LogManager {
                     let due = now.plus_ms(self.config.file_delete_delay_ms);
                     self.deleted.lock().push(Deleted { path: entry.path, log: None, dir: dir.clone(), due });
                 }
-                DirKind::Stray => tracing::warn!(path = %entry.path.display(), "ignoring a stray log"),
+                DirKind::Stray => {
+                    tracing::warn!(path = %entry.path.display(), "ignoring a stray log");
+                    self.report_if_needed(entry.path);
+                }
                 DirKind::Foreign if entry.name == "lost+found" => {}
                 DirKind::Foreign => tracing::warn!(path = %entry.path.display(), "ignoring an unknown directory"),
             }
@@ -198,7 +184,8 @@ impl LogManager {
 
     /// Decides which future logs resume copying. If a partition has only a future log, that log becomes the current
     /// log. This happens when a move was interrupted while swapping the two logs, or when the future log is the only
-    /// copy left. But the future log is not promoted if the current log is corrupt or may be in an offline directory.
+    /// copy left. But the future log is not promoted if the current log is corrupt, or may be in a directory that is
+    /// offline or missing.
     fn resolve_future_logs(
         &self,
         logs: &mut BTreeMap<TopicPartition, Hosted>,
@@ -217,8 +204,8 @@ impl LogManager {
             } else if let Some(current) = current {
                 current.log.compaction().pause();
                 future_logs.insert(at, hosted);
-            } else if self.has_offline() || self.unopened.lock().contains_key(&at) {
-                tracing::warn!(partition = %at, "found only a future log; the current log may be corrupt or offline");
+            } else if self.has_offline() || self.has_missing_dir() || self.unopened.lock().contains_key(&at) {
+                tracing::warn!(partition = %at, "found only a future log; the current log may be corrupt, offline or missing");
                 future_logs.insert(at, hosted);
             } else {
                 let path = hosted.dir.path().join(at.to_string());
@@ -251,7 +238,8 @@ impl LogManager {
                 OpenError::NoRoom(refused) => Some(AwaitedRecovery { refused: refused.clone(), options }),
                 _ => None,
             };
-            let unopened = Unopened { path, dir, awaited, _trouble: Trouble::Log.hold(&at, error) };
+            let _trouble = Some(Trouble::Log.hold(&at, error));
+            let unopened = Unopened { path, dir, awaited, undecided: Vec::new(), _trouble };
             self.unopened.lock().insert(at, unopened);
             return;
         }
@@ -263,41 +251,10 @@ impl LogManager {
     }
 
     /// Takes the job's log directory offline after a disk failure. The other directories continue to load.
-    fn fail_dir<T>(job: &Job<'_>, error: &std::io::Error) -> Result<Option<T>, LoadError> {
+    fn fail_dir<T>(job: &Job<'_>, error: &std::io::Error) -> Option<T> {
         job.directory.dir.fail(error);
-        Ok(None)
+        None
     }
-}
-
-/// Resolves two logs of the same partition: keeps the one in the assigned directory, or else the one that has had records,
-/// and marks the other as stray. Apache Kafka can leave duplicates behind if it is killed while replacing a current log
-/// with a future log.
-fn keep_assigned(
-    at: &TopicPartition,
-    first: Hosted,
-    second: Hosted,
-    assigned: Option<DirectoryId>,
-) -> Result<Hosted, LoadError> {
-    let (kept, other) = match assigned {
-        Some(id) if first.dir.id() == id => (first, second),
-        Some(id) if second.dir.id() == id => (second, first),
-        _ if !first.dir.is_online() => return Ok(second),
-        // A directory that fails while a log is created in it keeps an empty one, and the log is created elsewhere.
-        _ if second.log.end_offset() == Offset(0) => (first, second),
-        _ if first.log.end_offset() == Offset(0) => (second, first),
-        _ => {
-            let path = |hosted: &Hosted| hosted.dir.path().to_owned();
-            return Err(LoadError::Duplicate { at: at.clone(), first: path(&first), second: path(&second) });
-        }
-    };
-    let to = other.dir.path().join(names::stray(at));
-    match other.dir.watch(other.log.rename_dir(to.clone())) {
-        Ok(()) => {
-            tracing::warn!(partition = %at, to = %to.display(), "marked the partition's duplicate log as stray");
-        }
-        Err(error) => tracing::error!(partition = %at, %error, "cannot mark the partition's duplicate log as stray"),
-    }
-    Ok(kept)
 }
 
 impl CheckpointOffsets {

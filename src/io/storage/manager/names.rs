@@ -38,6 +38,11 @@ pub(crate) fn parse(name: &str) -> DirKind {
     partition(name).map_or(DirKind::Foreign, DirKind::Current)
 }
 
+/// Returns true if a broker would take a folder of this name for a log, and so load, rename or delete it.
+pub fn is_log_name(name: &str) -> bool {
+    matches!(parse(name), DirKind::Current(_) | DirKind::Future(_) | DirKind::Deleted)
+}
+
 /// Returns the partition in the name of a deleted or stray log.
 pub(super) fn given_up(name: &str) -> Option<TopicPartition> {
     let rest = name.strip_suffix(DELETED).or(name.strip_suffix(STRAY))?;

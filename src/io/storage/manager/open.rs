@@ -62,8 +62,8 @@ struct LockedDir {
 }
 
 impl LogManager {
-    /// Locks the log directories and checks their `meta.properties`. Formats a new directory with the cluster id of the
-    /// others. A directory with an I/O error is offline from the start. Call [`LogManager::load`] next.
+    /// Locks the log directories and checks their `meta.properties`. A new directory gets an id, but is not formatted
+    /// yet. A directory with an I/O error is offline from the start. Call [`LogManager::survey_dirs`] next.
     pub fn open(config: LogManagerConfig, now: Timestamp) -> Result<Self, LogManagerError> {
         let created: Vec<_> = config.log_dirs.iter().map(host::fs::create_dir_all_durably).collect();
         // Before the first write, which may need the reserve.
@@ -79,7 +79,7 @@ impl LogManager {
             });
         }
         let cluster_id = common_cluster_id(&config, locked.iter().filter_map(|one| one.as_ref().ok()))?;
-        let Some(cluster_id) = cluster_id else {
+        let Some(cluster_id) = cluster_id.or_else(|| config.cluster_id.clone()) else {
             let failed = locked.iter().find_map(|one| one.as_ref().err());
             return Err(match failed {
                 Some((_, error)) => LogManagerError::AllFailed(error.to_string()),
@@ -108,6 +108,8 @@ impl LogManager {
             deleted: Mutex::default(),
             unopened: Mutex::default(),
             in_sync_elsewhere: Mutex::default(),
+            missing: Mutex::default(),
+            needed_strays: Mutex::default(),
             losses: Mutex::default(),
             intact: Mutex::default(),
             starts_version: 0.into(),
@@ -174,10 +176,11 @@ fn directory(
     let id = stored_id.unwrap_or_else(host::random::uuid);
     let volume = volumes.iter().find(|volume| volume.dirs().any(|dir| dir == locked.path));
     let dir = LogDir::new(locked.path.clone(), id, volume.cloned().unwrap_or_default());
-    if stored_id.is_none() {
+    // Apache Kafka wrote no directory id before 3.7.
+    if locked.meta.is_some() && stored_id.is_none() {
         let meta = MetaProperties { cluster_id: cluster.clone(), node_id: config.node_id, directory_id: Some(id) };
         if dir.watch(meta.write(&locked.path, now)).is_ok() {
-            tracing::info!(dir = %locked.path.display(), %id, "formatted a new log directory");
+            tracing::info!(dir = %locked.path.display(), %id, "gave a log directory an id");
         }
     }
     let clean = dir.watch(dirs::read_clean_shutdown(&locked.path)).ok().flatten();
@@ -185,7 +188,8 @@ fn directory(
     let schedule = Mutex::new(Schedule::new(config, now));
     let checkpoints = DirCheckpoints::new(dir.path().to_owned()).into();
     let lock = Mutex::new(Some(locked.lock));
-    Ok(Directory { dir, lock, clean, loaded, changed, schedule, checkpoints_stale, checkpoints })
+    let is_formatted = locked.meta.is_some().into();
+    Ok(Directory { dir, lock, is_formatted, clean, loaded, changed, schedule, checkpoints_stale, checkpoints })
 }
 
 fn offline(path: PathBuf, error: &io::Error, schedule: Schedule) -> Directory {
@@ -196,7 +200,17 @@ fn offline(path: PathBuf, error: &io::Error, schedule: Schedule) -> Directory {
     let schedule = Mutex::new(schedule);
     let checkpoints = DirCheckpoints::new(dir.path().to_owned()).into();
     let lock = Mutex::new(None);
-    Directory { dir, lock, clean: None, loaded, changed, schedule, checkpoints_stale, checkpoints }
+    Directory {
+        dir,
+        lock,
+        is_formatted: true.into(),
+        clean: None,
+        loaded,
+        changed,
+        schedule,
+        checkpoints_stale,
+        checkpoints,
+    }
 }
 
 fn paths(dirs: &[PathBuf]) -> String {

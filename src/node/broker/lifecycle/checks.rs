@@ -26,9 +26,10 @@ pub(super) fn require_remembered(image: &Image, broker: NodeId, logs: &LogManage
     unknown.retain(|(_, id)| id.is_some());
     let Some((example, _)) = unknown.iter().min() else { return Ok(()) };
     bail!(
-        "the controllers have no record of this broker, nor of the topics of {} of its logs, such as {}: they may have \
-         lost their metadata log, or founded a second cluster with the same id. If this broker was unregistered and \
-         the topics were deleted, move these logs away. Otherwise {REBUILD}",
+        "the controllers have no record of this broker, nor of the topics of {} of its logs, such as {}. First check \
+         that this node and the controllers have the right configuration files, with their metadata.log.dir and \
+         log.dirs, and that their disks are mounted. If this broker was unregistered and the topics were deleted, move \
+         these logs away. Only if the controllers' metadata log is lost for good, {REBUILD}",
         unknown.len(),
         example.display()
     )

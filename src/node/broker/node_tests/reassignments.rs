@@ -77,7 +77,7 @@ async fn moving_a_partition_away_and_back_replaces_a_log_that_cannot_be_opened()
     let dir = logs.dirs().next().unwrap().path().join(format!("{TOPIC}-0"));
     std::fs::create_dir(&dir).unwrap();
     std::fs::write(dir.join("partition.metadata"), "damaged").unwrap();
-    logs.load(|_| LogConfig::default(), |_, _| false, |_| None, host::clock::now()).unwrap();
+    logs.load(|_| LogConfig::default(), |_, _| false, |_| None, host::clock::now());
     pair.publish_to_follower().await;
     assert!(!pair.is_here(&pair.follower));
 

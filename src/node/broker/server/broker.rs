@@ -127,6 +127,7 @@ impl RunningBroker {
             peers: peers.clone(),
         };
         let mut heartbeats = sender.clone().start(tasks).await;
+        replicas.waiting.check_dirs().await?;
         let (loader, newest) = (publisher.clone(), images.clone());
         host::task::blocking(move || loader.load(&newest)).await??;
         let publishing = publisher.start(tasks, images);
@@ -149,6 +150,7 @@ impl RunningBroker {
         };
         let mut housekeeping = housekeeping.start(tasks);
         housekeeping.extend(replicas.healing.start());
+        housekeeping.push(replicas.waiting.start());
         housekeeping.push(peers.start(tasks));
         housekeeping.push(node.storms.start());
         housekeeping.push(node.group_watch.start());

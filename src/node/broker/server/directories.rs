@@ -2,6 +2,8 @@
 
 mod company;
 mod damaged_metadata;
+mod founding;
+mod metadata_dir;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -23,6 +25,7 @@ use storage::meta_properties::MetaProperties;
 use storage::space::SpaceConfig;
 
 pub use damaged_metadata::open_or_copy_anew;
+pub use founding::check_holds_no_data;
 
 /// Options of [`format()`], named after those of `kafka-storage format`.
 #[derive(Clone, Debug, Default)]
@@ -92,10 +95,16 @@ fn recovery_threads_per_dir(config: &NodeConfig, processors: usize) -> NonZeroUs
 
 /// Opens the log directories. Formats them first if none is formatted and nothing says that this node has company.
 pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
-    format_if_new(config.clone()).await?;
+    founding::format_if_new(config.clone()).await?;
     host::task::blocking(move || {
         let dirs = paths(&config)?;
         check_migrated(&config, &dirs)?;
+        let metadata_dir = absolute(&config.metadata_log_dir)?;
+        metadata_dir::check(&config, &metadata_dir, &dirs)?;
+        let mut cluster_id = None;
+        if config.may_format_all_log_dirs {
+            cluster_id = MetaProperties::read(&metadata_dir)?.map(|meta| meta.cluster_id);
+        }
         let logs = &config.logs;
         let settings = LogManagerConfig {
             recovery_threads_per_dir: recovery_threads_per_dir(&config, host::task::processors()),
@@ -107,14 +116,22 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
             log_start_ms: i64::from(logs.flush_start_offset_checkpoint_interval_ms),
             high_watermark_ms: config.replication.high_watermark_checkpoint_interval_ms,
             producer_expiration_check_ms: i64::from(config.transactions.producer_id_expiration_check_interval_ms),
-            metadata_dir: Some(absolute(&config.metadata_log_dir)?),
+            metadata_dir: Some(metadata_dir.clone()),
+            cluster_id,
+            lost_dir_ids: config.lost_log_dir_ids.clone(),
             space: SpaceConfig {
                 min_free_bytes: logs.min_free_bytes.try_into().ok(),
                 reserve_bytes: logs.reserve_bytes.try_into().ok(),
             },
             ..LogManagerConfig::new(config.node_id, dirs)
         };
-        Ok(LogManager::open(settings, host::clock::now())?)
+        let logs = LogManager::open(settings, host::clock::now())?;
+        metadata_dir::set_older_logs_aside(&metadata_dir, &logs)?;
+        // A broker first checks that no new directory is the mount point of a missing disk.
+        if !config.is_broker {
+            logs.format_new_dirs(host::clock::now());
+        }
+        Ok(logs)
     })
     .await?
 }
@@ -131,43 +148,6 @@ fn check_migrated(config: &NodeConfig, dirs: &[PathBuf]) -> anyhow::Result<()> {
         );
     }
     Ok(())
-}
-
-/// Formats the directories for a new cluster of one node, unless one of them is formatted.
-async fn format_if_new(config: Arc<NodeConfig>) -> anyhow::Result<()> {
-    let metadata_dir = absolute(&config.metadata_log_dir)?;
-    let dirs = [paths(&config)?, vec![metadata_dir.clone()]].concat();
-    let (is_new, log) = host::task::blocking(move || {
-        let is_new = dirs.iter().all(|dir| is_fresh(dir));
-        (is_new, dirs.iter().filter(|_| is_new).find_map(|dir| first_log(dir)))
-    })
-    .await?;
-    if !is_new {
-        return Ok(());
-    }
-    let sign = match log {
-        Some(log) => Some(format!("{} belongs to an earlier cluster", log.display())),
-        None => company::sign_of_company(&config).await,
-    };
-    let standalone = config.voters.is_empty();
-    if let Some(sign) = sign {
-        let or_standalone =
-            if standalone && config.is_controller { ", with --standalone only if the cluster is new" } else { "" };
-        bail!(
-            "{} is not formatted, and {sign}: run `ottla format` with the cluster's id first{or_standalone}. If this \
-             node has had data, check before that its disk is mounted",
-            metadata_dir.display()
-        );
-    }
-    let (cluster_id, options) = (host::random::uuid().to_string(), FormatOptions { standalone, ..Default::default() });
-    host::task::blocking(move || format(&config, &cluster_id, options)).await?.map(drop)
-}
-
-/// Returns the first subdirectory, by name, that holds a log segment.
-fn first_log(dir: &Path) -> Option<PathBuf> {
-    let list = |dir: &Path| host::fs::list_dir(dir).unwrap_or_default().into_iter();
-    let has_segment = |dir: &PathBuf| list(dir).any(|file| file.name.ends_with(".log") && file.name.starts_with('0'));
-    list(dir).filter(|entry| entry.is_dir).map(|entry| entry.path).filter(has_segment).min()
 }
 
 /// Waits for a directory failure that stops the node, and returns the reason. The node stops if all log directories
@@ -295,10 +275,6 @@ pub(super) fn endpoints(config: &NodeConfig) -> anyhow::Result<Vec<Endpoint>> {
 
 fn milliseconds(value: i32) -> u64 {
     value.max(0).unsigned_abs().into()
-}
-
-fn is_fresh(dir: &Path) -> bool {
-    matches!(MetaProperties::read(dir), Ok(None))
 }
 
 pub(super) fn paths(config: &NodeConfig) -> anyhow::Result<Vec<PathBuf>> {

@@ -78,6 +78,15 @@ async fn a_node_does_not_format_a_directory_that_has_logs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_founds_no_cluster_beside_a_folder_that_it_would_rename() {
+    let (dir, listener) = (tempfile::tempdir().unwrap(), format!("127.0.0.1:{}", free_port()));
+    std::fs::create_dir(dir.path().join("reports-2026")).unwrap();
+    let reason = refusal(combined(dir.path(), &listener, &format!("controller.quorum.voters=1@{listener}"))).await;
+    assert!(reason.contains("reports-2026 for a partition"), "{reason}");
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn logs_that_the_controllers_have_forgotten_stay_in_place_at_every_start() {
     let dir = tempfile::tempdir().unwrap();
     let config = run_with_topic(dir.path()).await;

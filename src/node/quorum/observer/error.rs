@@ -66,7 +66,7 @@ pub(super) enum ObserverFailure {
     #[error(
         "the controllers' metadata log diverges at offset {at}, but everything before {committed} was committed here: \
          they have lost records, or are a second cluster with the same id. Keep {}: it may be the most complete copy. \
-         Unless the true controllers still exist, {REBUILD}",
+         Check the controllers' configuration files and mounts. Only if their metadata is lost for good, {REBUILD}",
         dir.display()
     )]
     Diverged { at: Offset, committed: Offset, dir: PathBuf },

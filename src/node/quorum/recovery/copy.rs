@@ -127,6 +127,18 @@ impl MetadataCopy {
             && !self.epochs.iter().any(began_twice)
     }
 
+    /// Returns true if this copy is at least as new as `other`, which the same node has written.
+    pub(super) fn supersedes(&self, other: &Self) -> bool {
+        // A node that found no log has begun a new one, but could not register. Each of its restarts raised the epoch.
+        let has_brokers = |copy: &Self| !copy.applied.image.brokers.is_empty();
+        if has_brokers(self) != has_brokers(other) {
+            return has_brokers(self);
+        }
+        // Neither continues the other if the older one ends with records that were never committed.
+        let is_written_later = self.applied.replay.last_timestamp > other.applied.replay.last_timestamp;
+        self.continues(other) || (!other.continues(self) && is_written_later)
+    }
+
     /// Returns the very first batch of an epoch. Retention may have deleted that of the oldest one.
     fn beginning_of(&self, epoch: LeaderEpoch) -> Option<&EpochStart> {
         let at = self.epochs.binary_search_by_key(&epoch, |start| start.epoch).ok()?;

@@ -80,8 +80,15 @@ pub fn restore(node: &StoppedNode, rebuilt: &Archive) -> anyhow::Result<Option<P
     Ok(former)
 }
 
+/// Compares two metadata logs of one node. Returns true if the one in `dir` can take the place of the one in `other`.
+/// Blocks on the disk.
+pub fn is_newer_copy(dir: &Path, other: &Path) -> anyhow::Result<bool> {
+    let read = |dir| MetadataCopy::read(dir, &mut Vec::new());
+    Ok(read(dir)?.supersedes(&read(other)?))
+}
+
 /// Returns a new path in a log directory that Ottla and Apache Kafka neither load nor delete.
-pub(super) fn ignored_path(log_dir: &Path) -> PathBuf {
+pub fn ignored_path(log_dir: &Path) -> PathBuf {
     log_dir.join(format!("{METADATA_DIR}.{}-stray", host::random::uuid().0.simple()))
 }
 
@@ -104,8 +111,21 @@ impl StoppedNode {
     }
 
     fn read(&self, dirs: &Locked<'_>, notes: &mut Vec<String>) -> anyhow::Result<(MetadataCopy, SalvagedNode)> {
-        let metadata_dir = self.metadata_log_dir.join(METADATA_DIR);
-        let copy = MetadataCopy::read(&metadata_dir, notes)?;
+        let mut metadata_dir = self.metadata_log_dir.join(METADATA_DIR);
+        let mut copy = MetadataCopy::read(&metadata_dir, notes)?;
+        // A change of the configuration may have left the log behind in another directory.
+        for dir in self.log_dirs.iter().filter(|dir| **dir != self.metadata_log_dir) {
+            let other_dir = dir.join(METADATA_DIR);
+            let other = MetadataCopy::read(&other_dir, notes)?;
+            if !copy.supersedes(&other) {
+                notes.push(format!(
+                    "the newest metadata is in {}, not where the configuration expects it: a start says how to move \
+                     it, which may make a rebuild unnecessary",
+                    other_dir.display()
+                ));
+                (copy, metadata_dir) = (other, other_dir);
+            }
+        }
         let (end, epoch) = (copy.applied.end, copy.applied.epoch);
         let mut node = SalvagedNode { id: self.id, end, epoch, ..SalvagedNode::default() };
         if let Ok(Some(state)) = QuorumState::read(&metadata_dir) {

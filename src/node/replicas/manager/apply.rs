@@ -46,7 +46,7 @@ impl ReplicaManager {
         }
         self.logs.set_in_sync_elsewhere(in_sync_elsewhere);
         self.logs.set_topic_ids(image.topics().map(|topic| (topic.name.clone(), topic.id)).collect_map());
-        self.logs.load(config_of, is_stray, assigned_dir, host::clock::now())?;
+        self.logs.load(config_of, is_stray, assigned_dir, host::clock::now());
         self.brokers.update(image);
         let all = image.topics().map(|topic| (topic.id, topic.partitions.keys().copied().collect_set()));
         self.fetchers.add_partitions(&self.apply_topics(image, all.collect_map(), &BTreeSet::new()));

@@ -89,6 +89,7 @@ impl ReplicaManager {
             at: TopicPartition { topic: it.topic.name.clone(), partition: it.index },
             topic_id: it.topic.id,
             assigned: it.registered.directory(self.metadata.id()),
+            is_led_elsewhere: self.waiting.is_led_elsewhere((it.topic.id, it.index), it.registered),
             config: it.settings.log.clone(),
             placed: None,
         });
@@ -97,6 +98,7 @@ impl ReplicaManager {
             let at = TopicPartition { topic: it.topic.name.clone(), partition: it.index };
             match log {
                 Some(Ok(log)) => followers.extend(self.add_partition(at, &it, log)),
+                Some(Err(CreateError::AwaitsLeader(_))) => self.await_leader(&it),
                 Some(Err(error)) => self.log_not_opened(&at, &it, &error, postponed),
                 None => self.log_not_ready(&at, &it, postponed),
             }
@@ -113,11 +115,25 @@ impl ReplicaManager {
         partition.set_isr_config(settings.min_insync_replicas, self.lag_max_ms());
         partition.set_throttled(settings.throttled.of(it.index));
         let partition = self.partitions.insert(partition);
+        self.waiting.remove(partition.key());
         self.doubts.check(&partition, it.registered.leader_epoch);
         let follower = self.apply_role(&partition, it.registered);
         self.assignments.report_if_changed(&partition, it.registered);
         self.moves.resume(&partition);
         follower
+    }
+
+    /// Leaves a replica offline until another broker leads its partition.
+    fn await_leader(&self, it: &LogToOpen<'_>) {
+        self.waiting.add((it.topic.id, it.index));
+        // The controller counts a replica in a missing directory as offline. That assignment must stay: only it tells
+        // the next start which directory has the log.
+        let assigned = it.registered.directory(self.metadata.id());
+        let seems_online =
+            assigned.is_some_and(|id| id == DirectoryId::UNASSIGNED_DIR || self.logs.online_ids().contains(&id));
+        if seems_online && it.registered.replicas.len() > 1 {
+            self.assignments.add(it.topic.id, it.index, DirectoryId::LOST_DIR);
+        }
     }
 
     /// Handles a log that waits for its disk. If that has stalled, a leader gives up: it has acknowledged nothing.
@@ -157,6 +173,7 @@ impl ReplicaManager {
     /// Handles a log that cannot be opened: its partition is offline.
     fn log_not_opened(&self, at: &TopicPartition, it: &LogToOpen<'_>, error: &CreateError, postponed: &Postponed) {
         let id = it.topic.id;
+        self.waiting.remove((id, at.partition));
         // Do not retry if the directory has failed or the log is damaged: only a new directory assignment can help.
         // Retry after any other error.
         if !matches!(error, CreateError::Offline(_) | CreateError::Corrupt(_)) {
@@ -347,6 +364,7 @@ impl ReplicaManager {
     fn remove_partition(&self, topic: TopicId, index: PartitionIndex) {
         self.fetchers.remove_partition(topic, index);
         self.given_up_unopened.lock().remove(&(topic, index));
+        self.waiting.remove((topic, index));
         if let Some(partition) = self.partitions.remove(topic, index) {
             let _ = partition.abandon_move();
         }

@@ -49,8 +49,9 @@ impl Context<'_> {
             let preview = format!("partition elect --unclean --dry-run --topic {}", first.topic);
             let (elect, preview) = ((self.command)(&elect), (self.command)(&preview));
             steps.push(format!(
-                "brokers {running} run, but have no replica that is known to be whole: see `{preview}`; if you cannot \
-                 wait, `{elect}` elects the most complete one, and loses the acknowledged records that it lacks"
+                "brokers {running} run, but have no replica that is known to be whole: first bring back any missing \
+                 log directory; see `{preview}`; if you cannot wait, `{elect}` elects the most complete one, and loses \
+                 the acknowledged records that it lacks"
             ));
         }
         steps.join("; ")

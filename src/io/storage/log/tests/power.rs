@@ -106,7 +106,7 @@ impl World {
             self.topics.get(partition).is_none_or(|(known, _)| id.is_some_and(|id| id != *known))
         };
         let assigned = |partition: &TopicPartition| self.assigned.get(partition).copied();
-        logs.load(|topic| config_of(topic.as_str(), self.is_replicated), is_stray, assigned, self.now).unwrap();
+        logs.load(|topic| config_of(topic.as_str(), self.is_replicated), is_stray, assigned, self.now);
         logs.dirs().for_each(|dir| dir.disk().write_back.set_part_bytes(512));
         self.logs = Some(logs);
     }

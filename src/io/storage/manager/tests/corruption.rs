@@ -109,7 +109,7 @@ impl Node {
         }
         let logs = LogManager::open(config(self.root.path(), 2), now()).unwrap();
         let is_stray = |at: &TopicPartition, id: Option<TopicId>| id.is_some_and(|id| self.ids.get(at) != Some(&id));
-        logs.load(|_| settings(self.compact), is_stray, |_| None, now()).unwrap();
+        logs.load(|_| settings(self.compact), is_stray, |_| None, now());
         self.logs = logs;
         // Advance each high watermark to the log end offset, as a leader without followers would.
         self.logs.all().iter().for_each(|(_, log)| log.set_high_watermark(log.end_offset()));

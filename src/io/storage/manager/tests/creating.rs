@@ -5,8 +5,14 @@ use std::collections::BTreeMap;
 use super::*;
 
 fn specs(topic: &str, topic_id: TopicId, count: i32) -> Vec<LogSpec> {
-    let one =
-        |index| LogSpec { at: at(topic, index), topic_id, assigned: None, config: LogConfig::default(), placed: None };
+    let one = |index| LogSpec {
+        at: at(topic, index),
+        topic_id,
+        assigned: None,
+        is_led_elsewhere: false,
+        config: LogConfig::default(),
+        placed: None,
+    };
     (0..count).map(one).collect()
 }
 
@@ -37,7 +43,7 @@ fn many_logs_are_created_at_once_and_spread_over_directories() {
 
     let logs = LogManager::open(config(root.path(), 3), now()).unwrap();
     let is_stray = |at: &TopicPartition, id_on_disk| at.topic.as_str() == "new" && id_on_disk != Some(id);
-    let loaded = logs.load(|_| LogConfig::default(), is_stray, |_| None, now()).unwrap();
+    let loaded = logs.load(|_| LogConfig::default(), is_stray, |_| None, now());
     assert_eq!((loaded.logs, loaded.strays), (102, 0), "every new log should have its topic id on disk");
     assert_eq!(logs.get(&at("new", 100)).unwrap().end_offset(), Offset(1));
 }

@@ -44,7 +44,7 @@ impl LogMove {
         let Self { root, logs, current, future, .. } = self;
         drop((logs, current, future));
         let logs = LogManager::open(config(root.path(), 2), now()).unwrap();
-        let loaded = logs.load(|_| LogConfig::default(), |_, _| false, |_| assigned, now()).unwrap();
+        let loaded = logs.load(|_| LogConfig::default(), |_, _| false, |_| assigned, now());
         (root, logs, loaded)
     }
 }
@@ -166,7 +166,7 @@ fn a_future_log_without_a_current_one_is_not_promoted_while_a_directory_is_offli
     host::fs::rename(root.path().join("0"), root.path().join("elsewhere")).unwrap();
     host::fs::write_atomically(root.path().join("0"), b"").unwrap();
     let logs = LogManager::open(config(root.path(), 2), now()).unwrap();
-    let loaded = logs.load(|_| LogConfig::default(), |_, _| false, |_| Some(target), now()).unwrap();
+    let loaded = logs.load(|_| LogConfig::default(), |_, _| false, |_| Some(target), now());
     assert_eq!((loaded.logs, loaded.future_logs), (0, 1));
     let made = logs.get_or_create(&partition, id, Some(target), &LogConfig::default());
     assert!(matches!(made, Err(CreateError::Offline(_))), "no empty log should replace the offline one");

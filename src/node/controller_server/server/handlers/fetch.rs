@@ -24,6 +24,8 @@ use crate::server::ControllerNode;
 const MAX_BYTES: usize = 8 * 1024 * 1024;
 /// The longest time that a fetch waits, even if its `max_wait_ms` is higher.
 const MAX_WAIT: Duration = Duration::from_secs(60);
+/// The time between two log lines about nodes of another cluster. Health warns for twice as long after the last call.
+const OTHER_CLUSTER_PAUSE: Duration = Duration::from_secs(60);
 
 impl Handle<FetchRequest> for ControllerNode {
     async fn handle(&self, context: &Context, request: FetchRequest) -> HandlerResponse<FetchResponse, FileSlice> {
@@ -31,7 +33,9 @@ impl Handle<FetchRequest> for ControllerNode {
             return FetchResponse::default().with_error_code(error.code.code()).into();
         }
         let response = FetchResponse::default();
-        if request.cluster_id.as_ref().is_some_and(|id| id.as_str() != self.cluster_id.0) {
+        let observer = NodeId(request.replica_id.0.max(request.replica_state.replica_id.0));
+        if let Some(id) = request.cluster_id.as_ref().filter(|id| id.as_str() != self.cluster_id.0) {
+            self.report_other_cluster(observer, id);
             return response.with_error_code(ErrorCode::InconsistentClusterId.code()).into();
         }
         let partition = match request.topics.as_slice() {
@@ -44,7 +48,6 @@ impl Handle<FetchRequest> for ControllerNode {
         let (Some(partition), Some(this)) = (partition, self.me.upgrade()) else {
             return response.with_error_code(ErrorCode::InvalidRequest.code()).into();
         };
-        let observer = NodeId(request.replica_id.0.max(request.replica_state.replica_id.0));
         // Ignore `partition_max_bytes`: Apache Kafka's observers leave it at 0.
         let max_bytes = request.max_bytes.max(0) as usize;
         let wait = Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into()).min(MAX_WAIT);
@@ -66,6 +69,24 @@ impl Handle<FetchRequest> for ControllerNode {
 }
 
 impl ControllerNode {
+    /// Warns of a node with another cluster id. This controller may have founded a cluster on a bare mount point.
+    fn report_other_cluster(&self, node: NodeId, cluster_id: &str) {
+        if node.0 < 0 {
+            return;
+        }
+        let cause = format!(
+            "it has the cluster id {cluster_id:.64}, and this controller has {}; if this controller's disk is not \
+             mounted, it has founded a new cluster",
+            self.cluster_id
+        );
+        Trouble::OtherCluster.recurs(format_args!("node {node}"), &cause, OTHER_CLUSTER_PAUSE);
+        let mut logged = self.other_cluster_logged.lock();
+        if logged.is_none_or(|at| at.plus(OTHER_CLUSTER_PAUSE) <= host::clock::monotonic()) {
+            *logged = Some(host::clock::monotonic());
+            tracing::warn!("node {node} belongs to another cluster: {cause}");
+        }
+    }
+
     /// Reports a broker with another history of which this cluster has never heard. That broker stops, and if the only
     /// controller has been formatted anew, nobody else is left to tell.
     fn report_stranger(&self, broker: NodeId, fetched: &Fetched) {

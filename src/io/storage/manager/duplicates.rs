@@ -1,0 +1,210 @@
+//! Chooses among the copies that a partition has in several log directories.
+//!
+//! A disk that returns brings back logs that were created again elsewhere. Apache Kafka also leaves two behind if it is
+//! killed at the end of a move. The only good copy must never be set aside, so the first case that holds applies:
+//!
+//! | case | the broker keeps |
+//! |---|---|
+//! | another broker leads the partition | the assigned copy, which that leader fills |
+//! | the assigned directory is missing, and the copies may be older than the one there | none yet |
+//! | one copy covers the others | that copy |
+//! | otherwise | none yet |
+//!
+//! The other copies get the suffix `-stray`. If none is kept yet, the replica is offline until another broker leads the
+//! partition, or the operator has acted.
+
+use std::cmp::Reverse;
+use std::path::PathBuf;
+
+use host::troubles::{Held, Trouble};
+use model::{DirectoryId, LeaderEpoch, LogSummary, Offset, TopicPartition};
+use sorting::Order as _;
+
+use super::changes::Change;
+use super::{CreateError, Hosted, LogManager, LogSpec, Unopened, names};
+use crate::log::Log;
+
+/// The file in a stray log with committed records that the kept log lacked. It has the offset and the leader epoch of the
+/// last of them.
+const LAST_COMMITTED_FILE: &str = "ottla-last-committed";
+
+/// A stray log with committed records that the current log lacks.
+#[derive(Debug)]
+pub(super) struct NeededStray {
+    at: TopicPartition,
+    /// The path of its [`LAST_COMMITTED_FILE`].
+    file: PathBuf,
+    last: Offset,
+    epoch: LeaderEpoch,
+    _warning: Held,
+}
+
+impl LogManager {
+    /// Returns the copy to keep at a start, and renames the others. Returns `None` if the replica has to wait.
+    pub(super) fn choose_copy(
+        &self,
+        at: &TopicPartition,
+        mut copies: Vec<Hosted>,
+        assigned: Option<DirectoryId>,
+    ) -> Option<Hosted> {
+        let may_be_outdated =
+            assigned.is_some_and(|id| self.is_missing(id)) && copies.iter().all(|copy| self.is_left_over(at, copy));
+        if copies.len() == 1 && !may_be_outdated {
+            return copies.pop();
+        }
+        copies.order_by_key(|copy| {
+            let is_assigned = Some(copy.dir.id()) == assigned;
+            Reverse((is_assigned, summary(&copy.log).last_epoch(), copy.log.end_offset()))
+        });
+        let chosen = if self.was_led_elsewhere(at) {
+            Some(0)
+        } else if may_be_outdated {
+            None
+        } else {
+            copies.iter().position(|copy| copies.iter().all(|other| covers(&copy.log, &other.log)))
+        };
+        if let Some(chosen) = chosen {
+            return Some(self.keep(at, copies, chosen));
+        }
+        // A missing directory is reported by itself.
+        let _trouble = (!may_be_outdated).then(|| report_difference(at, &copies));
+        let (path, dir) = copies.first().map(|copy| (copy.log.dir(), copy.dir.clone()))?;
+        self.unopened.lock().insert(at.clone(), Unopened { path, dir, awaited: None, undecided: copies, _trouble });
+        None
+    }
+
+    /// Keeps the preferred copy of a partition for which none was chosen, if another broker leads it by now. Does
+    /// nothing for any other partition.
+    pub(super) fn decide_among_copies(&self, change: &Change<'_>, spec: &LogSpec) -> Result<(), CreateError> {
+        let at = &spec.at;
+        let copies = self.unopened.lock().get(at).map(|it| it.undecided.clone()).unwrap_or_default();
+        let Some(preferred) = copies.first() else { return Ok(()) };
+        if !preferred.dir.is_online() {
+            return Err(CreateError::Offline(at.clone()));
+        }
+        if !spec.is_led_elsewhere {
+            return Err(CreateError::AwaitsLeader(at.clone()));
+        }
+        change.of(at, || {
+            self.discard_future_log_locked(at);
+            let kept = self.keep(at, copies, 0);
+            self.logs.write().insert(at.clone(), kept.clone());
+            self.unopened.lock().remove(at);
+            kept.dir.disk().note_change();
+        });
+        Ok(())
+    }
+
+    /// Ends the warnings about stray logs that were deleted, or whose records the current log has fetched.
+    pub fn review_strays(&self) {
+        let strays = std::mem::take(&mut *self.needed_strays.lock());
+        for stray in strays {
+            let has_record = |log: &Log| log.end_offset() > stray.last && log.epoch_at(stray.last) == Some(stray.epoch);
+            let is_caught_up =
+                self.get(&stray.at).is_some_and(|log| has_record(&log) || log.start_offset() > stray.last);
+            if is_caught_up {
+                // If this fails, the next start tries again.
+                let _ = host::fs::remove_file(&stray.file);
+            } else if host::fs::exists(&stray.file) {
+                self.needed_strays.lock().push(stray);
+            }
+        }
+    }
+
+    /// Returns true if [`LogManager::review_strays`] has work.
+    pub fn has_needed_strays(&self) -> bool {
+        !self.needed_strays.lock().is_empty()
+    }
+
+    /// Warns of a stray log if it had committed records that the kept log lacked.
+    pub(super) fn report_if_needed(&self, stray: PathBuf) -> Option<()> {
+        let file = stray.join(LAST_COMMITTED_FILE);
+        let text = host::fs::read_to_string(&file).ok()?;
+        let (last, epoch) = text.trim().split_once(' ')?;
+        let (last, epoch) = (Offset(last.parse().ok()?), LeaderEpoch(epoch.parse().ok()?));
+        let at = names::given_up(stray.file_name()?.to_str()?)?;
+        let cause = format_args!("the log of {at} lacks records that this copy has, up to offset {last}");
+        let _warning = Trouble::StrayRecords.hold(stray.display(), cause);
+        self.needed_strays.lock().push(NeededStray { at, file, last, epoch, _warning });
+        Some(())
+    }
+
+    pub(super) fn all_undecided(&self) -> Vec<(TopicPartition, Hosted)> {
+        let mut all = Vec::new();
+        for (at, unopened) in self.unopened.lock().iter() {
+            all.extend(unopened.undecided.iter().map(|copy| (at.clone(), copy.clone())));
+        }
+        all
+    }
+
+    /// Returns true if a copy of a replicated log was in use in this directory before. A folder that an operator has
+    /// moved here from the assigned directory is not in this directory's checkpoint.
+    fn is_left_over(&self, at: &TopicPartition, copy: &Hosted) -> bool {
+        let is_listed = self.directory(&copy.dir).is_some_and(|it| it.checkpoints.has_high_watermark(at));
+        copy.log.config().is_replicated && is_listed
+    }
+
+    fn keep(&self, at: &TopicPartition, mut copies: Vec<Hosted>, chosen: usize) -> Hosted {
+        let kept = copies.remove(chosen);
+        for other in copies.iter().filter(|other| other.dir.is_online()) {
+            let to = other.dir.path().join(names::stray(at));
+            other.log.detach_checkpoints();
+            if let Err(error) = note_last_committed(&other.log, &kept.log) {
+                tracing::error!(partition = %at, %error, "the stray log has committed records that the kept one lacks");
+            }
+            if other.dir.watch(other.log.rename_dir(to.clone())).is_ok() {
+                tracing::warn!(partition = %at, to = %to.display(), "marked the partition's duplicate log as stray");
+                self.mark_changed(&other.dir);
+                self.mark_checkpoints_stale(&other.dir);
+                self.report_if_needed(to);
+            }
+        }
+        kept
+    }
+}
+
+fn summary(log: &Log) -> LogSummary {
+    let end = log.end_offset();
+    let epochs = log.leader_epochs().entries().filter(|(_, start)| *start < end).collect();
+    // The stored high watermark lags, but an only replica commits each record at once.
+    let high_watermark = if log.config().is_replicated { log.high_watermark() } else { end };
+    LogSummary { start: log.start_offset(), high_watermark, end, epochs, ..LogSummary::default() }
+}
+
+/// Returns true if nothing is lost when `other` gives way to `log`.
+fn covers(log: &Log, other: &Log) -> bool {
+    let (ours, theirs) = (summary(log), summary(other));
+    if std::ptr::eq(log, other) || theirs.is_blank() {
+        return true;
+    }
+    if log.repair().has_damage() {
+        return false;
+    }
+    // A disk that died under a leader keeps a tail that was never committed. The next leader has written other records
+    // there. The logs must share their beginning, or `log` may have begun anew without any of these records.
+    let fork = ours.keeps_of(&theirs);
+    let is_tail_replaced = fork > Offset(0)
+        && fork >= theirs.high_watermark
+        && ours.high_watermark > fork
+        && ours.last_epoch() > theirs.last_epoch();
+    ours.covers(&theirs) || is_tail_replaced
+}
+
+/// Writes the [`LAST_COMMITTED_FILE`] of `stray`, if `kept` lacks any of its committed records.
+fn note_last_committed(stray: &Log, kept: &Log) -> std::io::Result<()> {
+    let theirs = summary(stray);
+    let has_committed = theirs.high_watermark > theirs.start;
+    if !has_committed || summary(kept).keeps_of(&theirs) >= theirs.high_watermark {
+        return Ok(());
+    }
+    let last = theirs.high_watermark.plus(-1);
+    let epoch = stray.epoch_at(last).unwrap_or(LeaderEpoch(-1));
+    host::fs::write_atomically(stray.dir().join(LAST_COMMITTED_FILE), format!("{last} {epoch}\n").as_bytes())
+}
+
+fn report_difference(at: &TopicPartition, copies: &[Hosted]) -> Held {
+    let describe = |copy: &Hosted| format!("{} ends at offset {}", copy.log.dir().display(), copy.log.end_offset());
+    let cause = Vec::from_iter(copies.iter().map(describe)).join(", and ");
+    tracing::error!(partition = %at, "two logs of the partition differ, so it is offline on this broker: {cause}");
+    Trouble::TwoLogs.hold(at, cause)
+}

@@ -1,0 +1,130 @@
+//! A partition has a log in each of two directories, or only a future log.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::*;
+
+/// The leader epoch of each record of a log, and its high watermark.
+type History = (&'static [i32], i64);
+
+fn replicated() -> LogConfig {
+    LogConfig { is_replicated: true, ..LogConfig::default() }
+}
+
+/// Writes the log of `t-0` in one of the two directories, while the other one is away.
+fn write(root: &Path, dir: usize, id: TopicId, (epochs, high_watermark): History) {
+    let logs = LogManager::open(LogManagerConfig::new(NodeId(3), vec![root.join(dir.to_string())]), now()).unwrap();
+    logs.load(|_| replicated(), |_, _| false, |_| None, now());
+    let log = logs.get_or_create(&at("t", 0), id, None, &replicated()).unwrap();
+    for epoch in epochs {
+        let (base_offset, leader_epoch) = (log.end_offset(), LeaderEpoch(*epoch));
+        let mut batch = BatchBuilder::new(BatchSettings { base_offset, leader_epoch, ..BatchSettings::default() });
+        batch.append(None, Some(b"value"), &[], now());
+        log.append_as_follower(&batch.build().unwrap(), LeaderEpoch(100), now()).unwrap();
+    }
+    log.set_high_watermark(Offset(high_watermark));
+    logs.shutdown(BrokerEpoch(1));
+}
+
+/// Starts with both directories. The metadata assigns `t-0` to `assigned`, or else to the first one.
+fn start(root: &Path, assigned: Option<DirectoryId>, is_led_elsewhere: bool) -> LogManager {
+    let logs = LogManager::open(config(root, 2), now()).unwrap();
+    let assigned = assigned.unwrap_or(logs.online_ids()[0]);
+    let in_doubt = logs.survey_dirs(&BTreeMap::from([(at("t", 0), assigned)]));
+    logs.set_led_elsewhere(if is_led_elsewhere { in_doubt } else { BTreeSet::new() });
+    logs.load(|_| replicated(), |_, _| false, |_| Some(assigned), now());
+    logs
+}
+
+fn two_logs(assigned: History, other: History) -> (tempfile::TempDir, TopicId) {
+    let (root, id) = (tempfile::tempdir().unwrap(), host::random::uuid());
+    open(root.path(), 2).shutdown(BrokerEpoch(1));
+    write(root.path(), 0, id, assigned);
+    write(root.path(), 1, id, other);
+    (root, id)
+}
+
+fn there(root: &Path) -> [Vec<String>; 2] {
+    ["0", "1"].map(|dir| partitions(&root.join(dir)))
+}
+
+fn ask(logs: &LogManager, topic_id: TopicId, is_led_elsewhere: bool) -> Result<Arc<Log>, CreateError> {
+    let spec =
+        LogSpec { at: at("t", 0), topic_id, assigned: None, is_led_elsewhere, config: replicated(), placed: None };
+    logs.get_or_create_all(vec![spec]).remove(0)
+}
+
+#[test]
+fn the_only_good_copy_is_never_set_aside() {
+    const ASSIGNED: [[&str; 1]; 2] = [["t-0"], ["t-0.*-stray"]];
+    const OTHER: [[&str; 1]; 2] = [["t-0.*-stray"], ["t-0"]];
+    const NEITHER: [[&str; 1]; 2] = [["t-0"], ["t-0"]];
+    let old: History = (&[0, 0, 0], 2);
+    let cases: [(&str, History, bool, _, bool); 8] = [
+        ("equal", old, false, ASSIGNED, false),
+        ("empty", (&[], 0), false, OTHER, false),
+        ("half filled", (&[0], 1), false, OTHER, false),
+        ("without the uncommitted tail", (&[0, 0, 1], 3), false, ASSIGNED, false),
+        ("without a committed record", (&[0, 1, 1], 3), false, NEITHER, false),
+        ("begun anew", (&[1, 1, 1, 1], 4), false, NEITHER, false),
+        ("begun anew, with a leader", (&[1, 1, 1, 1], 4), true, ASSIGNED, true),
+        ("with a leader, without the tail", (&[0, 0], 2), true, ASSIGNED, false),
+    ];
+    for (name, assigned, is_led_elsewhere, expected, warns) in cases {
+        let (root, _) = two_logs(assigned, old);
+        // The second start must see the same.
+        for _ in 0..2 {
+            let logs = start(root.path(), None, is_led_elsewhere);
+            assert_eq!(there(root.path()), expected, "{name}");
+            assert_eq!(logs.get(&at("t", 0)).is_none(), expected == NEITHER, "{name}");
+            assert_eq!(logs.has_needed_strays(), warns, "{name}");
+            logs.shutdown(BrokerEpoch(1));
+        }
+    }
+}
+
+#[test]
+fn two_different_logs_wait_for_a_leader_and_the_warning_ends_with_the_stray() {
+    let (root, id) = two_logs((&[1], 1), (&[0, 0], 2));
+    let logs = start(root.path(), None, false);
+    assert!(matches!(ask(&logs, id, false), Err(CreateError::AwaitsLeader(_))));
+    assert_eq!(ask(&logs, id, true).unwrap().end_offset(), Offset(1));
+    logs.review_strays();
+    assert!(logs.has_needed_strays());
+    let stray = host::fs::list_dir(root.path().join("1")).unwrap().into_iter().find(|entry| entry.is_dir).unwrap();
+    host::fs::remove_dir_all(stray.path).unwrap();
+    logs.review_strays();
+    assert!(!logs.has_needed_strays());
+}
+
+#[test]
+fn the_warning_ends_when_the_kept_log_has_caught_up() {
+    let (root, _) = two_logs((&[0], 1), (&[0, 0], 2));
+    let logs = start(root.path(), None, true);
+    assert!(logs.has_needed_strays());
+    append(&logs.get(&at("t", 0)).unwrap());
+    logs.review_strays();
+    assert!(!logs.has_needed_strays());
+}
+
+#[test]
+fn a_deleted_topic_takes_both_logs_with_it() {
+    let (root, _) = two_logs((&[1], 1), (&[0, 0], 2));
+    assert!(start(root.path(), None, false).delete(&at("t", 0)).unwrap());
+    assert_eq!(there(root.path()), [["t-0.*-delete"], ["t-0.*-delete"]]);
+}
+
+#[test]
+fn a_log_does_not_stand_in_for_one_in_a_missing_directory_unless_it_was_moved_by_hand() {
+    for (name, is_used) in [("0/t-0", false), ("0/t-0.6a1c3b6f45e84d1d8a5d7f4d7f3b2a10-future", false), ("1/t-0", true)]
+    {
+        let (root, id) = (tempfile::tempdir().unwrap(), host::random::uuid());
+        open(root.path(), 2).shutdown(BrokerEpoch(1));
+        write(root.path(), 0, id, (&[0], 1));
+        host::fs::rename(root.path().join("0/t-0"), root.path().join(name)).unwrap();
+        let logs = start(root.path(), Some(host::random::uuid()), false);
+        assert_eq!(ask(&logs, id, false).is_ok(), is_used, "{name}");
+        assert!(host::fs::exists(root.path().join(name)));
+        assert!(ask(&logs, id, true).is_ok(), "{name}");
+    }
+}
