@@ -75,6 +75,14 @@ impl Lab {
         Self { world, nodes, client }
     }
 
+    /// Returns a lab with only a client, for tests that add their own nodes to its world.
+    pub fn without_nodes() -> Self {
+        let world = World::new(seed::get());
+        let client = world.add_machine("client");
+        client.start(std::future::pending());
+        Self { world, nodes: Vec::new(), client }
+    }
+
     pub fn node(&self, id: i32) -> &Machine {
         &self.nodes[id as usize - 1].0
     }

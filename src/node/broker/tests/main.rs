@@ -1,5 +1,6 @@
 //! Tests of whole nodes, over their sockets.
 
+mod accidents;
 mod authentication;
 mod bad_sectors;
 mod batch_costs;
