@@ -21,6 +21,7 @@ use crate::roles;
 use crate::rot;
 use crate::siege::{PEACE_MS, SIEGE_MS};
 use crate::site::Site;
+use crate::unmounted;
 
 /// The time during which there are faults.
 pub const STORM_MS: u64 = 60_000;
@@ -77,6 +78,8 @@ enum Kind {
     Wipe,
     /// The loss of the disk that does not have the metadata log.
     WipeSecondDisk,
+    /// A crash, after which nodes start without their second disks. The disks return at the end.
+    UnmountedDisks(Crash),
     /// A copy of a partition's directory, which replaces it at the end, after a clean stop.
     Restore,
     Pause,
@@ -145,6 +148,7 @@ pub fn draw(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
     if is_stormy && shape.has_dynamic_quorum && shape.controllers.len() > 1 {
         faults.extend(draw_changes_of_voters(dice, shape));
     }
+    faults.extend(draw_unmounted_disks(dice, shape, &faults));
     faults
 }
 
@@ -166,6 +170,22 @@ fn draw_changes_of_voters(dice: &mut Dice, shape: &Shape) -> Vec<Fault> {
         at_ms += lasts_ms + dice.within(2_000..=20_000);
     }
     faults
+}
+
+/// Draws at most one such fault. A disk that is away counts as lost meanwhile, so no other disk may lose records.
+fn draw_unmounted_disks(dice: &mut Dice, shape: &Shape, others: &[Fault]) -> Option<Fault> {
+    let loses_records = |fault: &Fault| {
+        matches!(fault.kind, Kind::Wipe | Kind::WipeSecondDisk | Kind::BlackoutAndWipe(_) | Kind::Restore)
+    };
+    let is_storm = shape.crashes != Crashes::Never && shape.outcast.is_none();
+    if shape.log_dirs.len() < 2 || !is_storm || shape.has_rot || others.iter().any(loses_records) {
+        return None;
+    }
+    let crash = if shape.crashes == Crashes::KillsOnly { Crash::Kill } else { Crash::PowerOff };
+    let lasts_ms = dice.within(3_000..=25_000);
+    let at_ms = dice.below(STORM_MS - lasts_ms);
+    let victim = Victim::Leader(TOPIC, dice.below(shape.partitions as u64) as i32);
+    Some(Fault { at_ms, lasts_ms, warning_ms: 0, victim, kind: Kind::UnmountedDisks(crash), seed: dice.next_u64() })
 }
 
 /// Draws a few backups, for the victims of other faults.
@@ -349,9 +369,11 @@ impl Fault {
         let is_admitted = match kind {
             Kind::Wipe => cluster.admit_wipe(id),
             Kind::BlackoutAndWipe(_) => cluster.survives_loss_of(id) && cluster.admit_wipe(id),
-            Kind::Crash(_) | Kind::CrashAtWrite(_) | Kind::FailingDisk | Kind::WipeSecondDisk => {
-                cluster.admit_crash(id)
-            }
+            Kind::Crash(_)
+            | Kind::CrashAtWrite(_)
+            | Kind::FailingDisk
+            | Kind::WipeSecondDisk
+            | Kind::UnmountedDisks(_) => cluster.admit_crash(id),
             _ => true,
         };
         if !is_admitted {
@@ -390,6 +412,7 @@ impl Fault {
             }
             Kind::Wipe => cluster.node(id).wipe(),
             Kind::WipeSecondDisk => cluster.node(id).wipe_second_disk(),
+            Kind::UnmountedDisks(crash) => return Some(unmounted::begin(cluster, id, crash, &mut dice)),
             Kind::Pause => {
                 machine.pause();
                 return Some(Box::new(move |_| machine.resume()));
@@ -513,7 +536,7 @@ fn cut_followers(leader: Machine, others: Vec<Machine>) -> Repair {
 }
 
 /// Crashes all nodes, each for up to `longest_ms`.
-fn black_out(cluster: &mut Cluster, crash: Crash, longest_ms: u64, dice: &mut Dice) {
+pub fn black_out(cluster: &mut Cluster, crash: Crash, longest_ms: u64, dice: &mut Dice) {
     let until_ms = cluster.journal.now_ms() + longest_ms;
     for node in &mut cluster.nodes {
         node.crash(crash);

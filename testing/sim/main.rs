@@ -33,6 +33,7 @@ mod site;
 #[cfg(test)]
 mod tests;
 mod tuning;
+mod unmounted;
 mod watchdog;
 
 use std::num::{NonZeroU64, NonZeroUsize};

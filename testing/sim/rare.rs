@@ -60,6 +60,9 @@ events! {
     BrokerWiped "a broker loses its disks";
     VoterWiped "a voter loses its disks";
     SecondDiskWiped "a broker loses one of its two disks";
+    DiskUnmounted "a node starts without its second disk";
+    ReplicasWait "replicas wait for a missing disk", logged "a log directory is missing";
+    DuplicateSetAside "a disk returns with logs that were created again", logged "marked the partition's duplicate";
     DiskFilled "a disk runs short of space", logged "the disk is short of space";
     LeftFullDisk "a leader with a full disk hands over", logged "the disk is full; handing over";
     CrashInCall "a node crashes inside a call to its disk";
