@@ -14,7 +14,7 @@ use super::damage::Condition;
 use super::error::is_corruption;
 use super::scan::{BatchHeader, BatchHeaders};
 use super::segment::Segment;
-use super::{AbortedTxn, Log, ReadError, StorageError};
+use super::{AbortedTxn, Log, ReadError, ReadSize, StorageError};
 
 /// A range of complete batches in a segment file. The file stays readable after the log has deleted it.
 #[derive(Clone, Debug)]
@@ -33,8 +33,8 @@ pub struct Slice {
     pub from: Offset,
     /// The offset for the next read. All records of the slice are below it.
     pub next_offset: Offset,
-    /// True if the log knows, without reading them, that all these batches are *ordinary*: each has records, and none is
-    /// a control batch outside a transaction.
+    /// True if all these batches are known to be *ordinary*: each has records, and none is a control batch outside a
+    /// transaction. The other batches are *unusual*.
     pub is_known_ordinary: bool,
 }
 
@@ -59,6 +59,31 @@ impl Slice {
             file.read_exact_at(&mut bytes, self.position)?;
         }
         Ok(bytes.into())
+    }
+
+    /// Cuts off all batches after the first unusual one. Blocks on the disk. If a header is damaged, the slice stays as it
+    /// is, so that whoever reads the batches finds the damage.
+    pub(super) fn through_first_unusual(self) -> io::Result<Self> {
+        let Some(file) = &self.file else { return Ok(self) };
+        if self.is_known_ordinary {
+            return Ok(self);
+        }
+        let end = self.position + u64::from(self.len);
+        let mut headers = BatchHeaders::of_any_segment(file, self.position, end);
+        let unusual = loop {
+            match headers.next() {
+                Ok(Some(header)) if header.is_ordinary() => {}
+                Ok(Some(header)) => break header,
+                Ok(None) => return Ok(Self { is_known_ordinary: true, ..self }),
+                Err(error) if is_corruption(&error) => return Ok(self),
+                Err(error) => return Err(error),
+            }
+        };
+        if unusual.end() == end {
+            return Ok(self);
+        }
+        let len = (unusual.end() - self.position) as u32;
+        Ok(Self { len, ends_at_roll: false, next_offset: unusual.last_offset.plus(1), ..self })
     }
 
     /// Returns the boundaries of the batches, from their headers, up to the first batch that reaches `upto`
@@ -121,26 +146,24 @@ impl Log {
     /// [`StorageError::Corrupt`] if the position of `from` cannot be found, its batch has a wrong base offset, or it
     /// lies in a hole.
     pub fn read(&self, from: Offset, max_bytes: usize, upto: Offset, min_one_batch: bool) -> Result<Slice, ReadError> {
-        self.read_with(from..upto, max_bytes, min_one_batch, |_| false)
+        self.read_with(from..upto, ReadSize { min_one_batch, ..ReadSize::at_most(max_bytes) }, |_| false)
     }
 
     /// Returns at least one batch as [`Log::read`] does, and ends before the first damaged one.
     pub fn read_checked(&self, offsets: Range<Offset>, max_bytes: usize) -> Result<Slice, ReadError> {
-        self.read_with(offsets, max_bytes, true, |_| true)
+        self.read_with(offsets, ReadSize::at_most(max_bytes), |_| true)
     }
 
     /// As [`Log::read`]. If the segment is suspect, or if `should_check` says so, reads the batches to check them.
     pub(super) fn read_with(
         &self,
         offsets: Range<Offset>,
-        max_bytes: usize,
-        min_one_batch: bool,
+        size: ReadSize,
         should_check: impl Fn(&Slice) -> bool,
     ) -> Result<Slice, ReadError> {
         self.check_online()?;
         let culprit = Cell::new(None);
-        let slice =
-            self.retry_if_corrupt(|| self.plan(offsets.clone(), max_bytes, min_one_batch, &should_check, &culprit));
+        let slice = self.retry_if_corrupt(|| self.plan(offsets.clone(), size, &should_check, &culprit));
         self.check_retained(offsets.start)?;
         if let (Err(ReadError::Storage(StorageError::Corrupt(_))), Some(base)) = (&slice, culprit.get()) {
             self.repair().suspect(&self.view.segment_with(base).0);
@@ -181,8 +204,7 @@ impl Log {
     fn plan(
         &self,
         Range { start: from, end: upto }: Range<Offset>,
-        max_bytes: usize,
-        min_one_batch: bool,
+        ReadSize { max_bytes, min_one_batch, ends_at_unusual, .. }: ReadSize,
         should_check: impl Fn(&Slice) -> bool,
         culprit: &Cell<Option<Offset>>,
     ) -> Result<Slice, ReadError> {
@@ -271,7 +293,10 @@ impl Log {
                 // forever.
                 return Err(StorageError::Corrupt(format!("no batch follows offset {from}")).into());
             }
-            let slice = slice_upto(end, next_offset);
+            let mut slice = slice_upto(end, next_offset);
+            if ends_at_unusual {
+                slice = slice.through_first_unusual()?;
+            }
             let is_checked = condition.is_suspect || should_check(&slice);
             return Ok(if is_checked { self.good_part(&segment, size, segment_end, slice)? } else { slice });
         }

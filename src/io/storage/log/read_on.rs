@@ -24,9 +24,16 @@ pub struct ReadSize {
     pub min_bytes: usize,
     /// True if the first batch may exceed the limit.
     pub min_one_batch: bool,
+    /// True if the read ends with the first batch that is not [ordinary](Slice::is_known_ordinary).
+    pub ends_at_unusual: bool,
 }
 
 impl ReadSize {
+    /// Returns the size of a read that has at least one batch, and does not wait for more.
+    pub fn at_most(max_bytes: usize) -> Self {
+        Self { max_bytes, min_bytes: 1, min_one_batch: true, ends_at_unusual: false }
+    }
+
     /// Returns true if the reader hardly notices a slice that is [`SPACING`] bytes shorter than it could be.
     fn may_fall_short(self) -> bool {
         self.max_bytes as u64 >= 8 * SPACING && self.min_bytes <= self.max_bytes / 4
@@ -45,7 +52,7 @@ impl Log {
     ) -> Result<Slice, ReadError> {
         let is_checked = OnceCell::new();
         let should_check = |slice: &Slice| *is_checked.get_or_init(|| should_check(slice));
-        let from_file = || self.read_with(offsets.clone(), size.max_bytes, size.min_one_batch, should_check);
+        let from_file = || self.read_with(offsets.clone(), size, should_check);
         if offsets.is_empty() {
             return from_file();
         }
@@ -103,7 +110,7 @@ impl Log {
         if !is_sound || from < self.local_start_offset() || self.is_offline() {
             return None;
         }
-        Some(Slice {
+        let slice = Slice {
             file: Some(file),
             position,
             len: u32::try_from(end.position - position).ok()?,
@@ -112,7 +119,8 @@ impl Log {
             from,
             next_offset: end.offset,
             is_known_ordinary: segment.is_ordinary_from(position),
-        })
+        };
+        if size.ends_at_unusual { slice.through_first_unusual().ok() } else { Some(slice) }
     }
 }
 

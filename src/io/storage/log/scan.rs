@@ -40,6 +40,11 @@ impl BatchHeader {
     pub(super) fn end(&self) -> u64 {
         self.position + self.len
     }
+
+    /// See [`super::Slice::is_known_ordinary`].
+    pub(super) fn is_ordinary(&self) -> bool {
+        !self.is_empty && (self.transaction_of.is_some() || !self.is_control)
+    }
 }
 
 /// Iterates over the batch headers between two positions. A batch's checksum does not cover its base offset or length.

@@ -21,10 +21,12 @@ use storage::log::{Boundary, Log, ReadSize};
 use super::{Batches, Pending, Purpose, Read, Reads, Records, Wanted, local};
 use crate::partition::Partition;
 
-/// One fetch passes over at most 64 reads of 64 KiB in a partition: about 68,000 empty batches, or 64 segments. The
-/// consumer then gets the last of those batches alone, and its next fetch goes on from there.
+/// The most reads of one search: enough for over 60,000 empty batches, or for 64 segments. The consumer then gets the
+/// last of those batches alone, and its next fetch goes on from there.
 const MAX_SEARCH_READS: usize = 64;
-const SEARCH_SIZE: ReadSize = ReadSize { max_bytes: 64 << 10, min_bytes: 1, min_one_batch: true };
+/// Most searches end after a few batches, so the first read is small. Each further one is twice as large, up to the limit.
+const FIRST_SEARCH_BYTES: usize = 1 << 10;
+const MAX_SEARCH_BYTES: usize = 64 << 10;
 
 /// The most that [`is_used_up`] decompresses.
 const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
@@ -132,7 +134,7 @@ impl Reads {
 
     /// Passes over the hidden batches at the start of the wanted offsets, also across segments.
     fn pass_hidden(&self, hidden: Hidden, partition: &Arc<Partition>, wanted: Wanted) -> AfterHidden {
-        let mut search = Wanted { size: SEARCH_SIZE, purpose: Purpose::Search, ..wanted };
+        let mut search = Wanted { size: ReadSize::at_most(FIRST_SEARCH_BYTES), purpose: Purpose::Search, ..wanted };
         let mut last_empty = None;
         let mut is_after_stop_record = false;
         for _ in 0..MAX_SEARCH_READS {
@@ -158,6 +160,7 @@ impl Reads {
                     last_empty = Some(batch.offsets);
                 }
             }
+            search.size.max_bytes = MAX_SEARCH_BYTES.min(2 * search.size.max_bytes);
         }
         last_empty.map_or(AfterHidden::Nothing(search.offsets.start), AfterHidden::OnlyEmpty)
     }

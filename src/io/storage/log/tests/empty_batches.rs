@@ -4,7 +4,7 @@ use model::batch::{Batch, BatchSettings, empty_batch_header};
 use model::{Offset, Timestamp};
 
 use super::kit::*;
-use crate::log::{Log, Unread};
+use crate::log::{Log, ReadSize, Slice, Unread};
 
 /// Appends a batch of one record, as a follower does. With `is_empty`, appends only its header.
 fn append(log: &Log, timestamp: i64, is_empty: bool) {
@@ -66,4 +66,23 @@ fn only_what_was_appended_after_the_last_empty_batch_is_known_to_be_ordinary() {
     let log = unclean(&dir, small());
     append(&log, 4, false);
     assert_eq!([1, 2, 3].map(|from| is_known(&log, from)), [false, false, true]);
+}
+
+#[test]
+fn a_read_that_ends_at_an_empty_batch_checks_nothing_beyond_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, small());
+    for is_empty in [false, false, true, false, true, false] {
+        append(&log, 1, is_empty);
+    }
+    let size = ReadSize { ends_at_unusual: true, ..ReadSize::at_most(1 << 20) };
+    // The second read finds the bookmark of the first.
+    for (from, next_offset) in [(0, 3), (3, 5), (2, 3), (5, 6)] {
+        let should_check = |slice: &Slice| {
+            assert_eq!(slice.next_offset, Offset(next_offset), "from {from}");
+            true
+        };
+        let slice = log.read_on(Offset(from)..log.end_offset(), size, NOW, should_check).unwrap();
+        assert_eq!(slice.next_offset, Offset(next_offset), "from {from}");
+    }
 }

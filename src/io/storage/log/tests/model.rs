@@ -168,7 +168,7 @@ impl World {
             if *from >= upto {
                 continue;
             }
-            let size = ReadSize { max_bytes, min_bytes: 1, min_one_batch: true };
+            let size = ReadSize::at_most(max_bytes);
             let slice = self.log.read_on(*from..upto, size, NOW, |_| false).unwrap();
             let expected = self.log.read(*from, max_bytes, upto, true).unwrap();
             assert_eq!(slice.read_all().unwrap(), expected.read_all().unwrap(), "{slice:?} {expected:?}");

@@ -8,7 +8,7 @@ use crate::log::{Log, LogConfig, ReadError, ReadSize, Slice};
 const MIB: usize = 1 << 20;
 
 fn read_on(log: &Log, from: Offset, min_bytes: usize) -> Result<Slice, ReadError> {
-    let size = ReadSize { max_bytes: MIB, min_bytes, min_one_batch: true };
+    let size = ReadSize { min_bytes, ..ReadSize::at_most(MIB) };
     log.read_on(from..log.end_offset().plus(-2), size, NOW, |_| false)
 }
 
@@ -59,7 +59,7 @@ fn a_checked_read_finds_the_damage_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let (log, from) = begun(&dir);
     empty_files(&dir);
-    let size = ReadSize { max_bytes: MIB, min_bytes: 1, min_one_batch: true };
+    let size = ReadSize::at_most(MIB);
     log.read_on(from..log.end_offset(), size, NOW, |_| true).unwrap_err();
 }
 
@@ -94,7 +94,7 @@ fn a_reader_that_goes_on_does_not_jump_to_a_wrong_base_offset() {
     let dir = tempfile::tempdir().unwrap();
     let (log, from) = begun(&dir);
     misplace(&log, from, from.0 + 16);
-    let size = ReadSize { max_bytes: MIB, min_bytes: 1, min_one_batch: true };
+    let size = ReadSize::at_most(MIB);
     log.read_on(from..log.end_offset(), size, NOW.plus_ms(1_000), |_| false).unwrap_err();
 }
 

@@ -45,7 +45,8 @@ impl Located {
     }
 }
 
-/// Finds the batches that hold `offsets`, up to `max_bytes` but at least one.
+/// Finds the batches that hold `offsets`, up to `max_bytes` but at least one. With an empty range, only measures what is
+/// available from its start on.
 pub fn locate(
     replicas: &ReplicaManager,
     replica: &Arc<Partition>,
@@ -56,11 +57,14 @@ pub fn locate(
     replicas.partitions.led(replica.topic_id, replica.id.partition)?;
     let end = if committed_only { replica.log().last_stable_offset() } else { replica.log().high_watermark() };
     let (with_aborted, purpose) = (committed_only, Purpose::Consumer);
-    let size = ReadSize { max_bytes, min_bytes: max_bytes, min_one_batch: true };
+    let size = ReadSize { min_bytes: max_bytes, ..ReadSize::at_most(max_bytes) };
     let wanted = Wanted { offsets: offsets.start..end, size, with_aborted, purpose };
     replica.metrics.fetch_requests.increment();
     let search = read_headers(replicas, replica, &wanted, offsets.end)?;
     let Search::Found(located) = &search else { return Ok(search) };
+    if offsets.is_empty() {
+        return Ok(search);
+    }
     let begins_with_control = located.read.batches.first().is_some_and(|batch| batch.is_control);
     let has_empty = located.read.batches.iter().any(|batch| batch.is_empty);
     if !begins_with_control && !has_empty {

@@ -10,7 +10,7 @@ use super::{FetchParams, FetchPartition, FetchResult, Found, PartitionRead, Read
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
 use crate::purgatory::{DelayedFetch, FetchIsolation};
-use crate::read::{Pending, Read, ReadFailure, Records, Wanted, local};
+use crate::read::{Hidden, Pending, Read, ReadFailure, Records, Wanted, local};
 use crate::replica_selector::ReplicaSelector;
 use crate::room::Treatment;
 
@@ -134,15 +134,21 @@ impl ReplicaManager {
         let is_throttled = from < high_watermark && self.is_throttled(partition, params.reader);
         let is_withheld = treatment.is_paused || is_throttled || response.is_full;
         let bytes_left = response.limit.saturating_sub(response.bytes);
-        let min_one_batch = response.bytes == 0;
+        let hidden = params.reader.hidden();
+        let size = ReadSize {
+            max_bytes: bytes_left.min(own_max),
+            min_bytes: params.min_bytes,
+            min_one_batch: response.bytes == 0,
+            ends_at_unusual: hidden == Some(Hidden::AllEmptyAndStopRecords),
+        };
         let wanted = Wanted {
             // An empty read still checks the offset, and touches no file.
             offsets: if is_withheld { from..from.min(end) } else { from..end },
-            size: ReadSize { max_bytes: bytes_left.min(own_max), min_bytes: params.min_bytes, min_one_batch },
+            size,
             with_aborted: params.committed_only,
             purpose: params.reader.purpose(),
         };
-        let (from, read) = match params.reader.hidden() {
+        let (from, read) = match hidden {
             Some(hidden) => self.reads.read_without(hidden, partition, &wanted),
             None => (from, self.reads.read(partition, &wanted)),
         };
