@@ -9,8 +9,10 @@ use kafka_protocol::messages::{
     AlterClientQuotasRequest, CreateTopicsRequest, DeleteRecordsRequest, FindCoordinatorRequest,
     IncrementalAlterConfigsRequest, ProduceRequest,
 };
-use model::batch::{BatchBuilder, BatchSettings};
-use model::{ErrorCode, NodeId, Offset, PartitionIndex, TopicId};
+use model::batch::{BatchBuilder, BatchSettings, EndTransactionMarker};
+use model::{ErrorCode, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
+use replication::AppendOrigin;
+use replication::validate::{Rules, validate};
 use requests::text::text;
 use wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
@@ -194,6 +196,26 @@ async fn a_fetch_that_leaves_records_behind_does_not_wait_for_its_minimum() {
     worker.park(&running).await;
     produce(&running, 1).await;
     assert_eq!(worker.records().await, [(2, 2, 1)]);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_that_begins_at_a_marker_waits_for_its_minimum_and_does_not_get_the_marker() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, SETTINGS).await;
+    let topic = create_queue(&running, &[EARLIEST]).await;
+    let replica = node(&running).replicas.partitions.get(topic, PartitionIndex(0)).unwrap();
+    let now = host::clock::now();
+    let marker = EndTransactionMarker { commit: true, coordinator_epoch: 0, timestamp: now };
+    let marker = marker.batch(ProducerId(7), ProducerEpoch(0)).unwrap();
+    let marker = validate(&marker, &Rules { origin: AppendOrigin::Coordinator, ..Rules::default() }, now).unwrap();
+    replica.log().append_as_leader(&marker, replica.leader_epoch(), now).unwrap();
+    produce(&running, 1).await;
+    let mut worker = Worker::new(&running, topic, "a").await;
+    worker.request.min_bytes = 1_000;
+    worker.park(&running).await;
+    produce(&running, 200).await;
+    assert_eq!(worker.records().await, [(1, 201, 1)]);
     running.stop().await.unwrap();
 }
 
