@@ -63,9 +63,9 @@ pub fn skip(node: &Node) -> Result<()> {
         programs::ottla(&["partition", "skip", "--topic", TOPIC, "--partition", "0", "-b", &address], b"")?.ok()?;
         let partition = leader::fetch(&mut Connection::open(&address)?, TOPIC, LOST, false)?;
         let batches = record::read(&partition.records.unwrap_or_default())?;
-        // An empty batch at the last lost offset takes readers across.
+        // The response begins with the first records after the hole.
         ensure!(
-            batches.first().is_some_and(|batch| batch.base == LOST + 1 && batch.records.is_empty()),
+            batches.first().is_some_and(|batch| batch.base == LOST + 2 && !batch.records.is_empty()),
             "the hole has {batches:?}"
         );
         Ok(())

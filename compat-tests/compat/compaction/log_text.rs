@@ -75,15 +75,32 @@ impl LogText<'_> {
         Ok(text)
     }
 
-    /// Returns the batches and records as a consumer fetches them. The text does not show segment boundaries.
+    /// Returns the stored batches that have records, in the form of [`LogText::fetched`].
+    ///
+    /// # Errors
+    /// The same as for [`LogText::files`].
+    pub fn stored(&self) -> Result<String> {
+        let mut batches = Vec::new();
+        for (_, path) in segments(&self.log_dir.join(self.partition))? {
+            batches.extend(record::read(&std::fs::read(&path)?)?);
+        }
+        self.with_records(&batches)
+    }
+
+    /// Returns the batches with records that a consumer fetches. The text does not show segment boundaries.
     ///
     /// # Errors
     /// The same as for [`LogText::files`], or the connection ends.
     pub fn fetched(&self, connection: &mut Connection, start: i64) -> Result<String> {
         let (topic, partition) = self.partition.rsplit_once('-').context("the name should be TOPIC-PARTITION")?;
+        self.with_records(&reader::fetch_all(connection, topic, partition.parse()?, start, 1 << 20)?)
+    }
+
+    /// Leaves out the empty batches, because Apache Kafka sends them all to a consumer, and Ottla does not.
+    fn with_records(&self, batches: &[StoredBatch]) -> Result<String> {
         let (mut text, mut producers) = (String::new(), Vec::new());
-        for batch in reader::fetch_all(connection, topic, partition.parse()?, start, 1 << 20)? {
-            self.batch(&mut text, &batch, &mut producers)?;
+        for batch in batches.iter().filter(|batch| !batch.records.is_empty()) {
+            self.batch(&mut text, batch, &mut producers)?;
         }
         Ok(text)
     }

@@ -240,8 +240,7 @@ impl Workload {
         let end = admin::offsets_at(&mut self.connection, topic, 1, -1)?;
         let fetched =
             log_text.fetched(&mut self.connection, start.first().copied().flatten().context("no start offset")?)?;
-        let batches: String =
-            files.lines().filter(|line| line.starts_with(' ')).map(|line| format!("{line}\n")).collect();
+        let batches = log_text.stored()?;
         ensure!(fetched == batches, "{topic}: the batches on disk\n{batches}\ndiffer from those fetched\n{fetched}");
         let format = "%o %T %k %S %s %h\\n";
         let args = ["-C", "-e", "-q", "-Z", "-X", "check.crcs=true", "-t", topic, "-f", format];

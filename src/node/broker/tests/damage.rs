@@ -225,7 +225,11 @@ fn offsets_are_skipped_only_when_no_replica_can_have_them() {
     assert!(serves(&lab, 1, 1) && serves(&lab, 1, 3));
     assert_eq!(skip(), 0);
     assert_eq!(crate::dropped::dropped(&lab, 1), [(2, 2)]);
-    lab.within(40 * SECOND, "both replicas lead readers on", || serves(&lab, 1, 2) && serves(&lab, 2, 2));
+    let goes_on_at_3 = |id| {
+        let records = lab.batch_at(id, "t", 2).records.unwrap_or_default();
+        Batch::first(&records).is_ok_and(|batch| batch.base_offset() == Offset(3))
+    };
+    lab.within(40 * SECOND, "both replicas lead readers on", || goes_on_at_3(1) && goes_on_at_3(2));
 }
 
 #[test]
