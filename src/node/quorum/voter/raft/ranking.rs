@@ -12,13 +12,17 @@
 //! - Node 3 cannot read an offset from a real id. So voter 2 [presents](last_entry_for) its log to node 3 as the
 //!   synthetic entry for offset 120.
 //!
-//! Neither needs a new message or file. Both steps are voter 2's, so node 3 may run an earlier release. If voter 2 runs
-//! one, it compares only the ids, and votes for node 3.
+//! Neither needs a new message or file. Both steps are voter 2's, so node 3 may run an earlier release.
+//!
+//! A voter of release 0.5.0 or earlier compares only the ids. It would vote for node 3, and lose the records from offset
+//! 100 on. So node 3 sends its id with a [`lowered`] term, here 4, and a current voter [restores](restore_term)
+//! the term. An earlier voter then votes for node 3 only if it has no entry of term 5. If it has one, these two elect
+//! nobody, until a third voter runs or the earlier one is upgraded.
 
 use std::cmp::Ordering;
 
-use super::Peers;
-use crate::files::entry::{LogId, term};
+use super::{Message, Peers};
+use crate::files::entry::{LogId, log_id, term};
 use crate::files::journal::Journal;
 use crate::files::position::{synthetic_log_id, synthetic_position};
 use crate::files::voter_set::ReplicaKey;
@@ -41,14 +45,70 @@ pub(super) async fn last_entry_for(
     peers: &Peers,
 ) -> Option<LogId> {
     if !peers.contact(voter, |contact| contact.has_restarted_journal) {
-        return own;
+        return own.map(lowered);
     }
     // Ask again, because the voter may have received a leader's entries since the latest probe.
-    let Ok(Some(theirs)) = peers.end_of_restarted_journal(voter).await else { return own };
+    let Ok(Some(theirs)) = peers.end_of_restarted_journal(voter).await else { return own.map(lowered) };
     match own.and_then(|id| journal.position_of(id)) {
         Some(position) if position.epoch == theirs.epoch && position.end > theirs.end => {
             own.max(synthetic_log_id(position))
         }
         _ => own,
+    }
+}
+
+/// Lowers the term of a synthetic id by one, so that the id ranks below all real entries of its own term, and above
+/// those of earlier terms. Returns a real id unchanged.
+fn lowered(id: LogId) -> LogId {
+    match (synthetic_position(id), term(&id).checked_sub(1)) {
+        (Some(_), Some(lower_term)) => log_id(lower_term, id.index),
+        _ => id,
+    }
+}
+
+/// Undoes [`lowered`] in a candidate's request. No other id looks lowered: the high bits of its index would have to be
+/// above its term.
+pub(super) fn restore_term(request: &mut Message) {
+    let id = match request {
+        Message::PreVote { last, .. } => last.as_mut(),
+        Message::Vote(vote) => vote.last_log_id.as_mut(),
+        _ => None,
+    };
+    let Some(id) = id else { return };
+    let raised = log_id(term(id).saturating_add(1), id.index);
+    if synthetic_position(raised).is_some() {
+        *id = raised;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{LeaderEpoch, Offset};
+
+    use super::*;
+    use crate::files::position::OffsetAndEpoch;
+
+    fn synthetic(epoch: i32, end: i64) -> LogId {
+        synthetic_log_id(OffsetAndEpoch { end: Offset(end), epoch: LeaderEpoch(epoch) }).unwrap()
+    }
+
+    #[test]
+    fn a_voter_that_compares_only_ids_prefers_its_real_entries_of_the_same_term() {
+        let sent = lowered(synthetic(5, 100));
+        assert!(sent < log_id(5, 1));
+        assert!(sent > log_id(4, synthetic(3, 100).index + 1_000));
+        assert!(sent > synthetic(4, 200));
+    }
+
+    #[test]
+    fn a_current_voter_reads_the_id_that_the_candidate_has() {
+        let after_takeover = log_id(6, synthetic(5, 100).index + 1);
+        for id in [synthetic(1, 1), synthetic(5, 100), log_id(0, 0), log_id(5, 40), after_takeover] {
+            for sent in [id, lowered(id)] {
+                let mut request = Message::PreVote { term: 7, last: Some(sent) };
+                restore_term(&mut request);
+                assert!(matches!(request, Message::PreVote { last: Some(read), .. } if read == id), "{id:?}");
+            }
+        }
     }
 }

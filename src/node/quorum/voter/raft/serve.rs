@@ -73,7 +73,8 @@ impl Server {
 
     /// Processes a request, and returns the response. On an error, the connection must be closed.
     pub(crate) async fn serve(&self, bytes: &[u8]) -> Result<Bytes, MessageError> {
-        let (envelope, message) = Message::decode(bytes)?;
+        let (envelope, mut message) = Message::decode(bytes)?;
+        ranking::restore_term(&mut message);
         let sender = self.check_sender(&envelope);
         // Respond to probes and introductions of any sender: the response tells a misconfigured one what is wrong.
         if matches!(message, Message::Probe) {
