@@ -22,7 +22,7 @@ mod topics;
 mod verify;
 
 pub use archive::Archive;
-pub use backup::{backup, use_recorded_voters};
+pub use backup::{backup, fall_back_on_recorded_voters};
 pub use damaged::set_damaged_copy_aside;
 pub use node::{StoppedNode, ignored_path, is_newer_copy, restore, salvage};
 pub use rebuild::{Choices, rebuild};

@@ -28,7 +28,7 @@ pub async fn back_up_metadata(config: NodeConfig) -> anyhow::Result<Outcome> {
     let addresses = Addresses::new(&Arc::new(ArcSwap::from_pointee(config))).map_err(anyhow::Error::msg)?;
     let unlisted = (NodeId::NONE, DirectoryId::ZERO);
     let source = MetadataFetcher::new(unlisted, cluster.0.clone(), Arc::new(addresses), REQUEST_TIMEOUT);
-    recovery::use_recorded_voters(&source, &dir);
+    recovery::fall_back_on_recorded_voters(&source, &dir).await;
     recovery::backup(&source, &cluster).await
 }
 

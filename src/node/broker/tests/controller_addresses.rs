@@ -96,6 +96,10 @@ fn brokers_that_reach_only_the_configured_addresses_keep_the_quorum_and_their_le
         lab.world.run_for(3 * SECOND);
         if is_dynamic {
             make_dynamic(&lab);
+            // The backup does not wait for a recorded address, which would take five seconds.
+            let settings = format!("controller.quorum.voters={voters}");
+            let backup = broker::back_up_metadata(config_of(1, &CONTROLLERS, &settings));
+            lab.world.run(lab.node(1), 4 * SECOND, async { backup.await.map(drop) }).unwrap().unwrap();
             // This broker starts with the record, and so tries the recorded addresses first.
             restart(1);
             lab.world.run_for(15 * SECOND);

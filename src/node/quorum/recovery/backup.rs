@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use host::task::compiled_once;
 use host::{clock, task};
-use model::ClusterId;
 use model::batch::Batches;
+use model::{ClusterId, LeaderEpoch, Offset};
 
 use super::Outcome;
 use super::copy::MetadataCopy;
@@ -20,6 +20,8 @@ const MAX_BYTES: usize = 8 * 1024 * 1024;
 /// A backup fails after this long without progress.
 const PATIENCE_MS: u64 = 30_000;
 const PAUSE: Duration = Duration::from_millis(200);
+/// Each attempt goes to the next configured controller.
+const CONFIGURED_ATTEMPTS: usize = 3;
 
 /// Returns a copy with everything that was committed before the call.
 #[compiled_once]
@@ -28,9 +30,15 @@ pub async fn backup(source: &dyn MetadataSource, cluster: &ClusterId) -> anyhow:
     Ok(Outcome { archive: copy.to_archive(cluster)?, notes: vec![copy.describe(clock::now())] })
 }
 
-/// Tells `source` the voters that a node's own copy in `log_dir` names, because the configured controllers may all have
-/// been replaced. The node may be running. Blocks on the disk.
-pub fn use_recorded_voters(source: &dyn MetadataSource, log_dir: &Path) {
+/// Tells `source` the voters that a node's own copy in `log_dir` names, unless the configured controllers lead to the
+/// active one. They may all have been replaced. But they come first, because this node may not reach the recorded
+/// addresses, and each of those would cost a timeout. The node may be running. Blocks on the disk.
+pub async fn fall_back_on_recorded_voters(source: &dyn MetadataSource, log_dir: &Path) {
+    for _ in 0..CONFIGURED_ATTEMPTS {
+        if source.fetch(Offset(0), LeaderEpoch(0), 1).await.is_ok() {
+            return;
+        }
+    }
     // A copy that cannot be read leaves the configured controllers.
     let Ok(copy) = MetadataCopy::read(&log_dir.join(METADATA_DIR), &mut Vec::new()) else { return };
     if let Some(voters) = copy.applied.replay.kraft_state.dynamic_voters() {
