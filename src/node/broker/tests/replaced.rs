@@ -110,6 +110,20 @@ fn an_old_process_that_wakes_applies_none_of_its_successors_metadata() {
 }
 
 #[test]
+fn an_old_process_that_wakes_after_its_successor_was_unregistered_keeps_its_logs() {
+    let mut lab = start();
+    lab.node(OLD).pause();
+    let successor = replace(&mut lab);
+    move_single_away(&lab);
+    lab.node(successor).kill();
+    assert_eq!(lab.call(1, 0, &UnregisterBrokerRequest::default().with_broker_id(BrokerId(3))).error_code, 0);
+    lab.node(OLD).resume();
+    lab.world.run_for(70 * SECOND);
+    let has_log = |dir: &&str| lab.node(OLD).inspect(|| host::fs::exists(format!("{dir}/single-0")));
+    assert!(DIRS.iter().any(has_log), "the only copy of the record should be kept");
+}
+
+#[test]
 fn followers_do_not_wait_for_an_old_process_that_stays_paused() {
     let mut lab = start();
     lab.node(OLD).pause();

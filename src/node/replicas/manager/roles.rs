@@ -333,7 +333,11 @@ impl ReplicaManager {
 
     /// Removes the partitions of deleted topics, and those whose replicas were reassigned to other brokers
     /// (`stopPartitions`).
+    ///
+    /// An unregistered broker keeps the logs of reassigned replicas. While it was paused, another process may have taken
+    /// its id and left again. The reassignment has then copied that process's replica, and not the records that are here.
     pub(super) fn remove_stopped_replicas(&self, before: &Image, image: &Image, delta: &Delta) {
+        let is_registered = image.brokers.contains_key(&self.metadata.id());
         let mut deleted = Vec::new();
         for (id, partitions) in &delta.topics {
             let Some(topic) = image.topic_by_id(*id) else {
@@ -353,6 +357,13 @@ impl ReplicaManager {
                     before.topic_by_id(*id).and_then(|it| it.partitions.get(index)).is_some_and(is_replica);
                 if !stays && (was_replica || self.partitions.get(*id, *index).is_some()) {
                     self.remove_partition(*id, *index);
+                    if !is_registered {
+                        warn!(
+                            topic = %topic.name, partition = %index,
+                            "the replica was reassigned, but its log is kept because this broker is not registered"
+                        );
+                        continue;
+                    }
                     deleted.push((TopicPartition { topic: topic.name.clone(), partition: *index }, topic.id));
                     info!(topic = %topic.name, partition = %index, "replica removed after a reassignment");
                 }
