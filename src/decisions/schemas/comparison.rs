@@ -1,4 +1,5 @@
-//! What the compatibility checks share: their findings, and their memory of the pairs of types that they have seen.
+//! Code that the compatibility checks of all formats share: the list of problems found, and a cache of the pairs of
+//! types that have been compared.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,7 @@ impl Problems {
         self.0.extend(others.0.into_iter().take(MAX_PROBLEMS - self.0.len()));
     }
 
-    /// Adds the problems of the part with this name.
+    /// Adds the problems of a part, such as a field, and puts the part's name in front of their paths.
     pub fn add_under(&mut self, part: &str, others: Self) {
         for Problem { path, reason } in others.0.into_iter().take(MAX_PROBLEMS - self.0.len()) {
             self.0.push(Problem { path: shortened(format!("/{}{path}", brief(part))), reason });
@@ -52,7 +53,8 @@ impl Problems {
 /// The index of a reader's type, and that of a writer's.
 type Pair = (usize, usize);
 
-/// The verdicts so far. A pair counts as compatible while it is being compared, which ends the recursion of types.
+/// The results for the pairs that have been compared so far. A pair is assumed to be compatible while it is being
+/// compared, so that the comparison of recursive types ends.
 #[derive(Default)]
 pub struct Verdicts {
     first_problems: BTreeMap<Pair, Option<Problem>>,
@@ -78,7 +80,8 @@ impl Verdicts {
         self.first_problems.contains_key(&pair)
     }
 
-    /// Keeps only the problems, which rest on no assumption.
+    /// Forgets the pairs that were found compatible. The problems are kept, because they do not depend on any
+    /// assumption.
     pub fn forget_compatible(&mut self) {
         for pair in self.compatible.drain(..) {
             self.first_problems.remove(&pair);
@@ -87,7 +90,8 @@ impl Verdicts {
 
     pub fn finish(&mut self, pair: Pair, problems: &Problems) {
         let Some(problem) = problems.0.first() else { return };
-        // The verdicts since this pair was begun may rest on its being compatible.
+        // This pair was assumed to be compatible, and is not. Forget the pairs that were found compatible since it was
+        // begun, because those results may depend on the wrong assumption.
         while let Some(later) = self.compatible.pop()
             && later != pair
         {

@@ -125,7 +125,7 @@ impl Writer {
         self.end("\"");
     }
 
-    /// Writes a value as [`Json::sorted`] would leave it, without a copy.
+    /// Writes a value with its members in the order of [`Json::sorted`], without copying the value.
     pub fn sorted_value(&mut self, value: &Json) {
         match value {
             Json::Array(items) => {

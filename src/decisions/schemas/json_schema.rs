@@ -37,7 +37,7 @@ enum Node {
     String(Box<Text>),
     Array(Box<Array>),
     Object(Box<Object>),
-    /// Values in a spelling in which equal ones are the same.
+    /// The allowed values, in a canonical spelling, so that equal values are equal strings.
     Enum(BTreeSet<String>),
     Const(String),
     Not(Id),
@@ -45,7 +45,7 @@ enum Node {
     AnyOf(Vec<Id>),
     OneOf(Vec<Id>),
     Ref(Id),
-    /// A `$ref` whose target is not at hand.
+    /// A `$ref` whose target is neither in the schema nor in its dependencies.
     Unresolved(String),
 }
 

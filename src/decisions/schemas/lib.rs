@@ -1,8 +1,9 @@
 //! Parses, prints, normalizes and compares the schemas of a schema registry: Avro, Protobuf and JSON Schema.
 //!
-//! [`Schema::parse`] takes what a client sent. [`Schema::text`] is what Confluent Schema Registry stores for it.
-//! [`Schema::sought_forms`] says which stored schemas are the same. [`Schema::problems_reading`] is one direction of a
-//! compatibility check. Every call is bounded in work, memory and stack, and nothing is downloaded.
+//! [`Schema::parse`] parses the text that a client sent, and [`Schema::text`] returns what Confluent Schema Registry
+//! would store for that text. [`Schema::sought_forms`] is used to find the stored schemas that are the same.
+//! [`Schema::problems_reading`] checks compatibility in one direction. Every call is bounded in work, memory and stack,
+//! and nothing is downloaded.
 
 mod avro;
 mod comparison;
@@ -84,7 +85,8 @@ macro_rules! malformed {
 }
 use malformed;
 
-/// Stored schemas were accepted once, perhaps by a registry that checked less.
+/// Whether a schema is new or already stored. Stored schemas are checked less strictly, because they may have been
+/// accepted by a registry with fewer checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Origin {
     New,
@@ -107,7 +109,7 @@ enum Parsed {
     Protobuf(protobuf::Schema),
 }
 
-/// What reading and writing values needs of a schema.
+/// The information from a schema that is needed to read and write its values.
 #[derive(Debug)]
 pub enum Layout {
     /// Avro's binary encoding.
@@ -119,8 +121,8 @@ pub enum Layout {
 }
 
 impl Schema {
-    /// Parses a new schema. Protobuf may also be a `FileDescriptorProto` in base64. `dependencies` has all transitive
-    /// references, each after those that it refers to.
+    /// Parses a new schema. A Protobuf schema may also be a `FileDescriptorProto` in base64. `dependencies` must list
+    /// all transitive references, and each must come after the schemas that it refers to.
     pub fn parse(format: Format, text: &str, dependencies: &[Dependency<'_>]) -> Result<Self> {
         Self::read_new(format, text, dependencies, Origin::New)
     }
@@ -135,7 +137,8 @@ impl Schema {
         check_size("the schema", text.len(), MAX_TEXT_BYTES)?;
         let schema = Self::read(format, text, dependencies, origin)?;
         check_size("the printed schema", schema.text.len(), MAX_TEXT_BYTES)?;
-        // Printing can move a definition to a deeper place. No text is stored that cannot be read again.
+        // If printing has changed the text, parse the printed text too. Printing can move a definition to a deeper
+        // level, and we must never store a text that cannot be parsed again.
         if schema.text == text {
             return Ok(schema);
         }
@@ -211,8 +214,9 @@ impl Schema {
         }
     }
 
-    /// Serializers that send descriptors always count map entries in their message indexes. Java's sends text, and
-    /// leaves them out if it normalizes.
+    /// Returns whether the sender of this schema counts map entries in its message indexes when it normalizes.
+    /// Serializers that send descriptors always count them. Java's serializer sends text, and leaves the map entries
+    /// out if it normalizes.
     fn normal_entries(&self) -> protobuf::Entries {
         if self.is_descriptor { protobuf::Entries::Counted } else { protobuf::Entries::NotCounted }
     }
@@ -235,8 +239,9 @@ impl Schema {
         }
     }
 
-    /// Says why `self` cannot read what was written with `writer`; under BACKWARD, `self` is the new schema. Each of
-    /// at most [`MAX_PROBLEMS`] names a path and a reason. Fails only if the comparison exceeds a limit.
+    /// Lists the reasons why `self` cannot read data that was written with `writer`. Under BACKWARD compatibility,
+    /// `self` is the new schema. The list has at most [`MAX_PROBLEMS`] items, each with a path and a reason. Fails only
+    /// if the comparison exceeds a limit.
     pub fn problems_reading(&self, writer: &Schema) -> Result<Vec<String>> {
         let problems = match (&self.parsed, &writer.parsed) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => avro::compare(reader, writer)?,

@@ -8,7 +8,8 @@ use crate::{Invalid, Result};
 pub const MAX_TEXT_BYTES: usize = 1 << 20;
 /// The maximum size of a schema together with all that it refers to.
 pub const MAX_TOTAL_BYTES: usize = 4 << 20;
-/// The maximum nesting of JSON, and of Avro's types through names; the longest chain of bare `$ref`s.
+/// The maximum nesting of JSON, and of Avro types when their names are followed. It also limits the length of a chain
+/// of `$ref`s that lead directly to each other.
 pub const MAX_DEPTH: usize = 200;
 /// The maximum nesting of Protobuf definitions and option values.
 pub const MAX_PROTOBUF_DEPTH: usize = 32;
@@ -30,17 +31,18 @@ impl Budget {
         Ok(())
     }
 
-    /// Pays for copying or comparing a text.
+    /// Spends the steps for copying or comparing a text.
     pub fn text(&self, text: &str) -> Result<()> {
         self.spend(1 + text.len() / 8)
     }
 
-    /// Pays for a node of a tree.
+    /// Spends the steps for one node of a tree.
     pub fn node(&self) -> Result<()> {
         self.spend(16)
     }
 
-    /// Pays for a Protobuf message, whose lists take a kilobyte or more once they have an item.
+    /// Spends the steps for a Protobuf message. A message is expensive, because its lists take a kilobyte or more once
+    /// they have an item.
     pub fn message(&self) -> Result<()> {
         self.spend(192)
     }
@@ -61,7 +63,7 @@ pub fn deeper(depth: usize, limit: usize) -> Result<usize> {
     Ok(depth + 1)
 }
 
-/// Returns as much of a name as a message quotes.
+/// Truncates a name to the length that an error message quotes.
 pub fn brief(name: &str) -> &str {
     &name[..name.floor_char_boundary(120)]
 }

@@ -1,7 +1,8 @@
 //! Protobuf schemas, as text and as a `FileDescriptorProto`.
 //!
-//! A registry keeps what a compiler discards, such as the spelling of names and the order of options, and accepts some
-//! files that a compiler refuses. So this module has a syntax tree of its own.
+//! This module has its own syntax tree, because a compiler's tree would not do. A registry keeps details that a
+//! compiler discards, such as the spelling of names and the order of options. It also accepts some files that a
+//! compiler refuses.
 
 mod builtin;
 mod compatibility;
@@ -49,7 +50,8 @@ impl Schema {
         link::link(&mut file, &mut imported, budget)?;
         let mut schema = Self { file, imported };
         if let Some(bytes) = descriptor(text) {
-            // Options can be read only once their definitions are known. What counts is the text that will be stored.
+            // Decode the descriptor again: its options can be read only now that their definitions are known. Then
+            // print and parse the result, because the schema must be that of the text that will be stored.
             let text = printer::print(&decode::file(&bytes, &Index::new(&schema), budget)?)?;
             schema.file = parser::parse(&text, budget)?;
             link::link(&mut schema.file, &mut schema.imported, budget)?;
@@ -74,7 +76,7 @@ impl Schema {
 
     pub fn normalized(&self, entries: Entries) -> Result<String> {
         let text = printer::print(&normalize::file(maps::restored(&self.file, entries)))?;
-        // Full names make the text longer, and it is stored as it is.
+        // Check the size again: full names make the text longer, and this longer text is what gets stored.
         check_size("the normalized schema", text.len(), MAX_TEXT_BYTES)?;
         Ok(text)
     }
@@ -93,7 +95,8 @@ impl Schema {
     }
 }
 
-/// No text is valid base64: every statement has a `;` or a `{`.
+/// Decodes a descriptor from base64, or returns `None` for Protobuf text. The two cannot be confused: every statement
+/// of a text has a `;` or a `{`, and base64 has neither.
 pub fn descriptor(text: &str) -> Option<Vec<u8>> {
     STANDARD_NO_PAD.decode(text.trim().trim_end_matches('=')).ok().filter(|bytes| !bytes.is_empty())
 }
@@ -106,7 +109,8 @@ fn read(text: &str, budget: &Budget) -> Result<File> {
     if file == File::default() { Err(malformed!("the schema is empty")) } else { Ok(file) }
 }
 
-/// An import that is missing matters only if one of its types is used.
+/// Reads the files that `file` imports, directly or not. A missing import is ignored here, because it matters only if
+/// one of its types is used.
 fn imports(file: &File, dependencies: &[Dependency<'_>], budget: &Budget) -> Result<Vec<File>> {
     let texts = dependencies.iter().map(|dependency| (dependency.name, dependency.text)).collect_map();
     let (mut files, mut seen, mut waiting) = (Vec::new(), BTreeSet::new(), file.imports.clone());

@@ -32,7 +32,7 @@ impl Comparison<'_> {
         Ok(problems)
     }
 
-    /// Looks for a branch of the reader that reads `written`, which is not a union.
+    /// Looks for a branch of the reader's type that can read `written`. `written` must not be a union.
     fn branch(&mut self, reader: &Type, written: &Type, depth: usize) -> Result<Problems> {
         self.budget.node()?;
         let mut closest = None;
@@ -49,7 +49,7 @@ impl Comparison<'_> {
         Ok(closest.unwrap_or_else(mismatch))
     }
 
-    /// Compares kinds and names only.
+    /// Returns true if the kinds and names of two types match. Their contents are not compared.
     fn matches(&self, reader: &Type, writer: &Type) -> Result<bool> {
         if let (Type::Named(reader), Type::Named(writer)) = (reader, writer) {
             let (reader, writer) = (&self.reader.definitions[*reader], &self.writer.definitions[*writer]);

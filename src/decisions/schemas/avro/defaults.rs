@@ -5,7 +5,8 @@ use crate::json::{self, Json};
 use crate::limits::{Budget, deeper};
 use crate::{MAX_DEPTH, Result, malformed};
 
-/// The default of a float or double may be written as a string.
+/// Reads the default value of a field. The default of a float or double may be written as a string, which is converted
+/// to a number here.
 pub fn read(of: &Type, value: &Json) -> Json {
     if let (Type::Primitive("float" | "double", _), Json::String(text)) = (of, value)
         && text.contains(|c: char| c.is_ascii_digit())

@@ -41,9 +41,9 @@ pub enum Type {
     Named(usize),
     Record(Box<IndexMap<String, Field>>),
     Enum(Box<IndexSet<String>>),
-    /// With its size in bytes.
+    /// A fixed type, with its size in bytes.
     Fixed(usize),
-    /// With the underlying type.
+    /// A logical type, with its underlying type.
     Logical(Logical, Box<Type>),
 }
 
@@ -56,7 +56,8 @@ pub struct Field {
     pub default: Option<String>,
 }
 
-/// What a value means. Each time has the number of its units in a second.
+/// A logical type. The variants for times and timestamps hold the number of their units in a second: for example,
+/// `timestamp-millis` is `Timestamp(1_000)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names are Avro's")]
 pub enum Logical {

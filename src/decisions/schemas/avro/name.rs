@@ -6,12 +6,12 @@ use crate::{Result, malformed};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Name {
     pub full: String,
-    /// Where the part after the namespace starts.
+    /// The position in `full` where the part after the namespace starts.
     start: usize,
 }
 
 impl Name {
-    /// `namespace` applies unless the name has a dot.
+    /// Builds a full name. If `name` contains a dot, it has its own namespace, and `namespace` is ignored.
     pub fn new(name: &str, namespace: &str) -> Self {
         match name.rsplit_once('.').unwrap_or((namespace, name)) {
             ("", simple) => Self { full: simple.to_owned(), start: 0 },
@@ -27,7 +27,8 @@ impl Name {
         &self.full[..self.start.saturating_sub(1)]
     }
 
-    /// Returns the spelling for use within a namespace.
+    /// Returns the name as it is written inside `namespace`: the simple name if that is unambiguous, or else the full
+    /// name.
     pub fn relative_to(&self, namespace: &str) -> &str {
         let simple = self.simple();
         let is_keyword =

@@ -34,7 +34,7 @@ pub fn parse(text: &str, dependencies: &[Dependency<'_>], origin: Origin, budget
     Ok(Schema { root, definitions })
 }
 
-/// A name may be used before its definition.
+/// How much the parser has seen of a named type. A name may be used before its definition.
 enum State {
     Used,
     Begun,
@@ -96,7 +96,8 @@ impl Parser<'_> {
             return Err(malformed!("the type '{name}' must not start with a dot"));
         }
         let qualified = Name::new(name, namespace);
-        // A type without a namespace is visible everywhere once it is complete; in older releases of Avro, also before.
+        // A type without a namespace is visible from every namespace once its definition is complete. Older releases of
+        // Avro also made it visible inside its own definition, so we allow that in stored schemas.
         for (candidate, may_be_open) in [(&qualified, true), (&Name::new(name, ""), self.origin == Origin::Stored)] {
             match self.names.get_full(candidate) {
                 Some((index, _, State::Defined(_))) => return Ok(Type::Named(index)),
@@ -131,7 +132,7 @@ impl Parser<'_> {
             _ => self.record(json, keyword == "error", name.namespace()),
         };
         let body = body.map_err(|error| error.within(&name.full))?;
-        // Two references may each bring their own copy of a record.
+        // Allow a record to be defined twice, because two referenced schemas may each contain a copy of it.
         let may_repeat = self.is_imported || !matches!(&body, Body::Record { fields, .. } if !fields.is_empty());
         self.names[index] = State::Defined(match before {
             None | Some(State::Used) => {
@@ -202,7 +203,7 @@ impl Parser<'_> {
     }
 }
 
-/// The order of fields and symbols counts, which `==` ignores.
+/// Compares two definitions, including the order of their fields or symbols. `==` ignores that order.
 fn is_same(first: &Body, second: &Body) -> bool {
     match (first, second) {
         (Body::Record { fields: a, .. }, Body::Record { fields: b, .. }) => a.iter().eq(b),

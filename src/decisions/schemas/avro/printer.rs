@@ -153,7 +153,7 @@ impl Printer<'_> {
         }
     }
 
-    /// Each alias comes as its full name and its spelling.
+    /// Writes the aliases. Each pair holds the full name, which decides the sort order, and the spelling to print.
     fn aliases(&mut self, mut aliases: Vec<(&str, &str)>) {
         if aliases.is_empty() {
             return;

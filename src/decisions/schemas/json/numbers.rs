@@ -2,7 +2,8 @@
 
 use super::Json;
 
-/// Prints as `Double.toString`. What JSON has no number for becomes a string.
+/// Prints a number as Java's `Double.toString` does. NaN and the infinities become strings, because JSON has no numbers
+/// for them.
 pub fn double(value: f64) -> Json {
     if !value.is_finite() {
         return Json::String(value.to_string().replace("inf", "Infinity"));

@@ -1,4 +1,5 @@
-//! Reads JSON. `serde_json` keeps order and digits only with features that would change it for every crate.
+//! Parses JSON. We do not use `serde_json`: it keeps the order of members and the digits of numbers only with Cargo
+//! features that would change its behavior in every crate.
 
 use super::{Json, Members, numbers};
 use crate::limits::{Budget, deeper};
@@ -94,7 +95,7 @@ impl Parser<'_> {
             self.expect(":")?;
             members.insert(key, self.value(depth)?);
         }
-        // A schema may have many small objects, whose spare room would be most of its memory.
+        // A schema may have many small objects. Their unused capacity would take up most of its memory.
         members.shrink_to_fit();
         Ok(Json::Object(members))
     }

@@ -1,7 +1,7 @@
-//! Decides whether a reader's JSON Schema accepts all that a writer's does.
+//! Decides whether a reader's JSON Schema accepts every value that a writer's schema accepts.
 //!
-//! As in Confluent's registry, constraints are compared with those of the same kind, so some harmless changes are
-//! refused: from `const` to `enum`, or from a list of types to `oneOf`.
+//! As in Confluent's registry, a constraint is compared only with constraints of the same kind. So some harmless
+//! changes are refused, such as from `const` to `enum`, or from a list of types to `oneOf`.
 
 use std::collections::BTreeSet;
 use std::mem::{discriminant, swap};
@@ -12,7 +12,7 @@ use crate::Result;
 use crate::comparison::{Problems, Verdicts};
 use crate::limits::Budget;
 
-/// The number of pairs that are being compared at once, each on the stack.
+/// The maximum number of nested pairs that are compared at once. Each pair takes space on the stack.
 const MAX_OPEN_PAIRS: usize = 100;
 
 pub fn compare(reader: &Schema, writer: &Schema) -> Result<Problems> {
@@ -33,8 +33,9 @@ pub struct Comparison<'a> {
     /// True under a `not`, where reader and writer change places.
     is_reversed: bool,
     verdicts: Verdicts,
-    /// The pairs that were too deep for the stack, with `is_reversed`. They count as compatible for now. Definitions
-    /// that refer to each other make long paths even in a flat schema.
+    /// The pairs that were nested too deeply for the stack, each with its `is_reversed`. They are assumed to be
+    /// compatible until `confirm_postponed` compares them. Even a flat schema can need this, because definitions that
+    /// refer to each other form long paths.
     postponed: BTreeSet<(Id, Id, bool)>,
     pub patterns: Patterns<'a>,
     pub budget: Budget,
@@ -57,7 +58,8 @@ impl Comparison<'_> {
         if !has_subschemas && !reading.is_combination() && !written.is_combination() {
             return self.leaves(reading, written);
         }
-        // Both directions share the verdicts, because those of one may rest on those of the other.
+        // Normal and reversed comparisons share one table of verdicts, because a verdict in one direction may depend on
+        // an assumption in the other. The lowest bit of the first index tells the directions apart.
         let pair = (2 * reader + usize::from(self.is_reversed), writer);
         if self.depth == MAX_OPEN_PAIRS && !self.verdicts.has(pair) {
             self.budget.node()?;
@@ -79,7 +81,8 @@ impl Comparison<'_> {
         Ok(problems)
     }
 
-    /// Returns false if a postponed pair has a problem. The comparison must then start again, knowing of it.
+    /// Compares the postponed pairs, and returns false if any of them has a problem. The whole comparison must then
+    /// start again, and will find that problem among the verdicts.
     fn confirm_postponed(&mut self) -> Result<bool> {
         let mut is_confirmed = true;
         while let Some((reader, writer, is_reversed)) = self.postponed.pop_first() {
@@ -145,7 +148,8 @@ impl Comparison<'_> {
             }
             (Node::AnyOf(choices) | Node::OneOf(choices), _) => {
                 self.budget.spend(choices.len())?;
-                // A combination of another kind must be one of the choices as a whole.
+                // If the writer's schema is a combination of another kind, it must match one of the reader's choices as
+                // a whole.
                 let is_candidate =
                     |choice: &&Id| !written.is_combination() || follow(schema, **choice).1.is_combination();
                 let mut pairs = choices.iter().filter(is_candidate).map(|choice| (*choice, writer));
@@ -169,7 +173,8 @@ impl Comparison<'_> {
         Ok(problems)
     }
 
-    /// Looks for a compatible pair. Failing that, blames the first pair of one kind, or else `whole`.
+    /// Looks for a compatible pair. If there is none, returns the problems of the first pair whose two nodes are of the
+    /// same kind. If there is no such pair either, reports a mismatch of the pair `whole`.
     fn any(&mut self, pairs: &mut dyn Iterator<Item = (Id, Id)>, whole: (Id, Id)) -> Result<Problems> {
         let mut closest = None;
         for (reader, writer) in pairs {

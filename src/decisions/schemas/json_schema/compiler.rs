@@ -1,4 +1,5 @@
-//! Turns a JSON Schema document into nodes. Subschemas wait in a list, so no chain of them can exhaust the stack.
+//! Turns a JSON Schema document into nodes. Subschemas are put on a work list instead of being compiled recursively, so
+//! that a long chain of them cannot overflow the stack.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ptr;

@@ -34,7 +34,7 @@ fn compile(pattern: &str) -> Option<Regex> {
     if pattern.split("(?").skip(1).any(|group| !group.starts_with([':', '<'])) {
         return None;
     }
-    // Its `\w` and `\d` are ASCII.
+    // In ECMA 262, `\w` and `\d` match only ASCII characters.
     let pattern = pattern.replace(r"\\", r"\x5c").replace(r"\w", "[[:word:]]").replace(r"\d", "[0-9]");
     let mut builder = RegexBuilder::new(&pattern);
     builder.size_limit(MAX_COMPILED_BYTES).dfa_size_limit(MAX_COMPILED_BYTES).nest_limit(20).build().ok()

@@ -9,7 +9,7 @@ use crate::Result;
 use crate::json::Json;
 use crate::limits::Budget;
 
-/// What a subschema inherits from those around it.
+/// What a subschema inherits from the schemas that enclose it.
 #[derive(Clone)]
 struct Scope<'a> {
     base: Rc<str>,
@@ -20,7 +20,8 @@ struct Scope<'a> {
     is_modern: bool,
 }
 
-/// Subschemas are told apart by their addresses, whose order is never used.
+/// An index of the possible targets of a `$ref`. Subschemas are identified by their addresses in memory, but no result
+/// depends on the order of those addresses.
 pub struct References<'a> {
     scopes: BTreeMap<*const Json, Scope<'a>>,
     resources: BTreeMap<String, &'a Json>,
@@ -75,7 +76,8 @@ impl<'a> References<'a> {
         Ok(())
     }
 
-    /// A value defines no `$id`. But under an unknown keyword, a member such as `default` may be a schema's name.
+    /// Records the scope of the objects inside a value, such as that of `default`, and ignores any `$id` there. The
+    /// objects need a scope because, under an unknown keyword, `default` may really be the name of a subschema.
     fn index_value(&mut self, json: &'a Json, scope: &Scope<'a>) {
         match json {
             Json::Array(items) => items.iter().for_each(|item| self.index_value(item, scope)),
@@ -94,8 +96,9 @@ impl<'a> References<'a> {
     pub fn resolve(&self, from: &Json, reference: &str) -> Result<Option<&'a Json>> {
         let Some(scope) = self.scopes.get(&ptr::from_ref(from)) else { return Ok(None) };
         let (uri, fragment) = split_fragment(reference);
-        // Generators give every subschema an `$id` and still point from the top of the document; and clients name a
-        // dependency as the `$ref` spells it, whatever the base is.
+        // Each case has a fallback. Schema generators give every subschema an `$id`, but still write pointers from the
+        // top of the document. And clients name a dependency exactly as the `$ref` spells it, regardless of the base
+        // URI.
         let candidates = if uri.is_empty() {
             [Some(scope.resource), Some(scope.document)]
         } else {

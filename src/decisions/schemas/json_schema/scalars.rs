@@ -8,7 +8,7 @@ use crate::limits::Budget;
 
 const TIGHTER: &str = "the reader's limit excludes values that the writer allows";
 
-/// The limits `minNOUN` and `maxNOUN`.
+/// A pair of size limits. For example, with the noun `Items`, these are `minItems` and `maxItems`.
 #[derive(Debug, Default)]
 pub struct Size {
     noun: &'static str,
@@ -56,7 +56,7 @@ impl Text {
     }
 }
 
-/// A lower bound, or a negated upper bound: the greater one is tighter.
+/// A lower bound, or a negated upper bound. In both cases, a greater `Bound` is a tighter one.
 #[derive(Debug, PartialEq, PartialOrd)]
 struct Bound {
     value: f64,
@@ -68,7 +68,7 @@ impl Bound {
         let bound = |key, is_exclusive| -> Result<_> {
             Ok(keyword(json, key, Json::as_number::<f64>)?.map(|value| Self { value: sign * value, is_exclusive }))
         };
-        // Draft 4 has a flag where later drafts have a number.
+        // In draft 4, `exclusiveMinimum` and `exclusiveMaximum` are booleans. In later drafts they are numbers.
         if let Some(Json::Bool(is_exclusive)) = json.get(exclusive_key) {
             return bound(key, *is_exclusive);
         }
@@ -112,13 +112,13 @@ impl Number {
     }
 }
 
-/// Allows for the rounding of decimal fractions: 0.1 divides 0.3.
+/// Returns true if `divisor` divides `multiple`. Rounding errors are tolerated, so that 0.1 divides 0.3.
 fn divides(divisor: f64, multiple: f64) -> bool {
     let quotient = multiple / divisor;
     divisor == multiple || (quotient - quotient.round()).abs() <= 2.0 * f64::EPSILON * quotient.abs()
 }
 
-/// Spells a value of `enum` or `const` without regard to the order of members, and 1.0 as 1.
+/// Returns the canonical spelling of a value of `enum` or `const`: members are sorted, and 1.0 is written as 1.
 pub fn canonical(value: &Json, budget: &Budget) -> Result<String> {
     let text = match (value.as_number::<i128>(), value.as_number::<f64>()) {
         (None, Some(number)) => number.to_string(),

@@ -1,4 +1,4 @@
-//! The URIs in `$id` and `$ref` (RFC 3986). They are only names.
+//! The URIs in `$id` and `$ref` (RFC 3986). They serve only as names, and nothing is downloaded from them.
 
 pub fn split_fragment(uri: &str) -> (&str, &str) {
     uri.split_once('#').unwrap_or((uri, ""))

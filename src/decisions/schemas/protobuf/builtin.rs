@@ -34,13 +34,14 @@ pub fn file(path: &str) -> Option<File> {
     let budget = &Budget::default();
     if path.starts_with("google/protobuf/") {
         let bytes = DescriptorPool::global().get_file_by_name(path)?.file_descriptor_proto().encode_to_vec();
-        // An option marks the entries of maps. The file that defines it has none.
+        // Decoding needs the standard options, because an option marks the entries of maps. `descriptor.proto` defines
+        // those options, but has no maps itself, so it can be decoded without them.
         let index = if path == DESCRIPTOR_PATH { Index::default() } else { Index::of_standard_options() };
         return decode::file(&bytes, &index, budget).ok();
     }
     let (package, definitions) = match path.strip_suffix(".proto")? {
         "confluent/meta" => return parser::parse(META, budget).ok(),
-        // Older Python clients have the plural.
+        // Older Python clients write `types` in this path.
         "confluent/type/decimal" | "confluent/types/decimal" => {
             ("confluent.type", "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }")
         }

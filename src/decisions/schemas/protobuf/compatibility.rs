@@ -1,4 +1,4 @@
-//! Compares messages of the same name, and in them fields of the same number.
+//! Compares two Protobuf schemas. Messages are paired by name, and their fields by number.
 //!
 //! As in Confluent's registry, the type of a field is not compared when it moves between a oneof and the plain fields.
 
@@ -34,7 +34,8 @@ struct Comparison<'a> {
     reader: Index<'a>,
     writer: Index<'a>,
     seen: BTreeSet<(&'a str, &'a str)>,
-    /// The full names of the reader's and the writer's messages to compare: their own, and the imported ones in use.
+    /// The pairs of messages that remain to be compared, by their full names in the reader and in the writer. These are
+    /// the schemas' own messages, and the imported messages that they use.
     waiting: VecDeque<(&'a str, &'a str)>,
     budget: Budget,
 }
@@ -105,7 +106,8 @@ impl<'a> Comparison<'a> {
         }
         for (name, fields) in by_name(reader) {
             let written = written_oneofs.remove(name).unwrap_or_default();
-            // The writer's other oneofs and plain fields that this oneof has taken fields from.
+            // Find where the new fields of this oneof come from. `merged` holds the writer's other oneofs that supplied
+            // a field, and `moved` counts the fields that were plain fields in the writer.
             let (mut merged, mut moved) = (BTreeSet::new(), 0);
             for (number, field) in fields.iter().filter(|(number, _)| !written.contains_key(number)) {
                 if let Some((index, written)) = in_oneofs.get(number) {
@@ -143,7 +145,7 @@ impl<'a> Comparison<'a> {
         if of.kind == Kind::Message {
             self.visit(&of.full_name, &written.full_name);
         }
-        // Labels count only if both are spelled out.
+        // Labels are compared only if both fields have an explicit label.
         let (Some(label), Some(written)) = (reader.label, writer.label) else { return Ok(Problems::default()) };
         let changes_packing = of.is_numeric() && reader.is_repeated() != writer.is_repeated();
         let changes_requirement = (label == Label::Required) != (written == Label::Required);
@@ -155,7 +157,8 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// Returns the type of the keys if the field is a map in either spelling, and the type of the values.
+/// Returns the key type and the value type of a field. Only a map has a key type, whether it is written as `map<K, V>`
+/// or as a list of entries.
 fn shape<'a>(field: &'a Field, index: &Index<'a>) -> (Option<&'a Type>, &'a Type) {
     match index.messages.get(field.of.full_name.as_str()).and_then(|message| message.as_map_entry()) {
         Some((key, value)) if field.map_key.is_none() => (Some(key), value),

@@ -13,7 +13,7 @@ use super::wire::{self, Item, Record, damaged};
 use crate::limits::{Budget, deeper};
 use crate::{MAX_PROTOBUF_DEPTH, Result, malformed};
 
-/// Only the options that `index` defines are read.
+/// Decodes a descriptor. Only the options that `index` defines are read.
 pub fn file(bytes: &[u8], index: &Index, budget: &Budget) -> Result<File> {
     let record = Record::read(&[Item::Bytes(bytes)], budget)?;
     if !record.fields.keys().any(|number| matches!(number, 1 | 2 | 4 | 5)) {
@@ -182,7 +182,7 @@ fn default(of: &Type, text: &str) -> Option<Value> {
     }
 }
 
-/// Returns a statement for each range. `beyond` is 1 where the ends are exclusive.
+/// Returns one statement for each range. `beyond` is 1 if the descriptor's ranges have exclusive ends, and otherwise 0.
 fn ranges(record: &Record, number: i32, beyond: i32) -> Result<Vec<Vec<Range>>> {
     let ends =
         |range: Record| vec![(range.number(1).unwrap_or(0), range.number(2).unwrap_or(0).saturating_sub(beyond))];

@@ -44,8 +44,8 @@ pub fn file(file: &File, index: &Index, budget: &Budget) -> Result<Vec<u8>> {
 struct Encoder<'a> {
     options: Options<'a>,
     is_proto3: bool,
-    /// True if all types have their full names, as in a file that was sent as a descriptor or normalized. Its maps then
-    /// get a `type`, without which Confluent's JavaScript client misreads them.
+    /// True if all types are written with their full names, as in a file that was normalized or sent as a descriptor.
+    /// The map fields of such a file get a `type`, because Confluent's JavaScript client misreads them otherwise.
     is_linked: bool,
 }
 
@@ -88,7 +88,8 @@ impl Encoder<'_> {
         Ok(out)
     }
 
-    /// A map brings a message for its entries, and an optional field of proto3 a oneof of its own.
+    /// Writes the fields that are not in a oneof. Each map also gets a message for its entries, and each optional field
+    /// of proto3 gets a oneof of its own.
     fn plain_fields(&self, out: &mut Builder, message: &Message) -> Result<()> {
         let oneofs = message.oneofs.iter().map(|oneof| oneof.name.clone());
         let mut names = message.all_fields().map(|field| field.name.clone()).chain(oneofs).collect_set();
@@ -185,7 +186,7 @@ fn oneof_declaration(name: &str, options: Builder) -> Builder {
     out
 }
 
-/// `beyond` is 1 where the end is exclusive.
+/// Encodes a range. `beyond` is 1 if the encoded end is exclusive, and otherwise 0.
 fn range((first, last): Range, beyond: i32) -> Builder {
     let mut out = Builder::default();
     out.number(1, first);

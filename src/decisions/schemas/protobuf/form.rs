@@ -1,5 +1,6 @@
-//! Removes from a file what registries print differently for the same descriptor or the same normal form: the syntax
-//! `proto2`, the spelling of options, and the order of most statements.
+//! Builds the text by which Protobuf files are compared. Registries print the same descriptor or normal form in
+//! different ways, so those differences are removed: whether the syntax `proto2` is declared, the spelling of options,
+//! and the order of most statements.
 //!
 //! The order of messages and fields and the spelling of types stay, because they tell versions apart.
 
@@ -11,11 +12,12 @@ use super::tree::{Enum, Field, File, Message, Scope, Setting, Value};
 use super::{normalize, printer};
 use crate::Result;
 
-/// The options that count.
+/// Which options are kept for a comparison.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Options {
     All,
-    /// Protobuf's and Confluent's own. Confluent's registry drops the others from a descriptor.
+    /// Only the options that Protobuf and Confluent define. Confluent's registry drops all other options from a
+    /// descriptor.
     BuiltIn,
 }
 
@@ -34,7 +36,7 @@ pub fn print(mut file: File, kept: Options) -> Result<String> {
             tidier.options(&mut method.options);
         }
     }
-    // No printed file starts with a comment, so this is never taken for one.
+    // Start with a comment line. No printed file does, so this form can never equal the text of a stored schema.
     Ok(format!("//\n{}", printer::print(&file)?))
 }
 
@@ -79,7 +81,7 @@ impl Tidier {
         for value in &mut enumeration.values {
             self.options(&mut value.options);
         }
-        // In proto2, the first value is the default.
+        // In proto2, the first value is the default, so it keeps its place.
         if let Some(values) = enumeration.values.get_mut(usize::from(!self.is_proto3)..) {
             values.order_by(|one, other| (one.number, &one.name).cmp(&(other.number, &other.name)));
         }
@@ -116,7 +118,8 @@ impl Tidier {
     }
 }
 
-/// Adds a member. Its outer `levels` come from a dotted name, and join those of earlier statements.
+/// Adds a member to `members`. The outer `levels` of its value come from a dotted name, and are merged with those of
+/// earlier statements. For example, `(a).b = 1` and `(a).c = 2` become `(a) = { b: 1, c: 2 }`.
 fn merge(members: &mut IndexMap<String, Value>, name: String, value: Value, levels: usize) {
     match (members.get_mut(&name), value) {
         (None, value) => _ = members.insert(name, value),

@@ -11,7 +11,7 @@ pub struct Index<'a> {
     pub enums: BTreeMap<&'a str, &'a Enum>,
     /// The names of the imported messages without their packages.
     pub imported_names: BTreeMap<&'a str, &'a str>,
-    /// By the message that they extend.
+    /// The extension fields, grouped by the message that they extend.
     pub extensions: BTreeMap<&'a str, BTreeMap<String, &'a Field>>,
 }
 

@@ -16,7 +16,8 @@ pub struct Layout {
     pub enums: Vec<Enum>,
     /// The messages at the top of the schema's own file, in their order.
     pub top: Vec<usize>,
-    /// A type that no file defines, as a stored schema may have. Its fields are left out.
+    /// The name of a type that no file defines, which can happen in a stored schema. Fields of undefined types are left
+    /// out of the layout.
     pub unknown_type: Option<String>,
 }
 
@@ -25,9 +26,10 @@ pub struct Layout {
 pub struct Message {
     /// The full name, without a leading dot.
     pub name: String,
-    /// The fields, ordered by number. Two may have the same.
+    /// The fields, ordered by number. Two fields may have the same number.
     pub fields: Vec<Field>,
-    /// The messages that the text defines within it, in their order. A `map` field does not show its entry.
+    /// The nested messages that the text defines, in their order. The implicit entry message of a `map` field is not
+    /// listed.
     pub nested: Vec<usize>,
     /// The names of its oneofs.
     pub oneofs: Vec<String>,
@@ -35,7 +37,7 @@ pub struct Message {
     pub map_count: usize,
     /// True for the entry of a map.
     pub is_map_entry: bool,
-    /// True for a message of `google.type` or `confluent.type` that no reference provides.
+    /// True for a built-in message of `google.type` or `confluent.type`, as opposed to one that comes from a reference.
     pub is_common_type: bool,
     /// The indexes of the fields by their names and their JSON names.
     by_name: BTreeMap<String, usize>,
@@ -58,10 +60,10 @@ pub struct Field {
     pub oneof: Option<usize>,
 }
 
-/// How often a field occurs.
+/// How often a field occurs in an encoded message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
-    /// Once, unless it has its type's default.
+    /// Once, or not at all if its value is the default of its type.
     Implicit,
     /// At most once.
     Optional,
@@ -164,7 +166,8 @@ struct Builder<'a> {
     layout: Layout,
     /// The messages and enums by their full names.
     kinds: BTreeMap<&'a str, Kind>,
-    /// The first messages of the layout, each with whether its file is proto3.
+    /// The declared messages, in the same order as in the layout, each with a flag that says whether its file is
+    /// proto3. The layout's implicit map entries come after these.
     declared: Vec<(&'a tree::Message, bool)>,
 }
 
@@ -271,7 +274,8 @@ impl<'a> Builder<'a> {
     }
 }
 
-/// A registry also takes maps whose keys cannot be the names in a JSON object. Those count as lists.
+/// Returns true if a message is the entry of a map that JSON can show as an object. A registry also accepts maps whose
+/// keys cannot be member names in JSON, and we treat those maps as lists.
 fn is_map_entry(message: &tree::Message) -> bool {
     let Some((key, value)) = message.as_map_entry() else { return false };
     let has_plain_key =

@@ -5,7 +5,7 @@ use crate::{Invalid, Result, malformed};
 
 pub struct Lexer<'a> {
     text: &'a str,
-    /// Starts at a token.
+    /// The unread text, which always starts at a token.
     rest: &'a str,
     budget: &'a Budget,
 }
@@ -18,7 +18,8 @@ pub fn is_identifier(word: &str) -> bool {
     word.starts_with(|c: char| !c.is_ascii_digit()) && word.chars().all(is_word_part)
 }
 
-/// Kafka Connect derives packages such as `my-db.2024_sales` from the names in a database.
+/// Returns true for a character of a package name. Hyphens are allowed, because Kafka Connect derives packages such as
+/// `my-db.2024_sales` from the names in a database.
 pub fn is_package_part(character: char) -> bool {
     is_word_part(character) || character == '-'
 }
@@ -53,7 +54,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// Returns the next word or sign; nothing at the end.
+    /// Returns the next word or punctuation mark, or an empty string at the end of the text.
     pub fn peek(&self) -> &'a str {
         let word = self.rest.find(|c| !is_word_part(c)).unwrap_or(self.rest.len());
         &self.rest[..word.max(self.rest.ceil_char_boundary(1))]
@@ -76,7 +77,8 @@ impl<'a> Lexer<'a> {
         if self.take(token) { Ok(()) } else { Err(self.expected(&format!("'{token}'"))) }
     }
 
-    /// Skips empty statements. Returns false after taking `end`.
+    /// Skips empty statements, and returns true if another statement follows. If the token `end` follows instead,
+    /// consumes it and returns false.
     pub fn has_statement(&mut self, end: &str) -> Result<bool> {
         self.budget.node()?;
         while self.take(";") {}
@@ -100,7 +102,8 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// A full name costs no more than a short one, so that a normal form can be read again.
+    /// Takes a name with dots. It costs the same number of steps as a short name, so that the normal form of a schema,
+    /// which has full names, can be parsed within the same budget.
     pub fn dotted_name(&mut self) -> Result<String> {
         self.budget.node()?;
         let mut name = if self.peek() == "." { String::new() } else { self.name_part()?.to_owned() };
@@ -174,7 +177,7 @@ pub fn literal(text: &str) -> Option<(Vec<u8>, usize)> {
                 b'x' | b'X' => bytes.push(digits(&mut rest, 16, 2)? as u8),
                 b'u' => bytes.extend(utf16(&mut rest)?.bytes()),
                 b'U' => bytes.extend(char::from_u32(digits(&mut rest, 16, 8)?)?.to_string().bytes()),
-                // These stand for the bytes from 7 to 13.
+                // The escapes `\a`, `\b`, `\t`, `\n`, `\v`, `\f` and `\r` stand for the bytes from 7 to 13.
                 letter => bytes.push("abtnvfr".find(char::from(letter)).map_or(letter, |index| 7 + index as u8)),
             },
             byte => bytes.push(byte),
@@ -197,7 +200,7 @@ fn digits(rest: &mut &[u8], radix: u32, most: usize) -> Option<u32> {
     u32::from_str_radix(str::from_utf8(rest.split_off(..count)?).ok()?, radix).ok()
 }
 
-/// Returns a string literal without its quotes.
+/// Escapes bytes for use in a string literal. The quotes are not added.
 pub fn escape(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.utf8_chunks() {

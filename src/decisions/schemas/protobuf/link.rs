@@ -24,7 +24,7 @@ pub fn link(file: &mut File, imported: &mut [File], budget: &Budget) -> Result<(
     Ok(())
 }
 
-/// Looks for a name in a scope, and then in those around it.
+/// Looks for a name in a scope, and then in the enclosing scopes.
 pub fn search<T>(name: &str, mut scope: &str, budget: &Budget, find: &dyn Fn(&str) -> Option<T>) -> Result<Option<T>> {
     if name.starts_with('.') {
         return Ok(find(name));

@@ -1,4 +1,5 @@
-//! Spells as `map<K, V>` what a descriptor has as a list of entries. Compilers refuse the option `map_entry` in a text.
+//! Restores the spelling `map<K, V>` for the maps that a descriptor has as lists of entry messages. This is needed
+//! because compilers refuse the option `map_entry` in a text.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +7,14 @@ use sorting::Collect as _;
 
 use super::tree::{File, Kind, Label, Message, Type};
 
-/// How often each type is named.
+/// How often each type is used, by its full name.
 type Uses<'a> = BTreeMap<&'a str, usize>;
 
 /// Whether the sender of a file counts map entries in the message indexes of its records.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Entries {
-    /// An entry stays a message if a nested message follows it.
+    /// The sender counts them. So an entry stays an explicit message if a nested message follows it, and that message
+    /// keeps its index.
     Counted,
     NotCounted,
 }

@@ -1,4 +1,4 @@
-//! Converts options between text and descriptors. One that does not fit a known definition is left out.
+//! Converts options between text and descriptors. An option that does not fit a known definition is left out.
 
 use std::borrow::Cow;
 
@@ -18,7 +18,7 @@ pub struct Options<'a> {
 }
 
 impl Options<'_> {
-    /// `owner` is what has the options: `File`, `Message`, `Field` and so on.
+    /// Returns the message that defines the options of `owner`, which is `File`, `Message`, `Field` and so on.
     fn definition(&self, owner: &str) -> Option<&Message> {
         self.index.messages.get(format!(".google.protobuf.{owner}Options").as_str()).copied()
     }

@@ -37,7 +37,7 @@ struct Printer {
 }
 
 impl Printer {
-    /// Writes a piece of a line. Beyond the limit, nothing is written.
+    /// Writes part of a line. Writes nothing once the text has exceeded the size limit.
     fn put(&mut self, pieces: &[&str]) {
         if self.text.len() > MAX_TOTAL_BYTES {
             return;
@@ -58,7 +58,8 @@ impl Printer {
         self.put(&[end]);
     }
 
-    /// A section with items starts with a line break, which is a blank line unless it follows a `{`.
+    /// Writes a line break if there are items, and returns the items. The break makes a blank line, except directly
+    /// after a `{`.
     fn section<'a, T>(&mut self, items: &'a [T]) -> &'a [T] {
         if !items.is_empty() {
             self.put(&["\n"]);

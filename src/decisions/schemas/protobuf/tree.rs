@@ -22,7 +22,7 @@ pub struct File {
     pub options: Vec<Setting>,
     pub scope: Scope,
     pub services: Vec<Service>,
-    /// True for a file of `google.type` or `confluent.type` that no reference provides.
+    /// True for a built-in file of `google.type` or `confluent.type`, as opposed to one that comes from a reference.
     pub is_common_type: bool,
 }
 
@@ -51,7 +51,7 @@ pub struct Message {
     pub oneofs: Vec<Oneof>,
     pub extensions: Vec<Vec<Range>>,
     pub scope: Scope,
-    /// True if a group or map field stands for the message in the text.
+    /// True if the text has no `message` statement for this message, because a group or a map field implies it.
     pub is_implied: bool,
 }
 
@@ -94,7 +94,7 @@ pub enum Label {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Type {
     pub written: String,
-    /// The same as `written`, unless it is a message or an enum.
+    /// The full name of a message or an enum. For any other type, this is the same as `written`.
     pub full_name: String,
     pub kind: Kind,
 }
@@ -103,7 +103,7 @@ pub struct Type {
 pub enum Kind {
     #[default]
     Unknown,
-    /// With its `FieldDescriptorProto.Type`.
+    /// A scalar type, with its code in `FieldDescriptorProto.Type`.
     Scalar(i32),
     Message,
     Enum,
@@ -155,7 +155,7 @@ pub struct Argument {
 /// An option with its value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Setting {
-    /// The parts of the name. That of an extension has its parentheses.
+    /// The parts of the dotted name. A part that names an extension includes its parentheses.
     pub path: Vec<String>,
     pub value: Value,
 }
@@ -166,7 +166,7 @@ pub enum Value {
     Word(String),
     Bytes(Vec<u8>),
     List(Vec<Value>),
-    /// The name of an extension has its brackets.
+    /// The members of a message, by name. The name of an extension includes its brackets.
     Message(Box<IndexMap<String, Value>>),
 }
 
@@ -195,7 +195,7 @@ impl File {
 }
 
 impl Message {
-    /// Returns the fields with those of the oneofs.
+    /// Returns all fields, including those in oneofs.
     pub fn all_fields(&self) -> impl Iterator<Item = &Field> {
         self.fields.iter().chain(self.oneofs.iter().flat_map(|oneof| &oneof.fields))
     }
@@ -217,7 +217,8 @@ impl Field {
         self.label == Some(Label::Repeated) || self.map_key.is_some()
     }
 
-    /// Returns the message that a map is a list of.
+    /// Returns the entry message of a map field, or `None` for any other field. A map is encoded as a list of such
+    /// entries.
     pub fn map_entry(&self) -> Option<Message> {
         let field =
             |name: &str, number, of: &Type| Field { name: name.into(), number, of: of.clone(), ..Field::default() };
@@ -238,7 +239,7 @@ impl Field {
         name
     }
 
-    /// Unlike `protoc`, the registry does not capitalize a name of one word.
+    /// Returns the name of a map's entry message. Unlike `protoc`, the registry does not capitalize a name of one word.
     pub fn entry_name(&self) -> String {
         let mut name = String::new();
         let mut starts_word = self.name.contains('_');

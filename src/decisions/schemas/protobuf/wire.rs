@@ -1,4 +1,5 @@
-//! Protobuf's encoding, by field numbers. Generated types would drop custom options.
+//! Reads and writes Protobuf's encoding by field numbers. We do not use generated types, because they would drop custom
+//! options.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +47,7 @@ pub struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    /// Reads the occurrences of a message field, which make one message together.
+    /// Reads a message from all occurrences of its field. Protobuf merges such occurrences into one message.
     pub fn read(parts: &[Item<'a>], budget: &'a Budget) -> Result<Self> {
         budget.node()?;
         let mut fields = BTreeMap::<_, Vec<_>>::new();
