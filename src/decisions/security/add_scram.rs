@@ -32,7 +32,7 @@ impl NewUser {
 /// Parses an argument such as `SCRAM-SHA-256=[name=alice,password=secret]`. The salt defaults to `random_salt`.
 ///
 /// # Errors
-/// The argument is invalid; the message says why. Unlike Kafka's, it quotes nothing that may be a password.
+/// The argument is invalid. The message says why but, unlike Kafka's message, quotes nothing that may be a password.
 pub fn parse(argument: &str, random_salt: Bytes) -> Result<NewUser, String> {
     let argument = java_trim(argument);
     let (mechanism, settings) = argument.split_once('=').ok_or("Failed to find equals sign in SCRAM argument")?;

@@ -117,7 +117,8 @@ impl Client {
     }
 }
 
-/// A group that the user may or may not be in denies, and does not allow.
+/// Returns true if the ACL names one of the user's groups. If it is uncertain whether the user is in that group, a DENY
+/// applies and an ALLOW does not.
 fn applies_to_groups(acl: &Acl, groups: &UserGroups) -> bool {
     let Some(group) = acl.principal.strip_prefix("Group:") else { return false };
     match acl.permission_type {
@@ -179,7 +180,8 @@ impl Authorizer {
         }
     }
 
-    /// Returns a DENY that binds the client through one of its groups. None binds a super user.
+    /// Returns a DENY ACL that applies to the client through one of its groups. Returns `None` for a super user, to
+    /// whom no DENY applies.
     pub fn denial_by_group<'a>(&self, acls: &'a Acls, client: &Client) -> Option<&'a Acl> {
         if self.super_users.contains(&client.principal) {
             return None;

@@ -172,7 +172,8 @@ pub struct SignedTokenRules {
     pub issuer: Option<String>,
     /// `sasl.oauthbearer.clock.skew.seconds`.
     pub clock_skew_seconds: i64,
-    /// They take the place of the rules for the name, the scope and the times.
+    /// Strimzi's rules, if the listener uses them. They replace Kafka's rules for the user name, the scope and the
+    /// times.
     pub strimzi: Option<StrimziRules>,
     /// The option `ottla.groups.claim`.
     pub groups_claim: Option<ClaimPath>,
@@ -209,10 +210,11 @@ impl SignedTokenRules {
         Ok(user)
     }
 
-    /// Returns the user of an access token, if its signature should prove valid.
+    /// Returns the user that an access token names, without verifying the signature. The result can be trusted only
+    /// once the signature has been verified.
     ///
     /// # Errors
-    /// As for [`Self::validate`], or it is an ID token.
+    /// As for [`Self::validate`], or the token is an ID token.
     pub fn claimed_user(&self, token: &str, now: Timestamp) -> Result<AuthenticatedUser, TokenRejection> {
         let claims = token.split('.').nth(1).and_then(decode).ok_or_else(|| invalid("the token is malformed"))?;
         check_no_id_token(&claims)?;
@@ -289,7 +291,8 @@ impl SignedTokenRules {
     }
 }
 
-/// An ID token tells an application who has logged in, and grants nothing. Keycloak and Cognito mark theirs.
+/// Rejects an ID token, which only tells an application who has logged in, and grants no access. Keycloak and Cognito
+/// mark their ID tokens with a claim.
 fn check_no_id_token(claims: &Claims) -> Result<(), TokenRejection> {
     let says_id = |name| claim(claims, name).and_then(Value::as_str).is_some_and(|it| it.eq_ignore_ascii_case("id"));
     if says_id("typ") || says_id("token_use") {

@@ -24,8 +24,8 @@ impl fmt::Debug for LoginModule {
     }
 }
 
-/// Why a JAAS configuration is invalid. Unlike Kafka's, the messages do not quote the word at fault, which may be a
-/// part of a password.
+/// Why a JAAS configuration is invalid. Unlike Kafka's messages, these do not quote the offending word, because it may
+/// be part of a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JaasError {
     /// There is no login module.

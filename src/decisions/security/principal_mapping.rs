@@ -73,7 +73,8 @@ impl SslPrincipalMapper {
     /// Returns the name of the principal with this distinguished name; `None` if no rule applies.
     ///
     /// # Errors
-    /// A rule cannot be evaluated. The client must be rejected: a later rule could give it another name.
+    /// A rule cannot be evaluated. The client must then be rejected, because a later rule could give it a different
+    /// name than the failed rule would have.
     pub fn name(&self, distinguished_name: &str) -> Result<Option<String>, String> {
         let mut names = self.0.iter().map(|rule| rule.apply(distinguished_name));
         names.find_map(Result::transpose).transpose().map_err(|error| error.to_string())
@@ -113,8 +114,9 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     Some((&text[..at], &text[at + 1..]))
 }
 
-/// Makes a reference to a group that does not exist a literal (`escapeLiteralBackReferences`). Like Apache Kafka, it
-/// does not allow for the backslashes that it has already inserted.
+/// Escapes each reference to a group that does not exist, so that it is literal text (`escapeLiteralBackReferences`).
+/// Like Apache Kafka, this does not adjust the position of a backslash for the backslashes that were inserted before
+/// it.
 fn escape_missing_groups(replacement: &str, group_count: usize) -> String {
     let original: Vec<char> = replacement.chars().collect();
     let mut escaped = original.clone();

@@ -55,7 +55,7 @@ pub struct AuthenticatedUser {
     pub expires_at_ms: Option<i64>,
     /// True if the credential is a delegation token.
     pub by_delegation_token: bool,
-    /// Its groups.
+    /// The user's groups.
     pub groups: model::UserGroups,
 }
 
@@ -100,7 +100,8 @@ pub enum SaslError {
     /// A failure whose reason is withheld from the client, because it could reveal which users exist.
     #[error("invalid credentials")]
     InvalidCredentials,
-    /// An OAUTHBEARER client asks to act as another user. The text is for that client alone, since it quotes the login.
+    /// An OAUTHBEARER client asks to act as another user. The text quotes what the client sent, so it must be shown
+    /// only to that client.
     #[error("{0}")]
     OtherAuthorizationId(String),
     /// The server has no keys to verify a token with yet. The client should try again.

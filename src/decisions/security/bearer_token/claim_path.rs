@@ -1,4 +1,4 @@
-//! Names a claim that may lie within others.
+//! The path to a claim, which may be nested in other claims.
 
 use model::UserGroups;
 use serde_json::Value;
@@ -6,7 +6,7 @@ use sorting::Collect as _;
 
 use super::{Claims, TokenRejection};
 
-/// The most bytes in the names of a token's groups. They go with each forwarded request.
+/// The maximum total size of the names of a token's groups. The names are sent with every forwarded request.
 const MAX_GROUP_BYTES: usize = 32_000;
 
 /// The names that lead to a claim, the outermost first.
@@ -17,7 +17,7 @@ impl ClaimPath {
     /// Reads a name, which may have dots, or a path such as `['realm_access']['roles']` or `$.realm_access.roles`.
     ///
     /// # Errors
-    /// The text is another expression of JsonPath.
+    /// The text is a JsonPath expression of any other kind.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         if !text.starts_with(['[', '$']) {
@@ -41,7 +41,8 @@ impl ClaimPath {
         inner.iter().try_fold(claims.get(first)?, |value, name| value.get(name))
     }
 
-    /// Reads the claim as a list of groups, or as one group. A group is never left out, since an ACL may deny it.
+    /// Reads the claim as a list of groups, or as a single group. If a group cannot be read, or there are too many, the
+    /// token is rejected. Dropping the group would be unsafe, because a DENY ACL may apply to it.
     pub(super) fn groups(&self, claims: &Claims) -> Result<UserGroups, TokenRejection> {
         let claim = self.find(claims);
         let values = match claim {
@@ -61,8 +62,8 @@ impl ClaimPath {
         })
     }
 
-    /// Returns true if the token refers to another source for the claim (OpenID Connect Core, 5.6.2), or has Entra's
-    /// short form of that.
+    /// Returns true if the issuer has left the claim out of the token. The token then refers to another source for the
+    /// claim (OpenID Connect Core, 5.6.2), or has `hasgroups`, which is Entra's short form of such a reference.
     fn is_left_out(&self, claims: &Claims) -> bool {
         let Some(name) = self.0.first() else { return false };
         let is_elsewhere = claims.get("_claim_names").is_some_and(|names| names.get(name).is_some());

@@ -1,4 +1,4 @@
-//! Where Strimzi's OAuth library judges the claims of a token otherwise than Apache Kafka.
+//! The rules in which Strimzi's OAuth library differs from Apache Kafka when it validates the claims of a token.
 
 use model::Timestamp;
 use serde_json::Value;
@@ -11,7 +11,8 @@ const CLOCK_SKEW_MS: i64 = 30_000;
 /// The rules of a listener with Strimzi's options, apart from its issuer and audience.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StrimziRules {
-    /// The claims that may have the user's name, each with the prefix that the name gets. The first one found counts.
+    /// The claims that may hold the user's name, each with a prefix to put before that name. The first claim that has a
+    /// name is used.
     pub names: Vec<(ClaimPath, String)>,
     /// `oauth.check.access.token.type`.
     pub checks_type: bool,

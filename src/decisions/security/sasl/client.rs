@@ -16,7 +16,7 @@ pub struct SaslClient {
     nonce: String,
     /// True if `user` and `password` are the id and the HMAC of a delegation token.
     is_token: bool,
-    /// The extensions of OAUTHBEARER, as they are sent.
+    /// The OAUTHBEARER extensions, already encoded for sending.
     extensions: String,
     /// The expected SCRAM server-final message, which proves that the server has the credential.
     expected: Option<Vec<u8>>,
@@ -29,7 +29,8 @@ impl SaslClient {
         Self { mechanism, user, password, nonce, is_token: false, extensions: String::new(), expected: None }
     }
 
-    /// Makes a SCRAM login use a delegation token: the user is its id, and the password its HMAC (KIP-48).
+    /// Makes a SCRAM login use a delegation token (KIP-48). The user name is then the token's id, and the password is
+    /// the token's HMAC.
     pub fn with_delegation_token(self) -> Self {
         Self { is_token: true, ..self }
     }
