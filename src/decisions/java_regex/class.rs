@@ -1,4 +1,4 @@
-//! Character classes. In Java, `\w`, `\d`, `\s`, the POSIX classes and `(?i)` know only ASCII.
+//! Character classes. In Java, `\w`, `\d`, `\s`, the POSIX classes and `(?i)` apply only to ASCII characters.
 
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, HirKind};
 
@@ -7,7 +7,7 @@ use crate::{Error, unsupported};
 
 /// The deepest nesting of classes.
 const MAX_DEPTH: usize = 16;
-/// The class without characters, for the engine.
+/// A class that matches no character, in the syntax of the engine, `fancy_regex`.
 pub(crate) const EMPTY: &str = r"[^\x{0}-\x{10ffff}]";
 
 /// Java's names for `\p`, with their characters in the syntax of `regex_syntax`.
@@ -46,7 +46,7 @@ fn with_both_cases(mut class: ClassUnicode) -> ClassUnicode {
     class
 }
 
-/// Writes a class for the engine.
+/// Writes a class in the engine's syntax.
 pub(crate) fn text(class: &ClassUnicode) -> String {
     match class.ranges() {
         [] => EMPTY.to_owned(),
@@ -108,7 +108,7 @@ pub(crate) fn bracketed(rest: &mut Scanner<'_>, ignores_case: bool, depth: usize
     }
     let is_negated = rest.eat("^");
     let mut class = ClassUnicode::empty();
-    // A `]` is a character if it comes first.
+    // A `]` that comes first is a literal character, so read one item before looking for the end.
     loop {
         class.union(&item(rest, ignores_case, depth)?);
         if rest.0.starts_with("&&") || rest.0.starts_with(']') {
@@ -127,7 +127,8 @@ pub(crate) fn bracketed(rest: &mut Scanner<'_>, ignores_case: bool, depth: usize
     Ok(class)
 }
 
-/// The results of the other forms differ between releases of Java.
+/// Returns the error for an intersection that is not of the form `[...&&[...]]`. Releases of Java disagree on the
+/// meaning of the other forms.
 fn other_intersection() -> Error {
     unsupported("an intersection that is not of the form [...&&[...]]")
 }

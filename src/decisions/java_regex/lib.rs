@@ -1,7 +1,8 @@
 //! Regular expressions as Java 17 reads them (`java.util.regex`), for the patterns in a node's configuration.
 //!
-//! [`Pattern`] matches whole texts, and [`Replacer`] replaces matches. Both translate the pattern for `fancy_regex`.
-//! Patterns decide who a client is, so one that could give another result than in Java is refused.
+//! [`Pattern`] matches whole texts, and [`Replacer`] replaces matches. Both translate the pattern into the syntax of
+//! `fancy_regex`, which this crate calls the engine. These patterns decide who a client is, so we refuse any pattern
+//! that could give a different result than in Java.
 //!
 //! The patterns in requests have another dialect: [`re2`].
 
@@ -17,13 +18,13 @@ use fancy_regex::{Regex, RegexBuilder};
 pub use replacer::Replacer;
 use translate::{Extent, translate};
 
-/// Why a pattern cannot be used, at all or for one text.
+/// Why a pattern cannot be compiled, or cannot be applied to a particular text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Java rejects it too.
+    /// The pattern is invalid in Java too.
     #[error("{0}")]
     Invalid(&'static str),
-    /// Java accepts this construct, or may do so.
+    /// The pattern has a construct that we do not support, although Java may accept it.
     #[error("{0} is not supported")]
     Unsupported(String),
     /// The engine has reached one of its limits.

@@ -1,6 +1,6 @@
 //! Regular expressions as RE2/J reads them, for the patterns in requests.
 //!
-//! Clients choose them, so matching takes linear time, and the work and the memory for compiling are capped.
+//! Clients choose these patterns. So matching takes linear time, and the work and the memory for compiling are capped.
 
 mod syntax;
 #[cfg(test)]
@@ -11,10 +11,10 @@ use regex::{Regex, RegexBuilder};
 /// The maximum size of a compiled expression, in bytes: enough for thousands of alternative names.
 const SIZE_LIMIT: usize = 1 << 20;
 
-/// The characters of the texts that a pattern is for.
+/// The characters that can occur in the texts to be matched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alphabet {
-    /// As in topic names. A class such as `\pL` is then small, so that larger patterns fit.
+    /// Only ASCII, as in topic names. A class such as `\pL` is then small, so that larger patterns fit the size limit.
     Ascii,
     /// All characters.
     Unicode,

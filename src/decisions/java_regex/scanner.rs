@@ -59,7 +59,8 @@ impl<'a> Scanner<'a> {
         digits
     }
 
-    /// Reads the number of a group. A digit after the first belongs to it only if there is such a group.
+    /// Reads the number of a group. Each digit after the first is taken only if a group with the resulting number
+    /// exists. For example, with 5 groups, `$12` means group 1 followed by the character `2`.
     pub(crate) fn group_number(&mut self, group_count: usize) -> Option<usize> {
         let mut number: usize = self.digits(10, 1).parse().ok()?;
         while let Some(digit) = self.peek().and_then(|c| c.to_digit(10))

@@ -20,8 +20,8 @@ const WORD_BOUNDARY: &str = concat!(
     r"(?<=[\p{L}\p{Nd}]\p{Mn}*)(?![\p{L}\p{Nd}\p{Mn}_])|(?<=_)(?![\p{L}\p{Nd}_])|",
     r"(?<![\p{L}\p{Nd}]\p{Mn}*)(?<!_)(?=[\p{L}\p{Nd}_])"
 );
-/// An alternative that never matches. It keeps the engine from moving a common prefix out of the others, which would
-/// change the order in which they are tried.
+/// An alternative that never matches. Adding it keeps the engine from factoring a common prefix out of the other
+/// alternatives, which would change the order in which they are tried.
 const NEVER: &str = class::EMPTY;
 
 /// How much of a text a pattern must match.
@@ -42,12 +42,13 @@ pub(crate) struct Translated {
 pub(crate) struct Groups {
     pub(crate) count: usize,
     pub(crate) names: BTreeMap<String, usize>,
-    /// The groups in which Java may keep text from an attempt that it has abandoned.
+    /// The groups in which Java may keep text from an attempt that it has abandoned by backtracking. A reference to
+    /// such a group is refused.
     stale: BTreeSet<usize>,
 }
 
 impl Groups {
-    /// Checks that a group holds the same text as in Java.
+    /// Fails if the group might capture a different text than it would in Java.
     pub(crate) fn check_reference(&self, group: usize) -> Result<(), Error> {
         match self.stale.contains(&group) {
             true => Err(unsupported(format!(
@@ -64,7 +65,7 @@ struct Piece {
     may_be_empty: bool,
     /// True if it has no alternatives, and repeats nothing a variable number of times.
     is_fixed: bool,
-    /// True if Java can tell its greatest length.
+    /// True if Java can work out the maximum length of a match, as it must for a look-behind.
     is_bounded: bool,
 }
 
@@ -92,9 +93,12 @@ struct Translator<'a> {
     groups: Groups,
     closed_groups: BTreeSet<usize>,
     back_references: BTreeSet<usize>,
-    /// Java leaves a loop after an empty round, and the engine does not. They match the same texts, but in another way.
+    /// True if the pattern repeats something that may be empty, as in `(a*)*`. Java leaves such a loop after an empty
+    /// round, and the engine does not. Both accept the same texts, but they may divide a text differently among the
+    /// parts of the pattern.
     has_empty_loop: bool,
-    /// True if the way of matching can change the result.
+    /// True if the result can depend on the order in which matches are tried. This is so in a replacement, and with
+    /// back references, atomic groups and possessive quantifiers.
     is_order_visible: bool,
 }
 
@@ -169,7 +173,8 @@ impl Translator<'_> {
     }
 
     fn end_of_line(&self) -> Piece {
-        // Without a look-ahead, the engine needs no backtracking.
+        // If `$` ends a pattern that must match the whole text, plain `\z` is enough. That avoids a look-ahead, for
+        // which the engine would need backtracking.
         let is_last = self.extent == Extent::Whole && self.depth == 0 && matches!(self.rest.peek(), None | Some('|'));
         Piece::position(if is_last { r"\z" } else { END_OF_LINE })
     }
@@ -303,7 +308,7 @@ impl Translator<'_> {
         })
     }
 
-    /// Reads a quantifier as its least and its greatest number of rounds.
+    /// Reads a quantifier, and returns its minimum and maximum number of repetitions.
     fn bounds(&mut self) -> Result<Option<(u32, Option<u32>)>, Error> {
         const MALFORMED: Error = Error::Invalid("a quantifier in braces is malformed");
         let short = [("?", (0, Some(1))), ("*", (0, None)), ("+", (1, None))];

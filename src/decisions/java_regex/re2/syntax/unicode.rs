@@ -1,4 +1,5 @@
-//! Unicode's categories, scripts and letter cases. The names are those of RE2/J 1.8; the tables are newer than its own.
+//! Unicode's categories, scripts and letter cases. We accept the same names as RE2/J 1.8, but our Unicode tables are
+//! newer.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
