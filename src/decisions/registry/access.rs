@@ -1,4 +1,5 @@
-//! Which of Kafka's ACLs a subject or a context needs. Apache Kafka could not read ACLs with a new resource type.
+//! Decides which of Kafka's ACLs a request for a subject or a context needs. Subjects are mapped to topics, and
+//! contexts to the cluster, because Apache Kafka could not read ACLs with a new resource type.
 
 use std::collections::BTreeSet;
 
@@ -29,13 +30,14 @@ pub enum Resource<'a> {
 
 /// The sender of a request.
 pub trait Caller {
-    /// Returns true if the caller has a right. `is_attempt` is false if the answer only filters a list.
+    /// Returns true if the caller has a right. `is_attempt` is false if the check only filters a list, so that a
+    /// missing right refuses nothing.
     fn may(&self, access: Access, resource: Resource<'_>, is_attempt: bool) -> bool;
 
     /// Returns false once the request has used up its time.
     fn has_time(&self) -> bool;
 
-    /// Returns true if the request may use this much memory in all, until it ends.
+    /// Returns true if the request may use this much memory in total. The memory stays reserved until the request ends.
     fn has_room(&self, bytes: usize) -> bool;
 
     /// Returns the id of the cluster that the caller has reached.
@@ -55,8 +57,8 @@ impl Turn<'_> {
         self.caller.may(Access::Describe, resource(subject), false)
     }
 
-    /// Returns true if the caller sees the version's subject, or that of a version which uses it, directly or not. A
-    /// deserializer needs all references of a schema.
+    /// Returns true if the caller may describe the version's subject, or the subject of any version that refers to this
+    /// version, directly or not. The second case is allowed because a deserializer needs all references of a schema.
     pub(crate) fn may_read(&self, version: &Version) -> bool {
         if self.sees(&version.subject) {
             return true;

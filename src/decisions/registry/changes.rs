@@ -8,16 +8,17 @@ use crate::{Record, State, Subject};
 /// The change of one version, config or mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// Such as `subject orders-value version 2`.
+    /// What has changed, such as `subject orders-value version 2`.
     pub resource: String,
-    /// What it was before; empty if it did not exist.
+    /// The state before the change; empty if the resource did not exist.
     pub old: String,
-    /// What it is after; empty if it is gone.
+    /// The state after the change; empty if the resource was removed.
     pub new: String,
 }
 
 impl State {
-    /// Returns what these records would change. Those for the registry's own upkeep change nothing.
+    /// Returns what these records would change. The registry's own housekeeping records (see `upkeep.rs`) are not
+    /// reported as changes.
     pub fn changes(&self, records: &[Record]) -> Vec<Change> {
         let mut state = self.clone();
         let mut changes = Vec::new();
@@ -34,7 +35,7 @@ impl State {
         changes
     }
 
-    /// Returns the name of what a key stands for, and its state.
+    /// Returns the name of the resource that a key stands for, and a description of the resource's current state.
     fn describe(&self, key: &Key) -> Option<(String, String)> {
         let (resource, text) = match key {
             Key::Schema(subject, number) => {

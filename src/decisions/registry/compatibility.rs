@@ -1,4 +1,4 @@
-//! Compatibility levels, and the versions that a schema is held against.
+//! Compatibility levels, and the choice of the versions that a new schema is compared with.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use crate::reads::Wanted;
 use crate::request::Turn;
 use crate::{Access, Code, Content, Result, Subject, Version};
 
-/// The number of problems that an answer names.
+/// The maximum number of problems in one answer.
 const MAX_PROBLEMS: usize = 20;
 
 #[derive(Clone, Copy)]
@@ -37,7 +37,8 @@ impl Level {
 }
 
 impl Turn<'_> {
-    /// Answers whether a schema is compatible with one version, or with those that a registration would look at.
+    /// Answers whether a schema is compatible with the version `wanted`. If no version is given, compares the schema
+    /// with the same versions as a registration would.
     pub(crate) fn check(&mut self, subject: &Subject, wanted: Option<Wanted>) -> Result<Value> {
         self.require(Access::Describe, subject)?;
         let content = Content::take(&mut self.body()?)?;
@@ -61,7 +62,8 @@ impl Turn<'_> {
         Ok(answer)
     }
 
-    /// Returns the candidate's problems with the latest of `versions` that it has any with.
+    /// Compares the new schema with the versions that the subject's level requires, newest first. Returns the problems
+    /// with the first version that is incompatible.
     pub(crate) fn problems(
         &mut self,
         subject: &Subject,

@@ -1,4 +1,4 @@
-//! What an id stands for, and the versions that use it.
+//! The content that a schema id stands for, and the versions of subjects, which use that content.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -15,7 +15,7 @@ pub(crate) const VERSION_PROPERTY: &str = "confluent:version";
 /// The lists of a rule set.
 const RULE_LISTS: [&str; 3] = ["migrationRules", "domainRules", "encodingRules"];
 
-/// The limit for metadata, a rule set or a config. Each later version may inherit a copy.
+/// The maximum size of metadata, a rule set or a config. It is small, because each later version may inherit a copy.
 const MAX_OBJECT_BYTES: usize = 64 << 10;
 
 pub(crate) fn check_size(what: &str, object: &Object) -> Result<()> {
@@ -25,7 +25,7 @@ pub(crate) fn check_size(what: &str, object: &Object) -> Result<()> {
     }
 }
 
-/// The MD5 of a [`Content`], which names it in all contexts and registries.
+/// The MD5 digest of a [`Content`]. Unlike an id, it identifies the content across all contexts and registries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Guid(pub u128);
 
@@ -47,21 +47,21 @@ impl fmt::Display for Guid {
     }
 }
 
-/// A schema's use of another one.
+/// A reference from one schema to another.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Reference {
-    /// The type, import or URL by which the schema names it.
+    /// The type name, import path or URL by which the schema refers to the other one.
     pub name: String,
-    /// Its subject, relative to the context of the schema.
+    /// The subject of the other schema, relative to the context of the referring schema.
     pub subject: String,
-    /// Its version.
+    /// The version of the other schema.
     pub version: i32,
 }
 
-/// A schema with all that is part of its identity.
+/// A schema, with everything else that determines its identity: references, metadata and rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Content {
-    /// `schemaType`. A stored one may be unknown.
+    /// `schemaType`. A stored schema may have a type that we do not know.
     pub format: String,
     /// The schema.
     pub text: String,
@@ -72,7 +72,7 @@ pub struct Content {
 }
 
 impl Content {
-    /// Takes the members that a request and a record share.
+    /// Reads the content from the members of a request or a record, and removes those members.
     pub(crate) fn take(members: &mut Object) -> Result<Self> {
         let mut take = |name: &str| members.remove(name).unwrap_or_default();
         let text = |value: Value, name: &str| match value {
@@ -220,7 +220,8 @@ pub(crate) fn metadata(value: &Value) -> Result<Option<Object>> {
     Ok(Some(read))
 }
 
-/// As [`metadata`], for a rule set. Clients run the rules, so only their names are checked.
+/// Reads a rule set into one spelling, as [`metadata`] does. Rules are run by clients, so we check only that each has a
+/// name.
 pub(crate) fn rule_set(value: &Value) -> Result<Option<Object>> {
     let invalid = || Code::InvalidRules.with("a rule set has lists of rules, each with a name");
     if value.is_null() {
@@ -239,7 +240,8 @@ pub(crate) fn rule_set(value: &Value) -> Result<Option<Object>> {
     Ok(Some(read))
 }
 
-/// Lays metadata or a rule set over another. Tags, properties and rules replace those of the same name.
+/// Merges two sets of metadata or two rule sets. A tag, property or rule in `above` replaces the one with the same name
+/// in `below`.
 pub(crate) fn merged(below: Option<Object>, above: Option<Object>) -> Option<Object> {
     let Some(mut below) = below else { return above };
     for (name, part) in above.into_iter().flatten() {
@@ -250,7 +252,7 @@ pub(crate) fn merged(below: Option<Object>, above: Option<Object>) -> Option<Obj
                 let replaced = new.iter().map(name).collect_set();
                 old.retain(|item| !replaced.contains(&name(item)));
                 old.extend(new);
-                // This sorts names, and leaves rules in their order.
+                // This sorts a list of names. Rules are objects, so they all compare as equal and keep their order.
                 old.sort_by(|one, other| one.as_str().cmp(&other.as_str()));
             }
             (old, new) => *old = new,
@@ -278,7 +280,8 @@ pub struct Version {
     pub(crate) timestamp: i64,
     /// The members of the record that this release does not know.
     pub(crate) unknown: Object,
-    /// The digests of [`schemas::Schema::stored_forms`]; computed on first use.
+    /// The digests of [`schemas::Schema::stored_forms`], the texts by which the schema is found. They are computed on
+    /// first use.
     pub(crate) forms: OnceLock<Vec<Guid>>,
 }
 
@@ -288,7 +291,7 @@ impl Version {
         Self { subject, number, id, guid, content, is_deleted: false, timestamp: 0, unknown, forms }
     }
 
-    /// Returns the members of a record or an answer, except those named.
+    /// Returns the JSON members of a record or an answer, except those listed in `without`.
     pub(crate) fn members(&self, without: &[&str]) -> Object {
         let all: [(&str, Value); 6] = [
             ("subject", self.subject.as_str().into()),

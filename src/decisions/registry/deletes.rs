@@ -52,7 +52,8 @@ impl Turn<'_> {
             self.records.extend(versions.iter().map(|version| version.key().tombstone()));
             self.delete_settings(subject);
         } else {
-            // It replaces any earlier one in a compaction, so it must also cover the versions that are deleted already.
+            // Compaction keeps only the subject's newest DELETE_SUBJECT record. So this record must also cover the
+            // versions that were deleted earlier.
             self.records.push(Key::DeleteSubject(subject.clone()).with(json!({"version": last.number})));
         }
         Ok(versions.iter().map(|version| version.number).collect())

@@ -1,4 +1,5 @@
-//! The errors of the REST API. Programs match the first words of some messages, so those are Confluent's.
+//! The errors of the REST API. Some messages begin with the same words as Confluent's, because programs match those
+//! words.
 
 use serde_json::json;
 

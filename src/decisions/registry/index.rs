@@ -6,7 +6,7 @@ use crate::Version;
 
 pub(crate) type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
 
-/// Versions by a key `K`. Those with the same key are ordered by their place `P`.
+/// An index of versions by a key `K`. Versions with the same key are ordered by a second key `P`, their place.
 #[derive(Clone)]
 pub(crate) struct Index<K: Ord, P: Ord>(Map<K, Map<P, Arc<Version>>>);
 

@@ -1,7 +1,7 @@
-//! Finds the version that a request means. Registrations, look-ups and imports share this definition.
+//! Finds the stored version that matches a request. Registrations, look-ups and imports all use this definition.
 //!
-//! A version has the request's schema if their forms match (see [`schemas::Schema::sought_forms`]), and so do their
-//! references. Among those, metadata and rules choose.
+//! A version has the request's schema if their forms match (see [`schemas::Schema::sought_forms`]) and their references
+//! match. If several versions have the schema, the metadata and rules decide between them.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::request::Turn;
 use crate::{Content, Guid, Object, Result, Subject, Version};
 
 impl<'a> Turn<'a> {
-    /// Returns the one of `versions` that a registration of the candidate stands for.
+    /// Returns the version among `versions` that matches the candidate, which is the schema of the request.
     pub(crate) fn matching_version(
         &self,
         subject: &Subject,
@@ -37,7 +37,8 @@ impl<'a> Turn<'a> {
             }
         }
         let found = choose(&current, sent, &inherited);
-        // A new override must not stop the producers that cannot register.
+        // A look-up may also return a version that lacks the config's override metadata or rules. Otherwise a new
+        // override would stop all producers that can only look schemas up, and cannot register them.
         if found.is_none() && is_look_up {
             return Ok(choose(&same, sent, &inherited));
         }
@@ -52,7 +53,8 @@ impl<'a> Turn<'a> {
         Ok(!self.with_schema(&[version], candidate, false)?.is_empty())
     }
 
-    /// Returns the versions with the candidate's schema: the closest spelling first, and of equals the latest.
+    /// Returns the versions that have the candidate's schema. The closest spelling comes first, and among equally close
+    /// ones the latest version comes first.
     fn with_schema(
         &self,
         versions: &[&'a Version],
@@ -62,8 +64,9 @@ impl<'a> Turn<'a> {
         let Candidate { content, schema, is_normalized } = candidate;
         // A schema whose forms exceed a limit is still found by its text.
         let mut forms = schema.sought_forms(*is_normalized).unwrap_or_default();
-        // A producer that cannot register must go on finding its version after an upgrade. One that can gets a version
-        // whose message indexes are right.
+        // Only a look-up accepts the normal form that release 0.2.0 stored: a producer that cannot register must still
+        // find its version after an upgrade. A registration gets a new version instead, whose message indexes are
+        // correct.
         if is_look_up && *is_normalized {
             forms.extend(schema.former_normal_form().unwrap_or_default());
         }
@@ -91,7 +94,7 @@ impl<'a> Turn<'a> {
             return Ok(forms);
         }
         self.prepare_parsing(version)?;
-        // This is not remembered, because an import may yet bring a reference that is missing.
+        // Do not cache a failure to parse, because a later import may add the reference that is missing.
         let Ok(schema) = self.state.parse(version) else { return Ok(&[]) };
         Ok(version.forms.get_or_init(|| digests(schema.stored_forms().unwrap_or_default())))
     }
@@ -102,12 +105,14 @@ fn digests(forms: Vec<String>) -> Vec<Guid> {
 }
 
 fn has_references(stored: &Content, sent: &Content) -> bool {
-    // A generated Java class has its Avro schema with the referenced types in place.
+    // The Avro schema of a generated Java class has the referenced types written in place, so it is sent without
+    // references.
     let may_be_inlined = sent.format == "AVRO" && sent.references.is_empty();
     may_be_inlined || BTreeSet::from_iter(&stored.references) == BTreeSet::from_iter(&sent.references)
 }
 
-/// Prefers the metadata and rules that were sent to those that a new version would get. Serializers send neither.
+/// Returns the first version with the metadata and rules that were sent. If there is none, returns the first with the
+/// metadata and rules that a new version would inherit. Serializers send no metadata and no rules.
 fn choose<'a>(versions: &[&'a Version], sent: &Content, inherited: &Content) -> Option<&'a Version> {
     let find = |wanted| versions.iter().copied().find(|version| has_attachments(version, wanted));
     find(sent).or_else(|| find(inherited))

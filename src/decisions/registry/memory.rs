@@ -7,21 +7,24 @@ use crate::{Code, Object, Record, Result, State, Subject, Version};
 
 /// The most that one request asks [`crate::Caller::has_room`] for: enough to compare two of the largest schemas.
 pub const MAX_REQUEST_BYTES: usize = 2 * MAX_PARSED_BYTES;
-/// What a schema takes at the limits of the crate `schemas`, with the copies that printing makes.
+/// The memory of a parsed schema at the limits of the crate `schemas`, including the copies that printing makes.
 const MAX_PARSED_BYTES: usize = 112 << 20;
-/// The most that a byte of JSON or Protobuf takes once it is parsed. Names repeat their namespaces.
+/// The most memory that one byte of JSON or Protobuf takes once it is parsed. The factor is large because each parsed
+/// name repeats its namespace.
 const EXPANSION: usize = 512;
 
-/// No version is added beyond this. What is stored is loaded whatever its size.
+/// The memory of the state beyond which no version is added. Records that are already stored are always loaded, even if
+/// they exceed this limit.
 const MAX_STATE_BYTES: usize = 256 << 20;
-/// Settings may exceed the limit by this much, because a delete may need another mode first.
+/// Configs and modes may exceed the limit by this much. Otherwise a full registry could not change its mode, which may
+/// be necessary before a delete.
 const SETTINGS_RESERVE_BYTES: usize = 4 << 20;
 
-/// A version with its entries in the indexes.
+/// The fixed cost of a version, including its entries in the indexes.
 const VERSION_BYTES: usize = 1_200;
-/// An entry of a persistent map.
+/// The cost of an entry in a persistent map.
 const ENTRY_BYTES: usize = 400;
-/// A node of a `BTreeMap`, which even an object with one member has.
+/// The cost of a node of a `BTreeMap`. Even a JSON object with one member has such a node.
 const OBJECT_BYTES: usize = 640;
 
 /// Returns the memory for parsing this much text.
@@ -39,7 +42,7 @@ pub(crate) fn version_bytes(version: &Version) -> usize {
     bytes + objects.map(object_bytes).sum::<usize>()
 }
 
-/// Returns the memory of a config, or with `None` of a mode.
+/// Returns the memory of a config, or of a mode if `config` is `None`.
 pub(crate) fn setting_bytes(scope: &Subject, config: Option<&Object>) -> usize {
     ENTRY_BYTES + scope.as_str().len() + config.map_or(0, object_bytes)
 }
@@ -75,7 +78,7 @@ pub(crate) fn check_growth(before: &State, after: &State, records: &[Record]) ->
 }
 
 impl Turn<'_> {
-    /// Asks for the memory that the request is about to use, in all.
+    /// Reserves memory for the request. `bytes` is the total that the request is about to use, not an increment.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<()> {
         if self.caller.has_room(bytes.min(MAX_REQUEST_BYTES)) { Ok(()) } else { Err(crate::Error::busy()) }
     }

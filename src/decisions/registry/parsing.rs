@@ -10,23 +10,25 @@ use crate::reads::Wanted;
 use crate::request::Turn;
 use crate::{Access, Code, Content, Guid, Result, State, Subject, Version};
 
-/// The number of schemas that one may use, directly or not.
+/// The maximum number of schemas that one schema may refer to, directly or not.
 const MAX_DEPENDENCIES: usize = 1_000;
-/// The length of a chain of references.
+/// The maximum length of a chain of references.
 const MAX_DEPTH: usize = 100;
 
-/// The costly results of a request's earlier decisions.
+/// Caches the expensive results of a decision, in case the same request must be decided again.
 #[derive(Default)]
 pub struct Memo {
-    /// The request's schema, by the guids of its content and its dependencies, and the checks that it has passed.
+    /// The request's parsed schema, with the key under which it may be reused: the guids of its dependencies and of its
+    /// content, and the checks that it has passed.
     parsed: Option<(Vec<Guid>, Checks, Arc<Schema>)>,
     /// About how much memory that schema takes.
     parsed_bytes: usize,
-    /// The versions that it can read (true), or that can read it (false).
+    /// The stored versions that were found compatible. The flag is true if the request's schema can read the version,
+    /// and false if the version can read the request's schema.
     pub(crate) compatible: BTreeSet<(Guid, bool)>,
 }
 
-/// How a schema is checked. What passes one level also passes those before it.
+/// How strictly a schema is checked, from least to most. A schema that passes one level also passes the earlier levels.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Checks {
     Stored,
@@ -56,7 +58,7 @@ impl<'a> Dependencies<'a> {
         Ok(found)
     }
 
-    /// Returns the memory for parsing a schema with these.
+    /// Returns the memory for parsing a schema with these dependencies.
     fn parsed_bytes(&self, content: &Content) -> usize {
         parsed_bytes(content.text.len() + self.in_order.iter().map(|it| it.text.len()).sum::<usize>())
     }
@@ -95,7 +97,7 @@ impl State {
     /// Parses a stored version with its references.
     ///
     /// # Errors
-    /// It is invalid or too large, as one from another registry may be.
+    /// The version is invalid or too large. This can happen if another registry has stored it.
     pub fn parse(&self, version: &Version) -> Result<Schema> {
         let dependencies = Dependencies::of(self, &version.subject, &version.content)?;
         Ok(Schema::parse_stored(format(&version.content)?, &version.content.text, &dependencies.in_order)?)
@@ -111,7 +113,7 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Checks that there is time and memory to parse a version beside the request's schema.
+    /// Checks that there is time to parse a version, and memory to hold it in addition to the request's schema.
     pub(crate) fn prepare_parsing(&self, version: &Version) -> Result<()> {
         self.check_time()?;
         match Dependencies::of(self.state, &version.subject, &version.content) {
@@ -128,7 +130,8 @@ impl<'a> Turn<'a> {
             .map_err(|error| error.code.with(format!("{subject}, version {number}: {}", error.message)))
     }
 
-    /// Parses the schema of a request. With `is_lenient`, it may be all that a stored one may be.
+    /// Parses the schema of a request. With `is_lenient`, the schema gets only the checks of a stored schema, and may
+    /// refer to soft-deleted versions.
     pub(crate) fn candidate(&mut self, subject: &Subject, mut content: Content, is_lenient: bool) -> Result<Candidate> {
         self.check_time()?;
         if content.text.trim().is_empty() {

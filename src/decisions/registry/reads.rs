@@ -35,7 +35,7 @@ pub(crate) fn no_subject(subject: &Subject) -> Error {
 }
 
 impl<'a> Turn<'a> {
-    /// Returns true if `deleted` and `deletedOnly` let a version or a subject into the answer.
+    /// Returns true if the parameters `deleted` and `deletedOnly` allow a version or a subject to be listed.
     pub(crate) fn is_listed(&self, is_deleted: bool) -> bool {
         if self.request.flag("deletedOnly") { is_deleted } else { !is_deleted || self.request.flag("deleted") }
     }
@@ -44,7 +44,8 @@ impl<'a> Turn<'a> {
         self.state.versions(subject).filter(|version| self.is_listed(version.is_deleted)).collect()
     }
 
-    /// Returns `subject`, and if it names no context, its namesakes in the others.
+    /// Returns `subject`. If `subject` is in the default context, also returns the subjects with the same name in the
+    /// other contexts.
     pub(crate) fn namesakes(&self, subject: &Subject) -> Vec<Subject> {
         let contexts = self.state.contexts.iter().take_while(|_| subject.is_in_default_context());
         let others = contexts.map(|context| context.sibling(subject.name()));
@@ -72,7 +73,9 @@ impl<'a> Turn<'a> {
                 if self.may_read(version) {
                     return Ok(version);
                 }
-                // A namesake must not stand in for a version that exists.
+                // The version exists, but the caller may not read it. Refuse the request unless the caller may describe
+                // `subject`. Otherwise a subject from another context could be returned in place of a version that
+                // exists.
                 self.require(Access::Describe, &subject)?;
             }
         }

@@ -5,7 +5,9 @@ use serde_json::Value;
 use crate::content::int;
 use crate::{Content, Object, Subject, Version};
 
-/// A barrier in another spelling. Other registries skip it, and their barriers do not replace it in a compaction.
+/// The key of the record with the highest ids. It is a NOOP key, which other registries write as a barrier and ignore
+/// when they read it. Its members are in a different order than theirs, so compaction does not replace our record with
+/// one of their barriers.
 const HIGHEST_IDS: &str = r#"{"magic":0,"keytype":"NOOP"}"#;
 
 /// A record to write.
@@ -33,7 +35,7 @@ pub(crate) enum Key {
     DeleteSubject(Subject),
     ClearSubject(Subject),
     HighestIds,
-    /// A barrier, or a record of a feature that is left out.
+    /// A barrier (NOOP), or a record of a feature that we do not support.
     Other,
 }
 
@@ -55,7 +57,7 @@ impl Key {
         })
     }
 
-    /// Compaction compares bytes, so the members are in Confluent's order.
+    /// Encodes the key with its members in Confluent's order, because compaction compares keys byte by byte.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let named = |subject: &Subject| match subject.as_str() {
             "" => String::new(),

@@ -11,7 +11,7 @@ use crate::request::{Turn, outside_strings};
 use crate::settings::IMPORT;
 use crate::{Access, Code, Content, Error, Object, Result, Subject, Version};
 
-/// The highest ids of all contexts must fit into one record.
+/// The maximum number of contexts. It is limited because the highest ids of all contexts must fit into one record.
 const MAX_CONTEXTS: usize = 1_000;
 
 /// The id and the version that a request asks for.
@@ -19,7 +19,8 @@ const MAX_CONTEXTS: usize = 1_000;
 struct Asked {
     id: Option<i32>,
     number: Option<i32>,
-    /// True for the version -1: the schema is to be the latest, even if an earlier version has it.
+    /// True if the request has version -1. The schema must then become the latest version, even if an earlier version
+    /// already has it.
     is_latest: bool,
 }
 
@@ -45,7 +46,8 @@ impl Asked {
 
 impl Turn<'_> {
     pub(crate) fn look_up(&mut self, subject: &Subject) -> Result<Value> {
-        // A Protobuf serializer also looks up the files that its own imports.
+        // It is enough that the caller may read one version through a reference, because a Protobuf serializer also
+        // looks up the files that its schema imports.
         if !self.sees(subject) && !self.state.versions(subject).any(|version| self.may_read(version)) {
             self.require(Access::Describe, subject)?;
         }
@@ -98,12 +100,13 @@ impl Turn<'_> {
         self.show(&version, &["subject", "ts", "deleted"])
     }
 
-    /// Returns the version that has this schema, which is a new one if there is none.
+    /// Returns the version that has this schema, and adds a new version if there is none.
     fn evolve(&mut self, subject: &Subject, content: Content, asked: Asked) -> Result<Version> {
         let live = Vec::from_iter(self.state.live(subject));
         let first = if asked.is_latest { live.len().saturating_sub(1) } else { 0 };
         let fitting = Vec::from_iter(live[first..].iter().copied().filter(|version| asked.fits(version)));
-        // A producer must still find a version that only an older registry would have taken.
+        // If the schema is invalid, parse it again leniently. An older registry may have accepted it, and its producers
+        // must still find their version. The error is returned below if no version matches.
         let (mut candidate, validity) = match self.candidate(subject, content.clone(), false) {
             Ok(candidate) => (candidate, Ok(())),
             Err(error) if live.is_empty() || error.code != Code::InvalidSchema => return Err(error),
@@ -126,7 +129,8 @@ impl Turn<'_> {
             return Err(Code::InvalidSchema.with(format!("{subject}: the next version is {number}")));
         }
         self.inherit(subject, &mut candidate.content)?;
-        // The number gives a schema that returns an id of its own, as in Confluent's registry.
+        // The version number becomes part of the content. So a schema that the subject has had before gets a new id
+        // when it is registered with a number, as in Confluent's registry.
         let follows_numbered = live.last().is_some_and(|latest| latest.content.property(VERSION_PROPERTY).is_some());
         let is_numbered = asked.is_latest || asked.number.is_some() || follows_numbered;
         if is_numbered && candidate.content.property(VERSION_PROPERTY).is_none() {
@@ -172,8 +176,9 @@ impl Turn<'_> {
         self.add(Version::new(subject.clone(), number, id, content))
     }
 
-    /// Returns true if an import stores the text as it was sent, so that its guid stays the same. That is for what
-    /// another registry has printed; JSON with white space comes from a person, unless the request says otherwise.
+    /// Returns true if an import stores the text exactly as it was sent, so that its guid stays the same. We do that
+    /// for text that looks as if another registry has printed it. JSON with white space is assumed to come from a
+    /// person, and is printed anew unless the request sets `verbatim`.
     fn keeps_text(&self, sent: &Content, candidate: &Candidate) -> bool {
         if self.request.flag("verbatim") {
             return true;
@@ -187,7 +192,8 @@ impl Turn<'_> {
         }
     }
 
-    /// Gives a schema the metadata and rules of the latest version if it has none, and those of the config.
+    /// Completes a schema's metadata and rules. If it has none, it inherits those of the latest version. Then the
+    /// config's defaults and overrides are merged in.
     pub(crate) fn inherit(&self, subject: &Subject, content: &mut Content) -> Result<()> {
         let config = self.state.config(subject);
         if let Some(latest) = self.state.live(subject).next_back() {
@@ -203,7 +209,7 @@ impl Turn<'_> {
         content.metadata = merged(merged(below, content.metadata.take()), above);
         let (below, above) = (rule_set(config.get("defaultRuleSet"))?, rule_set(config.get("overrideRuleSet"))?);
         content.rules = merged(merged(below, content.rules.take()), above);
-        // An empty rule set only ends the inheritance.
+        // An empty rule set only means that no rules are inherited. It is not stored.
         content.rules.take_if(|rules| rules.is_empty());
         Ok(())
     }

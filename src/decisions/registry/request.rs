@@ -7,15 +7,17 @@ use crate::memory::check_growth;
 use crate::routes::LEFT_OUT;
 use crate::{Caller, Code, Error, Memo, Object, Record, Result, State, Subject};
 
-/// Query parameters of Confluent's registry that would change an answer, and are left out.
+/// Query parameters of Confluent's registry that we do not support. They are refused, because ignoring them would give
+/// a wrong answer.
 const UNSUPPORTED: [&str; 5] = ["findTags", "ruleType", "resourceType", "associationType", "lifecycle"];
 
 const MAX_LIST_BYTES: usize = 32 << 20;
 /// A list up to this size needs no memory reserved.
 const SHORT_LIST_BYTES: usize = 1 << 20;
-/// The number of values in a body. A schema is one string, and each of its references has four values.
+/// The maximum number of JSON values in a body. A schema counts as one string, and each of its references as four
+/// values.
 const MAX_BODY_VALUES: usize = 30_000;
-/// The most that a value of a body takes, with the copies that merging metadata and rules makes.
+/// The most memory that one value of a body takes, including the copies made when metadata and rules are merged.
 const BODY_VALUE_BYTES: usize = 4 << 10;
 
 /// A request to the REST API.
@@ -24,7 +26,7 @@ pub struct Request {
     pub(crate) method: String,
     /// The decoded path, after any `/contexts/NAME`.
     pub(crate) path: Vec<String>,
-    /// That context.
+    /// The context that the prefix `/contexts/NAME` names, if the path had one.
     pub(crate) context: Option<Subject>,
     parameters: Vec<(String, String)>,
     body: Vec<u8>,
@@ -39,14 +41,15 @@ pub struct Decision {
     pub answer: String,
 }
 
-/// One decision in the making.
+/// The working state of one decision on a request.
 pub(crate) struct Turn<'a> {
     pub(crate) state: &'a State,
     pub(crate) request: &'a Request,
     pub(crate) caller: &'a dyn Caller,
     pub(crate) memo: &'a mut Memo,
     pub(crate) records: Vec<Record>,
-    /// True if the decision must be quick, and a refusal is decided on again.
+    /// True if the decision must be quick, so that expensive checks are skipped. If the request is refused for that
+    /// reason, it is decided again in full.
     pub(crate) is_hurried: bool,
 }
 
@@ -68,7 +71,8 @@ impl Request {
         }
         let parameters = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
         let request = Self { method: method.to_owned(), path, context, parameters, body: body.to_vec() };
-        // Serializers ask for associations with these parameters, and go on only after a 404.
+        // Refuse unsupported parameters only on these two routes. Serializers use the same parameters to ask for
+        // associations, and continue only if that request gets a 404.
         if !matches!(request.path.first().map(String::as_str), Some("schemas" | "subjects")) {
             return Ok(request);
         }
@@ -79,7 +83,8 @@ impl Request {
         }
     }
 
-    /// Returns true if this asks for the schema of an id or a guid, and no later state can find another one for it.
+    /// Returns true if the request asks for a schema by its id or guid, and no later state could answer with a
+    /// different schema.
     fn names_one_schema(&self, state: &State) -> bool {
         let path = Vec::from_iter(self.path.iter().map(String::as_str));
         let id = match path[..] {
@@ -88,27 +93,30 @@ impl Request {
             _ => return false,
         };
         match self.parameter("subject").map(|name| self.subject(name)) {
-            // An unqualified subject is searched in all contexts, where a later version may be the better match.
+            // A subject without a context is searched for in all contexts. Unless the subject itself has the id
+            // already, a version that is added later could be a better match.
             Some(subject) if subject.is_in_default_context() => state.versions(&subject).any(|it| Some(it.id) == id),
             _ => true,
         }
     }
 
-    /// Returns true if a success from `state` is better than none, even if it is behind: serializers wait for these.
-    /// `is_leaderless` says that the topic has no leader, so that no other broker takes changes either.
+    /// Returns true if the request may get a successful answer from `state`, even if that state is out of date. For the
+    /// requests that serializers wait for, a stale answer is better than none. `is_leaderless` is true if `_schemas`
+    /// has no leader, in which case no other broker can accept changes either.
     pub fn may_be_stale(&self, state: &State, is_leaderless: bool) -> bool {
         let path = Vec::from_iter(self.path.iter().map(String::as_str));
         match (self.method.as_str(), &path[..]) {
             ("POST", ["subjects", ..]) | ("GET", ["subjects", _, "versions", _, ..] | ["subjects", _, "metadata"]) => {
                 true
             }
-            // Without other contexts, an id has one schema.
+            // If there is only the default context, an id always stands for the same schema.
             ("GET", ["schemas", "ids" | "guids", ..]) if is_leaderless || state.contexts.is_empty() => true,
             _ => self.names_one_schema(state),
         }
     }
 
-    /// Returns the answer if it is the same in every state. Deserializers ask for associations before anything else.
+    /// Returns the answer if it does not depend on the state. This includes requests for associations, which
+    /// deserializers send before any other request.
     pub fn constant_answer(&self, caller: &dyn Caller) -> Option<Result<String>> {
         let path = Vec::from_iter(self.path.iter().map(String::as_str));
         let is_constant = match path[..] {
@@ -119,8 +127,8 @@ impl Request {
         is_constant.then(|| self.answer_at_once(&State::default(), caller))
     }
 
-    /// Returns the schema that `state` has for this request, if that is also the one of all later states and costs
-    /// little.
+    /// Returns the schema that this request asks for, if `state` has it, no later state could give a different answer,
+    /// and the answer is cheap to build.
     pub fn settled_answer(&self, state: &State, caller: &dyn Caller) -> Option<String> {
         if !self.names_one_schema(state) || self.parameter("format").is_some() || self.flag("fetchMaxId") {
             return None;
@@ -136,7 +144,7 @@ impl Request {
     /// and compared anew.
     ///
     /// # Errors
-    /// The request is refused, and nothing is to be written.
+    /// The request is refused. Nothing must be written then.
     pub fn decide(&self, state: &State, caller: &dyn Caller, memo: &mut Memo) -> Result<Decision> {
         let mut turn = Turn { state, request: self, caller, memo, records: Vec::new(), is_hurried: false };
         let (answer, mut records) = (turn.route()?, turn.records);
@@ -187,7 +195,8 @@ impl Turn<'_> {
                 );
             }
             if list.len() > SHORT_LIST_BYTES {
-                // A string that grows is copied to one of twice its size.
+                // Reserve three times the limit: a growing string is copied into a buffer of twice its size, and both
+                // exist during the copy.
                 self.reserve(3 * MAX_LIST_BYTES)?;
             }
         }

@@ -6,7 +6,8 @@ use crate::reads::Wanted;
 use crate::request::Turn;
 use crate::{Code, Error, Result, Subject};
 
-/// Parts of Confluent's API that are left out. They are 404, which is how clients find out.
+/// The parts of Confluent's API that we do not support. They return 404, which is how clients detect that a feature is
+/// missing.
 pub(crate) const LEFT_OUT: [&str; 5] = ["associations", "catalog", "dek-registry", "exporters", "tags"];
 
 impl Turn<'_> {

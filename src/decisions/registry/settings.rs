@@ -1,4 +1,5 @@
-//! Configs and modes. A subject without its own has that of its context, or else that of the global context.
+//! Configs and modes. A subject that has no config or mode of its own uses that of its context, or else that of the
+//! global context.
 
 use serde_json::{Value, json};
 
@@ -41,7 +42,8 @@ impl<'a> Config<'a> {
         self.get("validateNewSchemas") != false
     }
 
-    /// Refuses a config of another registry that asks for checks which are not made here.
+    /// Fails if the config asks for checks that this registry does not make. Another registry may have stored such a
+    /// config.
     pub(crate) fn check_supported(self) -> Result<()> {
         match ["validateFields", "validateRules"].into_iter().find(|name| self.get(name) == true) {
             Some(name) => Err(Error::unsupported(&format!("the stored config {name}=true"))),
@@ -71,7 +73,8 @@ impl State {
     }
 }
 
-/// Returns a member of a request as a config stores it; `None` if it is no part of one.
+/// Converts a member of a request to the form in which a config stores it. Returns `None` if configs have no such
+/// member.
 fn config_member(name: &str, value: &Value) -> Result<Option<Value>> {
     let invalid = |kind: &str| Code::BadRequest.with(format!("{name} must be {kind}"));
     Ok(match name {
@@ -102,7 +105,8 @@ impl Turn<'_> {
         }
     }
 
-    /// Checks that a setting may be read, and returns true if an inherited one will do.
+    /// Checks that the caller may read a setting. Returns true if the request accepts an inherited setting as the
+    /// answer.
     fn may_inherit(&self, scope: &Subject) -> Result<bool> {
         if !scope.is_context() {
             self.require(Access::Describe, scope)?;
@@ -163,7 +167,8 @@ impl Turn<'_> {
             return Err(Code::InvalidMode.with(format!("the mode '{mode}' is none of {}", MODES.join(", "))));
         }
         if mode == IMPORT {
-            // An import chooses ids, which all subjects of the context share.
+            // An import chooses its own ids, and all subjects of a context share the ids. So the caller needs the right
+            // on the whole context.
             self.require(Access::AlterConfigs, &scope.context())?;
             let is_new = self.state.mode(&scope) != IMPORT && !self.request.flag("force");
             if is_new && self.state.versions_under(&scope).any(|version| !version.is_deleted) {

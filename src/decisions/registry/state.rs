@@ -1,4 +1,5 @@
-//! What the records of `_schemas` add up to. Schemas are not parsed or judged here: what was stored is served.
+//! The state that results from replaying the records of `_schemas`. Schemas are not parsed or validated here: whatever
+//! was stored is served.
 
 use std::sync::Arc;
 
@@ -17,15 +18,16 @@ type Place = (Subject, i32);
 #[derive(Clone, Default)]
 pub struct State {
     by_subject: Index<Subject, i32>,
-    /// The second part of these two keys is the context.
+    /// In the keys of this index and the next, the `Subject` is a context.
     by_id: Index<(i32, Subject), Place>,
     by_guid: Index<(Guid, Subject), (i32, Place)>,
     referrers: Index<Place, Place>,
     pub(crate) configs: Map<Subject, Object>,
     pub(crate) modes: Map<Subject, String>,
-    /// All but the default context.
+    /// All contexts except the default context.
     pub(crate) contexts: rpds::RedBlackTreeSetSync<Subject>,
-    /// The highest version of each subject whose record cannot be read. A new version must not replace that record.
+    /// For each subject, the highest version number whose record cannot be read. New versions get higher numbers, so
+    /// that they do not overwrite that record.
     pub(crate) unreadable: Map<Subject, i32>,
     pub(crate) upkeep: Upkeep,
     /// About how much memory the versions and the settings take.
@@ -33,7 +35,8 @@ pub struct State {
 }
 
 impl State {
-    /// Applies a record. Returns false if it cannot be read; an id that it may hold is then taken all the same.
+    /// Applies a record. Returns false if the record cannot be read. Even then, any id that the record may hold is
+    /// marked as taken.
     pub fn replay(&mut self, key_bytes: &[u8], value: Option<&[u8]>, timestamp: i64) -> bool {
         let Some(key) = Key::decode(key_bytes) else {
             self.upkeep.note_id(&Subject::default(), value.and_then(salvage_id).unwrap_or(0));
@@ -142,12 +145,13 @@ impl State {
         self.by_guid.set((version.guid, context), (version.id, place), entry);
     }
 
-    /// Returns an empty state in which the ids of this one stay taken, to replay a log that has lost records.
+    /// Returns an empty state in which all ids of this state remain taken. It is used to replay a log that has lost
+    /// records.
     pub fn emptied(&self) -> Self {
         Self { upkeep: self.upkeep.only_ids(), ..Self::default() }
     }
 
-    /// Returns the number of subjects, with the soft-deleted ones.
+    /// Returns the number of subjects, including soft-deleted ones.
     pub fn subject_count(&self) -> usize {
         self.by_subject.len()
     }
@@ -157,12 +161,12 @@ impl State {
         self.by_id.len()
     }
 
-    /// Returns a version, also a soft-deleted one.
+    /// Returns a version, even if it is soft-deleted.
     pub fn version(&self, subject: &Subject, number: i32) -> Option<&Version> {
         self.by_subject.get(subject, &number).map(Arc::as_ref)
     }
 
-    /// Returns the versions of a subject in order, with the soft-deleted ones.
+    /// Returns the versions of a subject in order, including soft-deleted ones.
     pub fn versions<'a>(&'a self, subject: &Subject) -> impl DoubleEndedIterator<Item = &'a Version> + use<'a> {
         self.by_subject.all(subject)
     }
@@ -172,7 +176,7 @@ impl State {
         self.versions(subject).filter(|version| !version.is_deleted)
     }
 
-    /// Returns the versions of a context that have an id.
+    /// Returns the versions in a context that have this id.
     pub fn with_id<'a>(&'a self, context: &Subject, id: i32) -> impl Iterator<Item = &'a Version> + use<'a> {
         self.by_id.all(&(id, context.clone()))
     }
@@ -182,13 +186,13 @@ impl State {
         keys.flat_map(|key| self.by_id.all(key))
     }
 
-    /// Returns the versions of all contexts that have a guid, the default context first.
+    /// Returns the versions in all contexts that have this guid, starting with the default context.
     pub fn with_guid(&self, guid: Guid) -> impl Iterator<Item = &Version> {
         let keys = self.by_guid.keys_from((guid, Subject::default())).take_while(move |key| key.0 == guid);
         keys.flat_map(|key| self.by_guid.all(key))
     }
 
-    /// Returns the versions of a context that have a guid, the highest id first.
+    /// Returns the versions in a context that have this guid, the highest id first.
     pub(crate) fn with_guid_in<'a>(
         &'a self,
         context: Subject,

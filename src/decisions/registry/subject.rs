@@ -7,10 +7,11 @@ use crate::{Code, Result};
 
 const MAX_NAME_BYTES: usize = 1_024;
 const MAX_CONTEXT_BYTES: usize = 255;
-/// The context whose settings all others fall back to.
+/// The global context. All other contexts fall back to its settings.
 const GLOBAL: &str = ":.__GLOBAL:";
 
-/// A subject as `NAME` or `:.CONTEXT:NAME`. Without a name it stands for its context, so the default context is empty.
+/// A subject, written as `NAME` or `:.CONTEXT:NAME`. A value without a name stands for the context itself: `:.east:` is
+/// the context `east`, and the empty string is the default context.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject(Arc<str>);
 
@@ -37,7 +38,7 @@ impl Subject {
         Self(GLOBAL.into())
     }
 
-    /// Reads a subject, which is in the context of this one unless it names another.
+    /// Parses another subject, which is in the same context as `self` unless `text` names a context.
     pub fn sibling(&self, text: &str) -> Self {
         if text.starts_with(":.") { Self::new(text) } else { Self::new(&format!("{}{text}", self.prefix())) }
     }
@@ -74,12 +75,12 @@ impl Subject {
         self.name().is_empty()
     }
 
-    /// Returns true if this is `subject`, its context or the global context.
+    /// Returns true if `self` is `subject`, the context of `subject`, or the global context.
     pub(crate) fn covers(&self, subject: &Self) -> bool {
         [subject.as_str(), subject.prefix(), GLOBAL].contains(&self.as_str())
     }
 
-    /// Checks a subject or a context that gets a setting.
+    /// Checks the name of a subject or a context for which a config or a mode is to be set.
     pub(crate) fn check_scope(&self) -> Result<()> {
         let fault = if self.name().len() > MAX_NAME_BYTES || self.context_name().len() > MAX_CONTEXT_BYTES {
             format!("a name may have {MAX_NAME_BYTES} bytes, and a context {MAX_CONTEXT_BYTES}")
@@ -95,7 +96,7 @@ impl Subject {
         Err(Code::InvalidSubject.with(format!("Invalid subject: {fault}")))
     }
 
-    /// Checks a subject that gets a version.
+    /// Checks the name of a subject under which a version is to be registered.
     pub(crate) fn check(&self) -> Result<()> {
         if self.is_context() {
             Err(Code::InvalidSubject.with("Invalid subject: it is empty"))

@@ -1,7 +1,12 @@
-//! The records that keep compaction from changing the state.
+//! Housekeeping records, which keep the compaction of `_schemas` from changing the state.
 //!
-//! After a permanent delete, compaction removes the last trace of an id, so the highest ids get a record of their own.
-//! And a tombstone removes only the records whose key has the same bytes, so each older spelling gets one too.
+//! Compaction could do harm in two ways:
+//!
+//! - After a permanent delete, it removes the last record that mentions an id, so the id could be given out again. We
+//!   therefore store the highest ids in a record of their own.
+//! - A tombstone removes only the records whose key has exactly the same bytes. If another registry has spelled the
+//!   same key differently, the deleted value would stay in the topic. We therefore write a tombstone for each such
+//!   spelling.
 
 use serde_json::{Value, json};
 
@@ -10,18 +15,18 @@ use crate::index::Map;
 use crate::record::Key;
 use crate::{Object, Record, State, Subject};
 
-/// The number of keys whose older spellings one batch deletes.
+/// The maximum number of keys whose other spellings are deleted in one batch.
 const MAX_LEFTOVERS: usize = 500;
 
 #[derive(Clone, Default)]
 pub(crate) struct Upkeep {
     /// The highest id that each context has ever had.
     highest_ids: Map<Subject, i32>,
-    /// What the topic says of them.
+    /// The highest ids according to the topic's record of highest ids.
     stored_ids: Map<Subject, i32>,
-    /// The spellings, other than [`Key::encode`]'s, that have a value in the topic.
+    /// For each key, the spellings that have a value in the topic and differ from [`Key::encode`]'s.
     spellings: Map<Key, Vec<Vec<u8>>>,
-    /// The deleted keys among them.
+    /// The keys in `spellings` that have been deleted. Their other spellings still need tombstones.
     leftovers: rpds::RedBlackTreeSetSync<Key>,
     /// The versions that a CLEAR_SUBJECT has removed, and that have no tombstone yet.
     cleared: rpds::RedBlackTreeSetSync<Key>,
@@ -90,7 +95,7 @@ impl Upkeep {
 }
 
 impl State {
-    /// Returns records that are due although no request asks for them. They change no answer.
+    /// Returns the housekeeping records that are due. No request asks for them, and they do not change any answer.
     pub fn upkeep(&self) -> Vec<Record> {
         let Upkeep { highest_ids, stored_ids, spellings, leftovers, cleared } = &self.upkeep;
         let keys = leftovers.iter().take(MAX_LEFTOVERS).filter_map(|key| spellings.get(key)).flatten();
@@ -104,7 +109,7 @@ impl State {
         records
     }
 
-    /// Returns the record that keeps all ids of this state taken.
+    /// Returns the record that stores the highest id of each context, so that no id is given out again.
     pub fn highest_ids(&self) -> Record {
         let ids: Value = self.upkeep.highest_ids.iter().map(|(context, id)| (context.context_name(), *id)).collect();
         Key::HighestIds.with(json!({"highestIds": ids}))
