@@ -46,7 +46,8 @@ pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep
     if future_end < current_start || future.start() > current_start {
         return FutureLogStep::StartAt(current_start);
     }
-    // The current log has deleted the epochs that would show whether the future log's last records were committed.
+    // The future log ends exactly where the current log starts, and its last records may be uncommitted. The current
+    // log has deleted the leader epochs that could confirm those records, so start over.
     if future_end == current_start
         && future.high_watermark() < future_end
         && future.latest_epoch() != current.latest_epoch()

@@ -10,7 +10,8 @@ use model::{LeaderEpoch, Offset};
 /// Mutating methods that return `bool` return true if the cache changed. The caller must then write the checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EpochCache {
-    /// Shared by clones, because each check of a read takes one, and a compacted log never forgets an epoch.
+    /// Clones share this list, which keeps cloning cheap. Each check of a read clones the cache, and the list can be
+    /// long, because a compacted log never drops an epoch.
     starts: Arc<Vec<(LeaderEpoch, Offset)>>,
 }
 
@@ -94,7 +95,8 @@ impl EpochCache {
         }
     }
 
-    /// Makes `epoch` that of `offsets`, against the entries that say otherwise. Later epochs then begin after them.
+    /// Assigns `epoch` to the records at `offsets`, and overrides the entries that contradict this. A later epoch that
+    /// began before the end of `offsets` is moved to begin there.
     pub fn correct(&mut self, epoch: LeaderEpoch, offsets: std::ops::Range<Offset>) {
         let known = std::mem::take(&mut self.starts);
         for (earlier, start) in known.iter().filter(|(earlier, start)| *earlier <= epoch && *start <= offsets.start) {

@@ -33,9 +33,11 @@ pub const INITIAL_EPOCH: i32 = 0;
 pub const FINAL_EPOCH: i32 = -1;
 /// The session id for "no session".
 pub const INVALID_SESSION_ID: i32 = 0;
-/// The last use of a session is known to within this many milliseconds.
+/// A fetch refreshes the time of its session's last use only if that time is at least this many milliseconds old, or
+/// the session has changed its size.
 const TOUCH_MS: i64 = 1_000;
-/// All rests may end at once, so a session with more partitions is always expected to read them all.
+/// The largest session whose next fetch is estimated by its last one. All resting partitions may become active at once,
+/// so a larger session is always expected to read all its partitions.
 const MAX_SURPRISE: usize = 2_000;
 
 /// A topic as the request identifies it: by id since Fetch v13, by name in older versions.
@@ -103,8 +105,8 @@ enum Kind {
 }
 
 impl FetchContext {
-    /// Returns the partitions to fetch, in read order. An incremental fetch reads all partitions of the session that
-    /// do not [rest](FetchSessions::rest). Any other fetch reads the partitions in the request.
+    /// Returns the partitions to fetch, in read order. An incremental fetch reads all partitions of the session, except
+    /// idle ones that [rest](FetchSessions::rest). Any other fetch reads the partitions in the request.
     pub fn partitions(&self) -> &[(PartitionKey, SessionPartition)] {
         &self.partitions
     }
@@ -155,7 +157,8 @@ pub struct SessionResponse {
 /// other sessions.
 #[derive(Debug)]
 pub struct FetchSessions {
-    /// Decides on evictions. A fetch takes this lock only to open, resize or close its session, and once a second.
+    /// The cache, which decides on evictions. A fetch takes this lock only to open, resize or close its session, and
+    /// once a second to mark the session as used.
     cache: Mutex<Cache>,
     index: Arc<Index>,
 }
@@ -192,7 +195,7 @@ impl FetchSessions {
         self.index.get(id).is_some()
     }
 
-    /// Returns how many partitions the next fetch of a session is expected to read, or 0 if it does not exist.
+    /// Returns how many partitions the next fetch of a session is expected to read, or 0 if the session does not exist.
     pub fn expected_reads(&self, id: i32) -> usize {
         match self.index.get(id) {
             Some(shared) if shared.size() <= MAX_SURPRISE => shared.last_read(),

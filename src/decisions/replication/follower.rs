@@ -97,7 +97,7 @@ pub struct Follower {
     in_sync: bool,
     /// True once this log is known to be a prefix of the leader's.
     is_matched: bool,
-    /// See [`Follower::set_held`].
+    /// True while the partition is kept out of fetches. See [`Follower::set_held`].
     is_held: bool,
     /// Consecutive errors.
     errors: u32,
@@ -212,7 +212,8 @@ impl Follower {
         self.is_held
     }
 
-    /// Keeps the partition out of fetches, whatever else happens, or ends that. A fetch acknowledges the whole log.
+    /// Keeps the partition out of all fetches, or lets it back in. A fetch tells the leader that this replica has every
+    /// record below the fetch offset, so hold a partition while its last records still have to be checked.
     pub fn set_held(&mut self, is_held: bool) {
         self.is_held = is_held;
     }
@@ -228,8 +229,9 @@ impl Follower {
     /// Decides what to do with the leader's response.
     pub fn on_response(&mut self, response: PartitionResponse, log: &impl LogView, backoff: Backoff) -> FollowerStep {
         match response {
-            // The leader has deleted the epochs that would show whether the last records here were committed. In their
-            // place it may have had a transaction marker, so the producer state must go with them.
+            // This log ends with records that may be uncommitted, and the leader has deleted the epochs that could
+            // confirm them. The leader may have had a transaction marker at those offsets instead. So start over, which
+            // discards the producer state together with the records.
             PartitionResponse::Records { log_start }
                 if !self.is_matched && log.end() <= log_start && log.high_watermark() < log.end() =>
             {
@@ -283,10 +285,12 @@ impl Follower {
         self.state = self.resume_at.take().map_or(FetchState::Fetching, FetchState::Delayed);
     }
 
-    /// Resumes fetching without a truncation, from a leader whose epochs agree, but which has compacted away the committed
-    /// records at the end of this log. It would repeat its order, so fetches name no last epoch until an append.
+    /// Resumes fetching without a truncation. Use this when the leader's epochs agree with this log, but the leader has
+    /// compacted away the committed records at the end of this log. The leader would report the same divergence again,
+    /// so fetches omit the last fetched epoch until the next append.
     ///
-    /// That hides no divergence: a leader does not truncate within its epoch, and another epoch has another `Follower`.
+    /// Omitting the epoch cannot hide a real divergence: a leader does not truncate its log within its epoch, and a new
+    /// leader epoch gets a new `Follower`.
     pub fn keep_tail(&mut self) {
         self.truncated(self.fetch_offset, None);
     }
@@ -303,7 +307,8 @@ impl Follower {
         self.wait(backoff.until(self.errors))
     }
 
-    /// As [`Follower::failed`], for a failure that is worth a report. Returns true for the first one at this offset.
+    /// Delays the next fetch as [`Follower::failed`] does, after a failure that should be reported. Returns true if
+    /// this is the first such failure at the current fetch offset.
     pub fn is_newly_stuck(&mut self, backoff: Backoff) -> bool {
         let _ = self.failed(backoff);
         self.stuck_at.replace(self.fetch_offset) != Some(self.fetch_offset)
@@ -320,7 +325,8 @@ impl Follower {
         } else if start > log.end() {
             FollowerStep::StartAt(start)
         } else if log.latest_epoch() > Some(self.leader_epoch) {
-            // No leader has had that epoch, so a batch or the epoch cache is damaged.
+            // This log has an epoch above the current leader epoch. No leader has had that epoch yet, so a batch or the
+            // epoch cache is damaged.
             FollowerStep::Truncate(log.end_of_epoch(self.leader_epoch).1.max(log.start()))
         } else {
             self.truncated(log.end(), log.latest_epoch());

@@ -1,8 +1,21 @@
-//! The head of a log: where it starts, why it starts there, and which records it knows that it lacks.
+//! The head of a log: where the log starts, why it starts there, and which committed records it is known to lack.
 //!
-//! `storage::log` publishes one [`Head`] together with its segments, and stores it. A replica that cannot copy a log
-//! from its first record is given a [`Beginning`] by whoever knows the earlier ones: its leader, the tier, the log that
-//! it is moved from, or a mirror's source.
+//! Segment files alone cannot tell whether missing records were deleted on purpose or were lost. An election needs to
+//! know this, or it could choose a replica that has lost committed records. For example, a replica has offsets 0 to
+//! 999, all committed:
+//!
+//! 1. DeleteRecords raises the start to 400. The head stores that start, with `Origin::Trimmed` as the reason.
+//! 2. The log is cut back to end at 900, below its high watermark. The head remembers that the log had reached 1,000.
+//!    Such a log is *short*.
+//! 3. If the replica fetches offsets 900 to 999 again, it is no longer short. If the partition goes on without these
+//!    records, `Head::give_up` lists them as dropped, and they are reported for 24 hours.
+//!
+//! `storage::log` stores the [`Head`], and publishes it together with the segments.
+//!
+//! Some replicas cannot continue from their own log end offset, such as a follower whose log ends at 300 when the
+//! leader's starts at 400. Such a replica starts over from a [`Beginning`], which holds the state that the missing
+//! records would have built. The beginning comes from the leader, the remote tier, the log that is being moved to
+//! another directory, or a mirror's source.
 
 use std::ops::Range;
 
@@ -14,10 +27,10 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use crate::epochs::{CheckpointError, EpochCache};
 use crate::producers::{Producers, SnapshotError};
 
-/// The most entries of [`Head::dropped`]. Beyond that, the two oldest become one that spans both.
+/// The maximum number of entries in [`Head::dropped`]. Beyond that, the two oldest are merged into one that spans both.
 const MAX_DROPPED: usize = 32;
 
-/// What a log knows of itself that its segments do not tell.
+/// The facts about a log that cannot be derived from its segments.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Head {
     /// The log start offset.
@@ -26,38 +39,39 @@ pub struct Head {
     pub origin: Origin,
     /// An offset that the log had committed or synced before it became shorter. See [`Head::lost_end`].
     pub had: Option<Offset>,
-    /// The committed records that the replica has given up, in that order.
+    /// The ranges of committed records that the replica has given up, in the order in which it gave them up.
     pub dropped: Vec<Dropped>,
 }
 
-/// Committed records that a partition goes on without.
+/// Committed records that were lost, and that the partition has given up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dropped {
-    /// Their offsets, which later records may have again.
+    /// The offsets of the lost records. Later records may reuse these offsets.
     pub offsets: Range<Offset>,
     /// When they were given up.
     pub at: Timestamp,
 }
 
 impl Dropped {
-    /// The end of the offsets if only a replica that is away can tell how many there were, if any.
+    /// The end of `offsets` when only an unavailable replica knows how many records were lost, if any.
     pub const UNKNOWN_END: Offset = Offset(i64::MAX);
-    /// How long operators are told.
+    /// How long a loss is reported to operators, in milliseconds.
     const REPORTED_MS: u64 = 24 * 3_600_000;
 
-    /// Returns true while operators are told. A time far in the future comes from a wrong clock, and does not count.
+    /// Returns true while the loss should be reported. A time far in the future comes from a wrong clock, and does not
+    /// count as recent.
     pub fn is_recent(&self, now: Timestamp) -> bool {
         now.0.abs_diff(self.at.0) < Self::REPORTED_MS
     }
 }
 
 impl Head {
-    /// Returns the offset that a log which ends at `end` must reach to be whole again, if it is short.
+    /// Returns the offset that a log ending at `end` must reach to regain its lost records, or `None` if it lacks none.
     pub fn lost_end(&self, end: Offset) -> Option<Offset> {
         self.had.filter(|had| end < *had)
     }
 
-    /// Raises the start over committed records. A lower offset changes nothing.
+    /// Raises the log start offset because committed records were deleted. A lower offset changes nothing.
     pub fn advance(&mut self, start: Offset) {
         if start > self.start {
             self.start = start;
@@ -65,9 +79,10 @@ impl Head {
         }
     }
 
-    /// Notes that the records from `offset` on are removed. `uncommitted` reaches from the high watermark to the end.
+    /// Notes that the records from `offset` on are removed. If committed records are among them, the log becomes short.
+    /// `uncommitted` runs from the high watermark to the log end offset before the removal.
     pub fn cut(&mut self, offset: Offset, uncommitted: Range<Offset>) {
-        // An earlier loss that has been made good must not count again.
+        // Forget an earlier loss if the log has since regained those offsets, so that it does not count again.
         self.had = self.lost_end(uncommitted.end);
         let high_watermark = uncommitted.start;
         if offset.max(self.start) < high_watermark {
@@ -75,19 +90,19 @@ impl Head {
         }
     }
 
-    /// Moves the start, in either direction, of a log that keeps none of its records.
+    /// Sets the start of a log that discards all its records. The new start may be higher or lower than the old one.
     pub fn restart(&mut self, start: Offset, origin: Origin) {
         self.start = start;
         self.origin = if start == Offset(0) { Origin::New } else { origin };
     }
 
-    /// Notes that the partition goes on without these committed records. The log then counts as whole.
+    /// Notes that the partition goes on without these committed records. The log then no longer counts as short.
     pub fn give_up(&mut self, offsets: Range<Offset>, at: Timestamp) {
         self.had = None;
         self.note_dropped(offsets, at);
     }
 
-    /// As [`Head::give_up`], but a short log stays short.
+    /// Lists the records as dropped, as [`Head::give_up`] does, but a short log stays short.
     pub fn note_dropped(&mut self, offsets: Range<Offset>, at: Timestamp) {
         if offsets.is_empty() {
             return;
@@ -102,11 +117,11 @@ impl Head {
     }
 }
 
-/// All that a log begins with when it starts over.
+/// The initial state of a log that starts over.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Beginning {
-    /// The log start offset. It is below the [base](Beginning::base) if the tier has the records in between, and above
-    /// it if it lies within `first_batch`.
+    /// The log start offset. It is below the [base](Beginning::base) if the remote tier has the records in between. It
+    /// is above the base if the log starts inside `first_batch`.
     pub start: Offset,
     /// Why the log starts there.
     pub origin: Origin,
@@ -114,7 +129,7 @@ pub struct Beginning {
     pub epochs: EpochCache,
     /// The producer state at the base offset.
     pub producers: Producers,
-    /// The batch that the start cuts in two, or nothing.
+    /// The batch that contains the log start offset, if the log starts inside a batch. Otherwise empty.
     pub first_batch: Bytes,
 }
 
@@ -124,7 +139,7 @@ pub enum TierStateError {
     /// The leader epoch checkpoint cannot be parsed.
     #[error("the leader epochs are damaged: {0}")]
     Epochs(#[from] CheckpointError),
-    /// It has nothing to say about these offsets.
+    /// The leader epoch checkpoint has no entry for these offsets.
     #[error("there is no leader epoch for the offsets from {} to {}", .0.start, .0.end)]
     NoEpoch(Range<Offset>),
     /// The producer snapshot cannot be parsed.
@@ -149,8 +164,8 @@ impl Beginning {
         }
     }
 
-    /// A log with one batch, which starts at `start` or at the nearer end of that batch. `producers` is the state at the
-    /// batch's base offset.
+    /// A log that holds only `batch`, and starts at `start`. A `start` outside the batch is clamped to the batch's
+    /// offsets. `producers` is the producer state at the batch's base offset.
     pub fn within(batch: &Batch<'_>, start: Offset, producers: Producers) -> Self {
         debug_assert_eq!(producers.end_offset(), batch.base_offset(), "the producer state should precede the batch");
         let start = start.clamp(batch.base_offset(), batch.last_offset());
@@ -159,8 +174,8 @@ impl Beginning {
         Self { start, epochs, first_batch: Bytes::copy_from_slice(batch.bytes()), ..Self::after(producers) }
     }
 
-    /// A log that leaves the offsets `remote` in the tier, with their leader epoch checkpoint and the producer snapshot
-    /// at their end (`TierStateMachine`).
+    /// A log that continues after the offsets `remote`, which stay in the remote tier (`TierStateMachine`).
+    /// `checkpoint` has the leader epochs of those offsets, and `snapshot` has the producer state at their end.
     ///
     /// # Errors
     /// See [`TierStateError`].
@@ -168,17 +183,19 @@ impl Beginning {
         let mut epochs = EpochCache::from_checkpoint(&String::from_utf8_lossy(checkpoint))?;
         epochs.truncate_from_end(remote.end);
         epochs.truncate_from_start(remote.start);
-        // The broker that copied the segment may have had a higher start offset than today's leader.
+        // The broker that uploaded the segment may have had a higher log start offset than the current leader. Its
+        // checkpoint then begins later, and so does this log.
         let start = match epochs.earliest() {
             Some((_, first)) if first < remote.end => first,
             _ => return Err(TierStateError::NoEpoch(remote)),
         };
-        // Idle producers expire at the next periodic check.
+        // Load all producers. The idle ones expire at the next periodic check.
         let producers = Producers::from_snapshot(snapshot, remote.end, Timestamp(0), i64::MAX)?;
         Ok(Self { start, epochs, ..Self::after(producers) })
     }
 
-    /// Marks the beginning as that of a mirror's copy.
+    /// Marks this as the beginning of a mirror's copy, which has skipped the earlier offsets. Its start offset is then
+    /// no evidence that those offsets were committed.
     pub fn skipped(self) -> Self {
         Self { origin: Origin::Skipped, ..self }
     }

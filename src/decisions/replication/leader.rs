@@ -89,7 +89,7 @@ pub struct Leader {
     replicas: Vec<NodeId>,
     directories: Vec<DirectoryId>,
     isr: Vec<NodeId>,
-    /// Without those that have joined the ISR since the last metadata.
+    /// The replicas that a reassignment adds, except those that have joined the ISR since the last metadata update.
     newcomers: Vec<NodeId>,
     pending: Option<PendingIsrChange>,
     followers: BTreeMap<NodeId, Progress>,
@@ -171,7 +171,8 @@ impl Leader {
         // have led in between, and the followers may have truncated.
         let is_consecutive = leadership.leader_epoch.0 == self.leader_epoch.0 + 1;
         self.leader_epoch = leadership.leader_epoch;
-        // The controller takes a silent follower out of some ISRs without fencing it.
+        // The controller may remove a silent follower from an ISR without fencing its broker. The follower would still
+        // count as caught up and eligible to join, so stop the high watermark from waiting for it.
         for removed in self.isr.iter().filter(|id| !leadership.isr.contains(id)) {
             if let Some(progress) = self.followers.get_mut(removed) {
                 progress.forget_catching_up();
@@ -203,7 +204,8 @@ impl Leader {
         self.advance_high_watermark(now, brokers)
     }
 
-    /// Keeps followers out of the ISR until they have deleted the records below `start`, which they could bring back.
+    /// Keeps followers out of the ISR until they have deleted the records below `start`. Otherwise a follower could
+    /// become leader and serve the deleted records again.
     pub fn require_start(&mut self, start: Offset) {
         self.required_start = self.required_start.max(start);
     }
@@ -269,15 +271,15 @@ impl Leader {
     }
 
     /// Returns the lowest log start offset of all live replicas, or -1 while one of them has not fetched yet
-    /// (`Partition.lowWatermarkIfLeader`). `start` is the log start offset of this replica. A replica that is down
-    /// counts too while it could be elected without catching up.
+    /// (`Partition.lowWatermarkIfLeader`). `start` is the log start offset of this replica. A replica that is down also
+    /// counts, as long as it could be elected without catching up first.
     pub fn low_watermark(&self, start: Offset, brokers: &impl BrokerView) -> Offset {
         let may_lead = |id: &NodeId| self.isr.contains(id) || self.check_min_isr().is_err();
         let alive = self.followers.iter().filter(|(id, _)| brokers.is_alive(**id) || may_lead(id));
         alive.map(|(_, progress)| progress.start()).fold(start, Offset::min)
     }
 
-    /// Returns the offset up to which a follower has fetched; -1 until it does.
+    /// Returns the offset up to which a follower has fetched; -1 until its first fetch.
     pub fn end_of(&self, follower: NodeId) -> Option<Offset> {
         self.followers.iter().find(|(id, _)| **id == follower).map(|(_, progress)| progress.end())
     }

@@ -1,12 +1,29 @@
 //! Decides whether a leader may acknowledge records that its followers lack (acks=1 and acks=0).
 //!
-//! Most voters together can depose a silent broker long before its session expires. So a broker *claims*, in its pings,
-//! the topics that get such writes, and the controller leaves it their leadership for the whole session, as Apache
-//! Kafka's does. Each answer is a short *grant*. The broker has the lease of a topic while the voters that have not
-//! granted its claim are too few to depose it.
+//! The voters can replace a silent broker long before its session expires. A record written with acks=1 may exist only
+//! on that broker, so an early failover could lose records that Apache Kafka would keep. Leases prevent this:
 //!
-//! The claim keeps a pause or a cut within the session from losing anything. The end of the grants bounds the loss in a
-//! longer one.
+//! - In its pings to the voters, a broker *claims* the topics that get such writes. The controller lets the broker lead
+//!   a claimed topic until its session expires, as Kafka's controller does.
+//! - A voter's answer to a ping is a short *grant*: for that time, the voter will not report the broker as silent.
+//! - The broker has the *lease* on a topic while the active controller's grant lasts, and the voters without a grant
+//!   for the claim are no majority. Only then does the broker acknowledge records on its own.
+//!
+//! So a pause or a network partition that ends within the session loses no records. In a longer one, the grants run
+//! out, which limits the loss.
+//!
+//! For example, broker 4 leads `orders`, the voters are 1, 2 and 3, and the silence timeout is 1.25 s:
+//!
+//! | time | event |
+//! |---|---|
+//! | 0 s | The first write with acks=1 arrives. Broker 4 claims `orders`, but has no lease yet. |
+//! | 0.2 s | Broker 4 sends a ping with the claim, and all voters grant it. The lease lasts until 1.2 s. |
+//! | 5 s | Broker 4 sends the last ping that gets an answer, and is then cut off from all nodes. |
+//! | 6 s | The lease ends. From now on, writes with acks=1 wait for the followers. |
+//! | 6.25 s | The voters report the silence. Broker 4 keeps `orders`, but can lose unclaimed topics. |
+//!
+//! If broker 4 is back at 8 s, it still leads `orders`, and nothing is lost. If its session expires instead, only the
+//! records that it acknowledged before 6 s and had not replicated are lost.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +31,10 @@ use model::{LeaderEpoch, NodeId, Offset, Timestamp, TopicId};
 
 /// A claim lasts at least this long after the last write.
 const CLAIM_MS: i64 = 60_000;
-/// With more, a broker claims all topics, so that its pings stay small.
+/// A broker with more claims than this claims all topics instead, so that its pings stay small.
 const MAX_CLAIMS: usize = 256;
-/// A voter counts silence in ticks, and may begin this much too early.
+/// A grant is this much shorter than the silence timeout, because a voter counts silence in ticks and may start
+/// counting this much too early.
 const MARGIN_MS: i64 = 250;
 const FOR_EVER: Timestamp = Timestamp(i64::MAX);
 const NEVER: Timestamp = Timestamp(i64::MIN);
@@ -24,17 +42,17 @@ const NEVER: Timestamp = Timestamp(i64::MIN);
 /// A voter's answer to a ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// It reports no silence: it runs Apache Kafka, or has the detector off.
+    /// The voter never reports silent brokers: it runs Apache Kafka, or has the detection of silence turned off.
     NoWitness,
-    /// It takes this broker for fenced.
+    /// The voter considers this broker fenced.
     Fenced,
-    /// It reports no silence below the timeout, and reports the claims with any.
+    /// The voter will not report this broker as silent before the timeout, and any such report will include the claims.
     Grant {
-        /// Its `ottla.broker.silence.timeout.ms`.
+        /// The voter's `ottla.broker.silence.timeout.ms`.
         timeout_ms: i64,
-        /// The newest version of the claims that it honours.
+        /// The newest version of the claims that the voter has granted.
         version: i64,
-        /// The last metadata offset that it has applied.
+        /// The last metadata offset that the voter has applied.
         metadata_offset: Offset,
     },
 }
@@ -44,19 +62,21 @@ pub enum Answer {
 pub struct Lease {
     claims: BTreeMap<TopicId, Claim>,
     version: i64,
-    /// The voters that this broker pings. No other can miss its pings.
+    /// The voters that this broker pings. Only these voters can report it as silent.
     voters: BTreeMap<NodeId, Voter>,
-    /// How many of them must agree to depose it.
+    /// How many voters must report a silence before this broker can be replaced early.
     majority: usize,
-    /// The active controller. It needs no other voter to let the session expire.
+    /// The active controller, with its epoch. Its own grant is always needed, because it can let the session expire
+    /// without the other voters.
     controller: Option<(LeaderEpoch, NodeId)>,
-    /// True while this broker may be fenced at its own wish, and not know it yet.
+    /// True while this broker has asked to be fenced, and may not know the outcome yet. It has no lease during that
+    /// time.
     is_given_up: bool,
 }
 
 #[derive(Debug)]
 struct Claim {
-    /// The first version that has it.
+    /// The first version of the broker's claims that contains this claim.
     version: i64,
     used_at: Timestamp,
 }
@@ -65,12 +85,14 @@ struct Claim {
 struct Voter {
     granted_until: Timestamp,
     version: i64,
-    /// The broker may have been deposed while it had no grant. It gets the next one when its metadata would show that.
+    /// The metadata offset that this broker must apply before it accepts the voter's next grant. The broker may have
+    /// been replaced while it had no grant, and the metadata up to this offset would show that.
     awaited_offset: Option<Offset>,
 }
 
 impl Lease {
-    /// Call this before the first ping to a voter. `all` is the size of the quorum.
+    /// Sets the voters that this broker pings. Call this before the first ping to a voter. `all` is the size of the
+    /// quorum.
     pub fn set_voters(&mut self, pinged: &[NodeId], all: usize) {
         self.majority = (all / 2 + 1).max(2);
         self.voters.retain(|id, _| pinged.contains(id));
@@ -79,7 +101,7 @@ impl Lease {
         }
     }
 
-    /// Claims a topic, and returns the end of its lease, which may have passed.
+    /// Claims a topic, and returns the time at which its lease ends. That time may be in the past.
     pub fn claim(&mut self, topic: TopicId, now: Timestamp) -> Timestamp {
         let claim = self.claims.entry(topic).or_insert_with(|| {
             self.version += 1;
@@ -93,19 +115,20 @@ impl Lease {
         self.end_of_lease(version)
     }
 
-    /// Takes the active controller that a voter has named.
+    /// Records the active controller that a voter has named, unless one with a higher epoch is known.
     pub fn on_controller(&mut self, id: NodeId, epoch: LeaderEpoch) {
         if id != NodeId::NONE {
             self.controller = self.controller.max(Some((epoch, id)));
         }
     }
 
-    /// Gives all leases up, or takes them again.
+    /// Gives up all leases, or allows them again.
     pub fn set_given_up(&mut self, is_given_up: bool) {
         self.is_given_up = is_given_up;
     }
 
-    /// Ends the claims whose last record each follower has, unless `replica.lag.time.max.ms` has taken it out of the ISR.
+    /// Ends the claims of topics that have had no such write for a minute, or for twice `replica.lag.time.max.ms` if
+    /// that is longer. By then, each follower either has the last record or has left the ISR.
     pub fn expire_claims(&mut self, now: Timestamp, lag_max_ms: i64) {
         let before = self.claims.len();
         self.claims.retain(|_, claim| now.ms_since(claim.used_at) < CLAIM_MS.max(lag_max_ms.saturating_mul(2)));
@@ -119,7 +142,8 @@ impl Lease {
         (topics, self.version)
     }
 
-    /// Returns true if enough voters have once granted the claim of a topic, so that this broker keeps it for a session.
+    /// Returns true if enough voters have granted the claim of a topic, even if their grants have since run out. This
+    /// broker then stays the topic's leader until its session expires.
     pub fn keeps(&self, topic: TopicId) -> bool {
         self.claims.get(&topic).is_some_and(|claim| self.end_for(claim.version) > NEVER)
     }
@@ -129,7 +153,7 @@ impl Lease {
         self.end_of_lease(0) <= now
     }
 
-    /// Takes the answer to a ping that was sent at `sent_at`. `applied` is this broker's metadata offset.
+    /// Applies a voter's answer to a ping that was sent at `sent_at`. `applied` is this broker's metadata offset.
     pub fn on_answer(&mut self, id: NodeId, answer: Answer, sent_at: Timestamp, now: Timestamp, applied: Offset) {
         let Some(voter) = self.voters.get_mut(&id) else { return };
         match answer {

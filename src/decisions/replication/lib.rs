@@ -9,7 +9,8 @@
 //!   transactions. Call `check` before each append and `append` after it.
 //! - [`verification_queue`] collects transactions that are to be verified with their coordinators (KIP-890).
 //! - [`epochs`] tracks the leader epochs of a log and their start offsets (`LeaderEpochFileCache`).
-//! - [`head`] says where a log starts, and what it begins with when it starts over.
+//! - [`head`] tracks where a log starts and which committed records it has lost. It also describes the initial state of
+//!   a log that starts over.
 //! - [`leader`] is the leader's view of a partition (`Partition`): follower progress, high watermark, ISR. Its event
 //!   handlers return the new high watermark, and any ISR change to send to the controller.
 //! - [`follower`] is the follower's side of replication (`AbstractFetcherThread`): the next fetch request for a

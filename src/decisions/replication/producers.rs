@@ -44,7 +44,8 @@ pub struct Producers {
     verifications: BTreeMap<ProducerId, Verification>,
     /// Unknown producers that were asked to send a batch again. Only the leader has them.
     newcomers: BTreeMap<ProducerId, newcomers::Newcomer>,
-    /// When the log had which end offset, oldest first. Empty unless the broker holds many producers.
+    /// Samples of the log end offset over time, oldest first, to find idle producers. Empty unless the broker holds
+    /// many producers.
     ends: Vec<forgetting::EndAt>,
     /// The offset after the last batch in this state.
     end_offset: Offset,
@@ -152,12 +153,14 @@ impl Producers {
         Self { end_offset: start, ..Self::default() }
     }
 
-    /// Returns the state for a replica that lacks all batches below `offset`, and will copy the others. It has no open
-    /// transactions: those begin for the replica with the first batch that it gets.
+    /// Returns the producer state for a replica that lacks all batches below `offset`, and will fetch the later ones.
+    /// The result has no open transactions. On that replica, a transaction begins with the first of its batches that
+    /// the replica fetches.
     pub fn below(&self, offset: Offset) -> Self {
         let producers = self.producers.iter().filter_map(|(id, entry)| {
             let batches = Vec::from_iter(entry.batches.iter().copied().filter(|batch| batch.last_offset < offset));
-            // An epoch is certain only if it is that of such a batch. A later marker may still be truncated.
+            // Keep a producer only if it has a batch below `offset`, because only then is its epoch certain. An epoch
+            // that comes from a later marker may still be truncated away.
             let entry = ProducerStateEntry { transaction: None, coordinator_epoch: -1, batches, ..*entry };
             (!entry.batches.is_empty()).then_some((*id, entry))
         });
@@ -171,7 +174,8 @@ impl Producers {
         }
     }
 
-    /// Takes over a state that was read from the log again, and keeps what only the leader knows.
+    /// Replaces this state with one that was rebuilt from the log. Keeps the pending verifications, which are not in
+    /// the log.
     pub fn replace(&mut self, replayed: Self) {
         *self = Self { verifications: std::mem::take(&mut self.verifications), ..replayed };
     }

@@ -1,7 +1,8 @@
-//! Decides which batches of another replica may fill a hole in this one.
+//! Decides which batches of another replica may fill a hole in this one. A hole is a range of offsets that a replica
+//! lacks because of damage.
 //!
-//! Two replicas have the same record at an offset if they have the same leader epoch there. The other replica may be
-//! damaged too, and Apache Kafka sends its bytes unchecked.
+//! Two replicas have the same record at an offset if they have the same leader epoch there. Each batch is also checked
+//! for damage, because the other replica may be damaged too, and Apache Kafka sends batches without checking them.
 
 use std::ops::Range;
 
@@ -10,32 +11,34 @@ use model::{LeaderEpoch, Offset};
 
 use crate::epochs::EpochCache;
 
-/// What is still missing of a hole.
+/// The part of a hole that is still missing.
 #[derive(Clone, Debug)]
 pub struct Wanted {
     /// The offsets.
     pub offsets: Range<Offset>,
-    /// True if the first batch may begin below them, as the one at the log start offset can.
+    /// True if the first batch may begin below `offsets`. This happens when the log start offset lies inside a batch.
     pub may_begin_earlier: bool,
-    /// True if the other replica may lack offsets.
+    /// True if the other replica's offsets may have gaps, as in a compacted log.
     pub allows_gaps: bool,
-    /// Both replicas have committed the records below this offset, and `epochs` may not know all their epochs.
+    /// Both replicas have committed the records below this offset. Their batches may have a leader epoch that `epochs`
+    /// lacks.
     pub trusted_below: Offset,
     /// The leader epochs of the replica with the hole.
     pub epochs: EpochCache,
 }
 
-/// The beginning of a response that fits.
+/// The prefix of a response that can be written into the hole.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Usable {
-    /// Its size.
+    /// The length of the prefix, in bytes.
     pub bytes: usize,
-    /// The offsets that it accounts for.
+    /// The offsets that the prefix covers, including any gaps.
     pub offsets: Range<Offset>,
 }
 
 impl Wanted {
-    /// Takes batches that were read from the first wanted offset on. Returns `None` if they are of no use.
+    /// Returns the usable prefix of `bytes`, which were read from the first wanted offset on. Returns `None` if no
+    /// batch is usable.
     pub fn usable(&self, bytes: &[u8]) -> Option<Usable> {
         let Range { start, end } = self.offsets;
         let mut usable = Usable { bytes: 0, offsets: start..start };
@@ -43,7 +46,9 @@ impl Wanted {
         while let Some(batch) = batches.next().filter(|batch| usable.offsets.end < end && is_intact(batch)) {
             let (base, next) = (batch.base_offset(), batch.next_offset());
             let is_first = usable.bytes == 0;
-            // A batch that has moved overlaps the next one. The last one of several is asked for again.
+            // The checksum does not cover the base offset, so a gap may really be a damaged base offset. Such a batch
+            // would overlap the next one. The last of several batches has no successor to compare with, so if it
+            // follows a gap, it is left for the next request.
             let is_confirmed = batches.peek().map_or(is_first, |after| after.base_offset() >= next);
             let is_placed = match base.cmp(&usable.offsets.end) {
                 std::cmp::Ordering::Equal => true,
@@ -61,7 +66,7 @@ impl Wanted {
         (usable.offsets.end > start).then_some(usable)
     }
 
-    /// Returns the first wanted offset after the start at which `bytes` have a batch that may be usable.
+    /// Returns the lowest wanted offset, other than the first, at which `bytes` contain a batch that may be usable.
     pub fn next_in(&self, bytes: &[u8]) -> Option<Offset> {
         let batches = Batches::new(bytes).map_while(Result::ok).filter(|it| is_intact(it) && self.has_epoch(it));
         batches.map(|it| it.base_offset()).filter(|it| self.offsets.start < *it && *it < self.offsets.end).min()

@@ -71,7 +71,7 @@ pub struct Rules {
     pub zstd_allowed: bool,
     /// The source of the append.
     pub origin: AppendOrigin,
-    /// What the schema registry checks before the append.
+    /// The checks against the schema registry that batches must pass before the append.
     pub schemas: SchemaDemand,
     /// Who may write.
     pub writers: Writers,
@@ -82,9 +82,9 @@ pub struct Rules {
 pub enum Writers {
     /// Producers and coordinators.
     Clients,
-    /// Only the mirror that copies it.
+    /// Only the mirror that copies the partition from another cluster.
     Mirror,
-    /// Only the mirror that is ending its copy. Clients should retry.
+    /// Only the mirror, which is being stopped. Clients should retry.
     EndingMirror,
 }
 
@@ -129,8 +129,8 @@ pub struct Validated {
 }
 
 impl Validated {
-    /// Moves the LogAppendTime of a client's batch, if it has one, to `now`. Other batches may have been appended since
-    /// the validation began, and the times in a log should not go back.
+    /// Sets the LogAppendTime of a client's batch to `now`, if the topic uses LogAppendTime. Other batches may have
+    /// been appended since the validation began, and the append times in a log should never decrease.
     pub fn renew_append_time(&mut self, now: Timestamp) {
         if self.append_time == Timestamp::NONE || self.append_time == now {
             return;

@@ -1,4 +1,5 @@
-//! What a fetch needs to know of the sessions, without the lock of the cache. Only the cache changes it.
+//! An index of the fetch sessions, so that a fetch can find its session without taking the lock of the cache. Only the
+//! cache adds and removes sessions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use super::INVALID_SESSION_ID;
 use super::session::FetchSession;
 
-/// Session ids are random, so they spread evenly.
+/// The number of shards. Session ids are random, so the sessions spread evenly over the shards.
 const SHARDS: usize = 64;
 
 /// The sessions by id.
@@ -22,12 +23,12 @@ pub(super) struct Index {
     pub(super) max_partitions: usize,
 }
 
-/// Aligned so that no two share a cache line.
+/// One part of the index. It is aligned so that no two shards share a CPU cache line.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 struct Shard(RwLock<BTreeMap<i32, Arc<SharedSession>>>);
 
-/// A session, and what the cache knows of its last use.
+/// A session, with its size and the time of its last use.
 #[derive(Debug)]
 pub(super) struct SharedSession {
     session: Mutex<FetchSession>,
@@ -58,7 +59,8 @@ impl Index {
         self.partitions().saturating_add(partitions) <= self.max_partitions
     }
 
-    /// Adds a session. Its partitions count from its first [use](Index::note_use) on.
+    /// Adds a session. Its partitions count towards the limit only after the first call of
+    /// [`note_use`](Index::note_use).
     pub(super) fn insert(&self, id: i32, session: FetchSession, now: Timestamp) -> Arc<SharedSession> {
         let last_read = session.len().into();
         let shared = SharedSession { session: Mutex::new(session), size: 0.into(), last_read, last_used: now.0.into() };

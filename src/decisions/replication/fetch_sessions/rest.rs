@@ -1,11 +1,23 @@
-//! Partitions that rest: they stay in their session, but fetches leave them out. So the cost of a fetch depends on the
-//! partitions that change, and not on those that exist.
+//! Leaves idle partitions out of the fetches of a session. Such a partition *rests*: it stays in the session, but
+//! fetches do not read it. Without this, each fetch would read every partition of the session, and a write with
+//! acks=all would take longer the more idle partitions there are.
+//!
+//! For example, broker 2 follows 1,000 partitions of broker 1, and only `orders-0` gets writes:
+//!
+//! 1. A fetch reads all 1,000 partitions. For 999 of them, broker 2 already has all records and knows the high
+//!    watermark, so they are *quiet*.
+//! 2. The next fetch lets the quiet partitions rest, by default for at most 5 s. The first partition in the read order
+//!    never rests, so fetches now read at most two partitions.
+//! 3. One second later, a producer writes to the resting partition `audit-7`. The broker passes `audit-7` as changed to
+//!    `FetchSessions::rest`, which ends its rest. The parked fetch reads it at once.
+//! 4. When the other rests run out, the broker checks those partitions again, and renews the rest of each one that is
+//!    still idle.
 
 use model::{Offset, Timestamp};
 
 use super::{FetchContext, FetchSessions, Kind, PartitionKey, SessionPartition};
 
-/// A partition that was not in the last response of its session, nor in the request since.
+/// A partition without news: the last response of its session left it out, and no request has named it since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quiet {
     /// The partition.
@@ -19,15 +31,19 @@ pub struct Quiet {
 }
 
 impl FetchSessions {
-    /// Returns the number of the session's partitions whose rest is over at `now`.
+    /// Returns how many of the session's partitions have reached the end of their rest at `now`.
     pub fn rests_over(&self, context: &FetchContext, now: Timestamp) -> usize {
         self.get(context.session_id()).map_or(0, |session| session.lock().rests_over(now))
     }
 
-    /// Updates the partitions of an incremental fetch. Those that have `changed`, and those whose rest is over at
-    /// `now`, are added. Then each quiet one is left out until the time that `rest_until` returns, if it returns one.
-    /// The caller must watch such a partition, and pass it as `changed`. A consumer's partition is read between two
-    /// rests, which shows it what the caller does not watch.
+    /// Updates the list of partitions that an incremental fetch reads.
+    ///
+    /// First, the partitions in `changed` and those whose rest is over at `now` are added to the list. Then
+    /// `rest_until` is called for each quiet partition. If it returns a time, fetches leave the partition out until
+    /// then. The caller must watch a resting partition, and pass it in `changed` when it changes.
+    ///
+    /// A consumer's partition is always read once between two rests. That read detects what the caller does not watch,
+    /// for example that the consumer has lost its right to read the topic.
     pub fn rest(
         &self,
         context: &mut FetchContext,

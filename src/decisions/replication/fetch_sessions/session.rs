@@ -16,7 +16,7 @@ pub(super) struct FetchSession {
     pub(super) uses_topic_ids: bool,
     /// The partitions that each fetch reads.
     by_position: BTreeMap<u64, CachedPartition>,
-    /// The others, each with the end of its rest.
+    /// The idle partitions that fetches leave out, each with the time at which its rest ends.
     resting: BTreeMap<u64, (CachedPartition, Timestamp)>,
     rest_ends: BTreeSet<(Timestamp, u64)>,
     position_of: BTreeMap<PartitionKey, u64>,
@@ -33,7 +33,7 @@ struct CachedPartition {
     high_watermark: Offset,
     /// The log start offset in the last response, or -1.
     log_start_offset: Offset,
-    /// True if the last fetch has read it, and has found nothing to tell.
+    /// True if the last fetch read this partition and found nothing to report.
     is_quiet: bool,
 }
 
@@ -97,7 +97,8 @@ impl FetchSession {
         for (key, fetch) in partitions {
             match self.position_of.get(key).and_then(|position| self.by_position.get_mut(position)) {
                 Some(cached) => {
-                    // A follower ignores the response to a request of an earlier leader epoch.
+                    // A follower ignores the response to a request from an earlier leader epoch, so it may have missed
+                    // the high watermark. Send the high watermark again.
                     if fetch.log_start_offset != Offset::NONE && cached.fetch.leader_epoch != fetch.leader_epoch {
                         cached.high_watermark = Offset::NONE;
                     }
@@ -163,7 +164,8 @@ impl FetchSession {
         must
     }
 
-    /// Returns the partitions that could rest. The first one never does: a fetch without partitions does not wait.
+    /// Returns the partitions that could rest. The first partition in the read order never rests, because a fetch
+    /// without partitions would return at once instead of waiting.
     pub(super) fn quiet(&self) -> Vec<Quiet> {
         let quiet = self.by_position.values().skip(1).filter(|cached| cached.is_quiet);
         let describe = |cached: &CachedPartition| Quiet {
@@ -200,8 +202,8 @@ impl FetchSession {
         self.rest_ends.iter().take_while(|(until, _)| *until <= now).count()
     }
 
-    /// Ends the rests that are over at `now`, and another one if all partitions rest. With `must_read`, these partitions
-    /// are read before they can rest again.
+    /// Ends the rests that are over at `now`. If all partitions would still rest, also ends the rest that runs out
+    /// next. With `must_read`, these partitions are read before they can rest again.
     pub(super) fn end_rests(&mut self, now: Timestamp, must_read: bool) {
         while let Some(&(until, position)) = self.rest_ends.first()
             && (until <= now || self.by_position.is_empty())

@@ -99,7 +99,7 @@ impl Fetcher {
         self.partitions.get(&key).map(|it| &it.follower)
     }
 
-    /// Returns the log start offset that the leader is told for each partition.
+    /// Returns each partition with the log start offset that its fetches report to the leader.
     pub fn log_starts(&self) -> impl Iterator<Item = (TopicIdPartition, Offset)> {
         self.partitions.iter().map(|(key, it)| (*key, it.log_start))
     }
@@ -182,16 +182,17 @@ impl Fetcher {
         self.session.on_response(status)
     }
 
-    /// Returns true if the changes since the last request justify giving it up. The new session lists all partitions
-    /// again, so a few changes among thousands wait for the response instead.
+    /// Returns true if so many partitions have changed that the fetch in flight should be abandoned. That requires a
+    /// new session, whose first request lists all partitions again. So if only a few of several thousand partitions
+    /// have changed, it is cheaper to wait for the response.
     pub fn is_worth_a_new_session(&self) -> bool {
         const CHEAP: usize = 2_000;
         self.sent.len() <= CHEAP + 4 * self.changed.len()
     }
 
-    /// Returns for how long a few changes wait for the response. With the default of `replica.fetch.wait.max.ms`, a
-    /// fetch ends by itself within this time. A busy leader needs longer for more partitions, and giving up on it would
-    /// only make it read them all again.
+    /// Returns how long to wait for the fetch in flight when only a few partitions have changed. With the default
+    /// `replica.fetch.wait.max.ms`, the leader responds within this time. The time grows with the number of partitions:
+    /// a busy leader needs longer to read them, and abandoning the fetch would only make it read them all again.
     pub fn patience(&self) -> Duration {
         const PARTITIONS_PER_MS: u64 = 5;
         Duration::from_millis(700 + self.sent.len() as u64 / PARTITIONS_PER_MS)

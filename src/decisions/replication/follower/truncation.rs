@@ -1,6 +1,7 @@
-//! What a truncation costs a follower, and whether it may object to it.
+//! Decides whether a truncation would remove committed records from a follower, and whether the follower may refuse it.
 //!
-//! Apache Kafka's followers always obey. A leader that has lost records without knowing it then empties the good copies.
+//! Apache Kafka's followers always truncate when the leader says so. If the leader has lost records without knowing it,
+//! the intact replicas then lose those records too.
 
 use std::ops::Range;
 
@@ -21,26 +22,28 @@ pub struct Truncation {
     pub leader_high_watermark: Offset,
 }
 
-/// How far a log's leader epochs can be compared with those of its leader.
+/// The kind of a log, which determines how far its leader epochs can be compared with the leader's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogKind {
-    /// Equal logs have equal epochs.
+    /// An ordinary log. Replicas with the same records have the same leader epochs.
     Plain,
-    /// A leader that has copied a compacted log lacks the epochs of which no record was left.
+    /// A compacted log. If the leader copied the log after a compaction, it lacks the epochs that had no record left.
     Compacted,
-    /// The source of the mirror has the records, and decides.
+    /// A mirror's copy. The source cluster has the records and decides what the log contains, so a truncation loses
+    /// nothing.
     Mirrored,
 }
 
-/// What a follower would lose.
+/// The records that a follower would lose in a truncation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cost {
-    /// Only records that are not committed, or that it will fetch again.
+    /// Only uncommitted records, or records that the follower will fetch again.
     Nothing,
-    /// These committed records, which another election can still save. The follower keeps them and objects, until the
-    /// controller overrules it. The range is empty if they are deleted ones, which the leader would bring back.
+    /// The committed records at these offsets, which the election of another leader can still save. The follower keeps
+    /// them and objects to the truncation, until the controller overrules it. The range is empty if the follower has
+    /// already deleted these records, in which case the leader would bring deleted offsets back.
     Avoidable(Range<Offset>),
-    /// These committed records, in whose place the leader has committed others.
+    /// The committed records at these offsets. The leader has already committed other records in their place.
     Unavoidable(Range<Offset>),
 }
 
@@ -48,7 +51,7 @@ impl Truncation {
     /// Returns what `log` would lose.
     pub fn cost(&self, log: &impl LogView, kind: LogKind) -> Cost {
         let committed = log.high_watermark();
-        // No leader has had such an epoch, so the fault is in this log.
+        // No leader has had an epoch above the current one. If this log has one, the fault is in this log.
         let has_damaged_epoch = log.latest_epoch() > Some(self.leader_epoch);
         let may_have_all = match kind {
             LogKind::Plain => has_damaged_epoch && self.leader_end >= committed,

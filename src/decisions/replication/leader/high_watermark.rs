@@ -55,8 +55,8 @@ impl Leader {
         })
     }
 
-    /// Returns true if each follower that could be elected has the records below `end`. Unlike the high watermark, this
-    /// does not stand still below `min.insync.replicas`.
+    /// Returns true if every follower in the maximal ISR has the records below `end`. Unlike the high watermark, this
+    /// check still makes progress while the ISR is smaller than `min.insync.replicas`.
     pub fn is_replicated(&self, end: Offset) -> bool {
         self.followers.iter().all(|(id, progress)| progress.end() >= end || !self.in_maximal_isr(*id))
     }
@@ -68,8 +68,9 @@ impl Leader {
 
     /// Returns `min.insync.replicas`, limited to the number of replicas.
     ///
-    /// Unlike in Kafka, a new replica counts only once it has been in sync, so that adding it stops no writes. That is
-    /// safe under any controller: eligible leader replicas count, so nothing is committed while there is one.
+    /// Unlike in Kafka, a replica that a reassignment adds counts only once it has been in sync. Otherwise adding a
+    /// replica could raise the minimum and stop writes. This is also safe under Kafka's controller: an eligible leader
+    /// replica (ELR) always counts, so nothing is committed while the partition has one.
     pub fn effective_min_isr(&self) -> usize {
         self.min_insync.min(self.followers.len().saturating_sub(self.newcomers.len()) + 1)
     }

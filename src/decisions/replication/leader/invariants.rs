@@ -1,7 +1,7 @@
 //! The invariants of a leader, as debug assertions.
 //!
-//! The replicas and the ISR come from the controller, so nothing is asserted about them, only about what the leader
-//! makes of them.
+//! The replicas and the ISR come from the controller, so the assertions do not check them. They check only the
+//! decisions that the leader derives from them.
 
 use model::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 

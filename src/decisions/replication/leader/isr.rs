@@ -43,12 +43,12 @@ pub enum IsrChangeResult {
     Failed(ErrorCode),
 }
 
-/// Why followers cannot fetch.
+/// The reason why followers cannot fetch, and should leave the ISR early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Eviction {
-    /// One of them does not reach the leader. The fault may be the leader's.
+    /// At least one follower cannot reach the leader. The fault may be on the leader's side.
     BrokenLink,
-    /// The disk of each has stalled. The fault is theirs.
+    /// The disk of each follower has stalled, so the fault is known to be the follower's.
     StalledDisk,
 }
 
@@ -150,8 +150,8 @@ impl Leader {
         Some(self.propose(isr, None, brokers))
     }
 
-    /// Proposes an ISR without followers that are known to be unable to fetch, if enough replicas stay. Removing only
-    /// some of them would gain nothing.
+    /// Proposes an ISR without `followers`, which are known to be unable to fetch, provided that enough replicas stay.
+    /// It removes all of them or none, because the high watermark would still wait for any that stayed.
     pub fn evict(&mut self, followers: &[NodeId], cause: Eviction, brokers: &impl BrokerView) -> LeaderEffects {
         let isr = Vec::from_iter(self.isr.iter().copied().filter(|id| !followers.contains(id)));
         let is_enough = match cause {
@@ -167,8 +167,9 @@ impl Leader {
         LeaderEffects { isr_change: Some(self.propose(isr, None, brokers)), ..LeaderEffects::default() }
     }
 
-    /// Returns true if a follower may join the ISR: it is not spared, its directory is online, its broker is active,
-    /// and its last fetch carried the registered broker epoch or -1 (KIP-903).
+    /// Returns true if a follower may join the ISR. The follower must not have asked to be left out because of a full
+    /// disk, its directory must be online, and its broker must be active. Its last fetch must have carried the
+    /// registered broker epoch, or -1 (KIP-903).
     pub(super) fn is_eligible(&self, id: NodeId, progress: &Progress, brokers: &impl BrokerView) -> bool {
         if progress.is_spared || self.is_offline(id, brokers) {
             return false;

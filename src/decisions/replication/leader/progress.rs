@@ -13,7 +13,7 @@ pub struct FollowerFetch {
     pub fetch_offset: Offset,
     /// The follower's log start offset.
     pub log_start: Offset,
-    /// True if its disk is full, and the partition should go on without it.
+    /// True if the follower's disk is full, and the partition should go on without this follower.
     pub is_spared: bool,
 }
 
@@ -62,7 +62,8 @@ impl Progress {
         *self = Self { leader_end, fetched_at: since, caught_up_at: since, ..*self };
     }
 
-    /// Keeps the high watermark from waiting for this follower until it has caught up anew.
+    /// Forgets that this follower was caught up. Outside the ISR, it then does not hold back the high watermark until
+    /// it catches up again.
     pub(super) fn forget_catching_up(&mut self) {
         self.fetched_at = LONG_AGO;
         self.caught_up_at = LONG_AGO;

@@ -1,6 +1,8 @@
-//! The batch that ends a mirror's copy. The producer ids before it are another cluster's, and this one gives them too.
+//! The stop record: the batch that ends a mirror's copy. The producer ids before this batch come from the source
+//! cluster. This cluster hands out the same ids to other producers, so the batch clears the producer state.
 //!
-//! It is a control batch without a producer id. Its base sequence is its distance from its leader's log start offset.
+//! The stop record is a control batch without a producer id. Its base sequence field holds the distance from the
+//! leader's log start offset to the batch.
 
 use bytes::Bytes;
 use model::batch::{BatchBuilder, BatchError, BatchSettings, ControlRecordType};
@@ -9,24 +11,27 @@ use model::{Offset, Sequence, Timestamp};
 use super::Producers;
 use crate::validate::BatchInfo;
 
-/// The type of its record. Clients and Apache Kafka skip it.
+/// The control record type of a stop record. Clients and Apache Kafka skip records of this type.
 pub const END_OF_MIRROR: ControlRecordType = ControlRecordType::Unknown(0x4f6d);
 
-/// Builds the batch for `offset`, in a log that begins at `start`.
+/// Builds the stop record to append at `offset`, in a log that starts at `start`.
 ///
 /// # Errors
 /// Those of [`BatchBuilder::build`].
 pub fn end_of_mirror(start: Offset, offset: Offset, timestamp: Timestamp) -> Result<Bytes, BatchError> {
     let base_sequence = (offset.0 - start.0).try_into().map_or(Sequence::NONE, Sequence);
     let mut batch = BatchBuilder::new(BatchSettings { is_control: true, base_sequence, ..BatchSettings::default() });
-    // As long as a marker's value, for readers that take each control record for one.
+    // Make the value as long as a transaction marker's, because some readers parse every control record as a marker.
     batch.append(Some(&END_OF_MIRROR.key()), Some(&[0; 6]), &[], timestamp);
     batch.build()
 }
 
 impl Producers {
-    /// The leader has aborted the transactions that it knew. It may not have known one whose records are all deleted.
-    /// Any other stays open, or its records would pass for committed.
+    /// Applies a stop record: forgets all producers, except those with an open transaction that still has records in
+    /// the leader's log.
+    ///
+    /// The leader has aborted all transactions that it knew. It may not have known a transaction whose records were all
+    /// deleted, so such a transaction is dropped here. Any other must stay open, or its records would appear committed.
     pub(super) fn end_mirror(&mut self, batch: &BatchInfo, offset: Offset) {
         let start = if batch.base_sequence.0 < 0 { Offset(0) } else { offset.plus(-i64::from(batch.base_sequence.0)) };
         self.producers.retain(|_, entry| {

@@ -152,7 +152,7 @@ impl ProducerStateEntry {
         self.transaction.take()
     }
 
-    /// Keeps the last batches of both entries, in the higher epoch.
+    /// Merges `other` into this entry. Keeps the higher producer epoch, and the last five batches of that epoch.
     pub(super) fn unite(&mut self, other: Self) {
         if other.epoch < self.epoch {
             return;

@@ -1,17 +1,19 @@
 //! Forgets producers before `producer.id.expiration.ms`, for a broker that holds too many.
 //!
-//! The retry of a forgotten producer is stored twice, so only producers that have long been idle may go. The timestamps
-//! of their records do not tell that: a backfill writes old ones. A running log therefore notes when it had which end
-//! offset. Open transactions always stay.
+//! If a forgotten producer retries a batch, the batch is stored twice. So only producers that have been idle for a long
+//! time may be forgotten. Record timestamps do not show who is idle, because a backfill writes old timestamps. A
+//! running log therefore notes its end offset from time to time. Producers with an open transaction are never
+//! forgotten.
 
 use model::{Offset, ProducerId, Timestamp};
 
 use super::Producers;
 
-/// In a log that was read again, a producer counts as idle only if this many later ones look idle too.
+/// In a state that was rebuilt from the log, a producer counts as idle only if this many producers that wrote after it
+/// look idle too.
 const WITNESSES: usize = 100;
 
-/// The end offset of a log at some time of a monotonic clock.
+/// The end offset that a log had at a given time, by a monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct EndAt {
     uptime: Timestamp,
@@ -29,8 +31,8 @@ impl Producers {
         self.producers.contains_key(&id)
     }
 
-    /// Notes that all batches so far were written before `uptime`. Keeps only the notes that tell who has been idle for
-    /// `idle_ms`, now or later.
+    /// Notes that all batches so far were written before `uptime`. Of the notes that are at least `idle_ms` old, only
+    /// the newest is kept, because the older ones are no longer needed to find idle producers.
     pub fn note_time(&mut self, uptime: Timestamp, idle_ms: i64) {
         if self.producers.is_empty() {
             self.ends = Vec::new();
@@ -43,20 +45,23 @@ impl Producers {
         self.ends.drain(..old.saturating_sub(1));
     }
 
-    /// Forgets the producers that, by [`Producers::note_time`], have written nothing for `idle_ms`.
+    /// Forgets the producers that have written nothing for `idle_ms`, according to the notes of
+    /// [`Producers::note_time`].
     pub fn forget_idle(&mut self, uptime: Timestamp, now: Timestamp, idle_ms: i64) {
         self.newcomers.retain(|_, newcomer| now.ms_since(newcomer.since) < idle_ms);
         let Some(note) = self.ends.iter().rfind(|note| uptime.ms_since(note.uptime) >= idle_ms) else { return };
         self.producers.retain(|_, entry| {
             let has_recent_batch = entry.last().is_some_and(|last| last.last_offset >= note.end);
-            // The offset of a marker is not kept, but its timestamp is from a broker's clock.
+            // The offset of a marker is not stored, so use its timestamp. That is reliable, because it comes from a
+            // broker's clock.
             let has_recent_marker = entry.coordinator_epoch >= 0 && now.ms_since(entry.last_timestamp) < idle_ms;
             entry.transaction.is_some() || has_recent_batch || has_recent_marker
         });
     }
 
-    /// Keeps only the latest `max` producers, once there are a quarter more. For a replay, which meets all the
-    /// producers that the running log had forgotten.
+    /// Drops all but the latest `max` producers, once their number exceeds `max` by a quarter. Producers with an open
+    /// transaction stay, and do not count. A replay of the log needs this limit, because it finds all the producers
+    /// that the running log had forgotten.
     pub fn keep_latest(&mut self, max: usize) {
         let without_transaction = self.producers.len().saturating_sub(self.ongoing.len());
         if without_transaction <= max.saturating_add(max / 4) {
@@ -69,10 +74,11 @@ impl Producers {
         }
     }
 
-    /// As [`Producers::forget_idle`], for a state that was read again and has no notes.
+    /// Forgets idle producers as [`Producers::forget_idle`] does, but by record timestamps. This is for a state that
+    /// was rebuilt from the log, and so has no notes.
     ///
-    /// One producer's timestamp proves nothing, since it may write a backfill. So all earlier producers must look idle
-    /// too, and so must the next [`WITNESSES`], which wrote after it.
+    /// One producer's old timestamp proves nothing, because the producer may be writing a backfill. So a producer is
+    /// forgotten only if all producers that wrote before it look idle too, and so do the next [`WITNESSES`] after it.
     pub fn forget_by_timestamps(&mut self, now: Timestamp, idle_ms: i64) {
         let Some(newest) = self.producers.values().map(|entry| entry.last_timestamp).max() else { return };
         let end = newest.min(now);
@@ -83,8 +89,8 @@ impl Producers {
         }
     }
 
-    /// Returns the producers without an open transaction, by the offset of their last batch. Those that have only a
-    /// marker come last, by its time.
+    /// Returns the producers without an open transaction, ordered by the offset of their last batch. Producers that
+    /// have only a marker come last, ordered by the marker's timestamp.
     fn oldest_first(&self) -> Vec<((Offset, Timestamp), ProducerId)> {
         let mut order = Vec::with_capacity(self.producers.len());
         for (id, entry) in &self.producers {

@@ -1,8 +1,9 @@
-//! Producers that a partition first meets in the middle of their sequence (KAFKA-15591).
+//! Handles an unknown producer whose first batch on a partition does not start at sequence number 0 (KAFKA-15591).
 //!
-//! Either their state has expired, or their topic was created anew, and they must be let in; or an earlier batch is
-//! still on its way, and could never be written after this one. A retry tells which: it begins with the oldest batch
-//! that was not acknowledged.
+//! There are two possible causes. If the producer's state has expired, or its topic was recreated, the batch must be
+//! accepted. But if an earlier batch is still on its way, accepting this batch would make the earlier one out of order
+//! for good. To tell the cases apart, the leader refuses the batch once. The producer's retry then begins with its
+//! oldest unacknowledged batch.
 
 use model::{LeaderEpoch, ProducerEpoch, Sequence, Timestamp};
 

@@ -97,12 +97,14 @@ impl Producers {
         Ok(state)
     }
 
-    /// Returns the offset below which the log may have `batch`, if it can be a retry of a batch that a snapshot of
-    /// Apache Kafka has omitted. Only the log can tell: the producer may as well have begun after this batch.
+    /// Checks whether `batch` could be a retry of a batch that is missing from this state, because Apache Kafka's
+    /// snapshots hold only each producer's last batch. If so, returns the offset below which to search the log for the
+    /// original. The search is needed, because the producer's first append may also have come after this sequence
+    /// number.
     pub fn omitted_below(&self, batch: &BatchInfo) -> Option<Offset> {
         let entry = self.producers.get(&batch.producer_id)?;
         let oldest = entry.batches.first()?;
-        // Sequence numbers wrap, so the nearer direction counts.
+        // Sequence numbers wrap around, so `batch` counts as earlier if it is less than half of their range behind.
         let distance = oldest.first_sequence().0.wrapping_sub(batch.last_sequence.0) & i32::MAX;
         let is_earlier = entry.epoch == batch.producer_epoch && (1..i32::MAX / 2).contains(&distance);
         (is_earlier && entry.batches.len() < RETAINED_BATCHES).then(|| oldest.first_offset())

@@ -1,4 +1,4 @@
-//! Estimates how long a validation takes, and so on which thread it belongs.
+//! Estimates how long the validation of a batch takes, to decide which thread should do it.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use model::{ErrorCode, Timestamp};
 
 use super::{Rules, TargetCompression, Validated, ValidationError, validate};
 
-/// Records usually shrink to less than this fraction. A batch does not say how large its records are.
+/// The assumed compression ratio. A compressed batch does not state the size of its records, so that size is estimated.
 const USUAL_RATIO: usize = 3;
 /// The default of `compression.zstd.level`. Higher levels spend milliseconds on their tables alone.
 const QUICK_ZSTD_LEVEL: i32 = 3;
 
 /// How long a worker may validate without polling its sockets.
 pub const WORKER_TIME: Duration = Duration::from_micros(300);
-/// A worker takes on batches that are this many times smaller than those of a request with its own thread.
+/// A worker's size limit for a batch is this many times lower than the limit for a request that has its own thread.
 const WORKER_DIVISOR: usize = 3;
 /// A rough time for parsing one record.
 const NANOS_PER_RECORD: u64 = 10;
@@ -23,14 +23,15 @@ const NANOS_PER_RECORD: u64 = 10;
 /// The thread that handles a Produce request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Thread {
-    /// A worker, for which other clients wait.
+    /// A worker of the runtime. Other clients wait while it validates.
     Worker,
-    /// A thread that has passed its other tasks on.
+    /// A thread that has handed its other tasks to other threads, so that nobody waits for it.
     Own,
 }
 
 impl Thread {
-    /// Chooses by the headers of a request's batches. Their records may turn out to be larger, or need another codec.
+    /// Chooses the thread from the headers of a request's batches. This is only an estimate: the records may turn out
+    /// to be larger, or may have to be recompressed with another codec.
     pub fn for_batches<'a>(batches: impl Iterator<Item = &'a [u8]>) -> Self {
         let expected: Duration = batches.map(expected_time).sum();
         if expected > WORKER_TIME { Self::Own } else { Self::Worker }
@@ -50,7 +51,8 @@ fn expected_time(bytes: &[u8]) -> Duration {
     Duration::from_nanos(bytes.len() as u64 * nanos_per_kilobyte / 1_000 + records * NANOS_PER_RECORD)
 }
 
-/// Does the same as [`validate()`] for a client's batch, or returns `None` as soon as that turns out to take long.
+/// Validates a client's batch as [`validate()`] does, but gives up and returns `None` as soon as the work turns out to
+/// be too much for `thread`.
 pub fn validate_if_quick(
     bytes: &Bytes,
     rules: &Rules,
