@@ -5,10 +5,10 @@
 //! Each member then reconciles towards its target in steps. A partition goes to its new owner only after the old owner
 //! has revoked it.
 //!
-//! A heartbeat runs through these modules: `session` opens a `Draft` (a working copy of the group), `heartbeat` updates
-//! the member, `subscription` bumps the group epoch, `target` computes the target assignment, `reconcile` moves the
-//! member one step towards its target, and the draft's records are written. `modern` has what share and streams
-//! groups do in the same way.
+//! A heartbeat runs through these modules in order. `session` opens a `Draft`, which is a working copy of the group.
+//! `heartbeat` updates the member, `subscription` bumps the group epoch, and `target` computes the target assignment.
+//! `reconcile` moves the member one step towards its target. Finally, the draft's records are written. The code that is
+//! shared with share groups and streams groups is in `modern`.
 
 pub mod assignor;
 mod check;

@@ -9,7 +9,7 @@ use model::TopicId;
 const REMEMBERED: usize = 10_000;
 const IDS_IN_BLOCK: usize = 250;
 
-/// Blocks of ids, oldest first. Clones share the blocks, and a change copies only the last.
+/// Blocks of ids, oldest first. Clones share the blocks, so adding an id copies only the last block.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct DeletedTopics(VecDeque<Arc<Vec<TopicId>>>);
 

@@ -53,7 +53,8 @@ pub(crate) type ReplyTo<C> = machine::ForCall<C, Token>;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterView {
     /// The metadata offset at the view's creation, and the number of topic changes since. The count alone would be
-    /// ambiguous, because it restarts at 0 when the view is rebuilt. Comes first, so that it ends a comparison early.
+    /// ambiguous, because it restarts at 0 when the view is rebuilt. This field comes first, so that a comparison of
+    /// two different views usually stops here.
     changes: (i64, u64),
     topics: Map<TopicName, Topic>,
     names: Map<TopicId, TopicName>,
@@ -67,7 +68,7 @@ pub struct ClusterView {
     pub share_assignment_interval_ms: Option<i32>,
     /// `group.consumer.assignment.interval.ms`, a dynamic configuration; `None` until it is known.
     pub consumer_assignment_interval_ms: Option<i32>,
-    /// The configuration of streams groups that have none of their own. A part of it is dynamic.
+    /// The configuration of streams groups that have no overrides. Some of these settings are dynamic.
     pub streams: StreamsSettings,
     /// Per-group configuration overrides, by group id (KIP-848).
     pub configs: Map<String, GroupConfig>,

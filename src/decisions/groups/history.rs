@@ -37,22 +37,22 @@ pub(crate) const STATIC_MEMBER_RETURNED: &str = "returned as a static member, wi
 /// The placeholder member for events that no member caused.
 pub(crate) const NO_MEMBER: [&str; 3] = [""; 3];
 
-/// How a member came or went.
+/// How a member joined or left its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Movement {
     Joined,
-    /// It left, and did not say that it had timed out.
+    /// The member left, and did not give a poll timeout as the reason.
     Left,
-    /// Its session expired, or it did not fetch its assignment.
+    /// The member's session expired, or it did not rejoin or fetch its assignment in time.
     Vanished,
-    /// It was alive, but did not poll within `max.poll.interval.ms`.
+    /// The member was alive, but did not poll within `max.poll.interval.ms`.
     MissedPoll,
 }
 
 impl Movement {
     /// Returns `None` for an event that does not change the members.
     pub(crate) fn of(event: &GroupEvent) -> Option<Self> {
-        /// A part of the reason that Java's consumer gives (KIP-800).
+        /// Java's consumer includes this text in its reason for leaving after a missed poll (KIP-800).
         const POLL_TIMEOUT: &str = "poll timeout";
         match event.reason.as_str() {
             NOT_REVOKED => Some(Self::MissedPoll),

@@ -15,9 +15,10 @@
 //! 5. Send [`Event::ClusterView`] when topics or group configurations change, [`Event::TopicsDeleted`] when topics are
 //!    deleted, and [`Event::Expire`] periodically.
 //!
-//! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), `offsets/` committed offsets.
-//! `share/` holds share groups (KIP-932), `streams/` streams groups (KIP-1071). `modern/` holds what all groups but
-//! classic ones have in common. [`watch`] finds the groups that need attention.
+//! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), and `offsets/` the committed
+//! offsets. `share/` holds share groups (KIP-932), and `streams/` holds streams groups (KIP-1071). `modern/` has the
+//! code that consumer, share and streams groups have in common. [`watch`] finds groups that are stuck, lose records or
+//! keep rebalancing.
 //!
 //! Architecture invariant: an event must change each group at most once. Records are applied to the [`State`] only
 //! after the event has been handled, so a second change would not see the first. If a change must be visible within the
@@ -246,10 +247,10 @@ impl Machine for Groups {
 
     /// Called for records that an earlier coordinator wrote, which may still be uncommitted after loading.
     ///
-    /// A group waits only for the records that give its members their partitions: if those were lost, the next
-    /// coordinator could assign the same generation or epoch differently. Nothing waits for the others, because the
-    /// wait could last as long as the ISR is below `min.insync.replicas`, and new consumers must fetch their offsets
-    /// even then.
+    /// A group's responses wait only for the records that give its members their partitions. If those records were
+    /// lost, the next coordinator could make a different assignment under the same generation or epoch. No response
+    /// waits for other records. That wait could last as long as the ISR is below `min.insync.replicas`, and new
+    /// consumers must be able to fetch their offsets even then.
     fn record_scope(record: &Record) -> Scope {
         match record {
             Record::GroupMetadata(key, _) => scope_of(&key.group),
@@ -379,7 +380,7 @@ impl Groups {
         }
     }
 
-    /// Deletes what groups still have of recently deleted topics.
+    /// Deletes the committed offsets and the share group entries that still refer to recently deleted topics.
     fn delete_orphans(&self, state: &State, out: &mut Decision) {
         offsets::delete_orphaned_offsets(state, &self.cluster, out);
         share::forget_topics(state, self.cluster.deleted_topics(), out);

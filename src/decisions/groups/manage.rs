@@ -48,7 +48,7 @@ impl Groups {
     pub(crate) fn list(&self, state: &State, request: &ListGroups) -> Vec<ListedGroup> {
         let ListGroups { states, types } = request;
         let wanted = |group: &ListedGroup| {
-            // Apache Kafka knows `NotReady` only as `not_ready`.
+            // In a filter, Apache Kafka accepts the state `NotReady` only as `not_ready`, so accept that spelling too.
             let is_not_ready = || group.state == "NotReady" && states.contains("not_ready");
             (states.is_empty() || states.contains(&group.state.to_lowercase()) || is_not_ready())
                 && (types.is_empty() || types.contains(group.group_type))

@@ -1,10 +1,11 @@
-//! What consumer, share and streams groups have in common (`ModernGroup`): the coordinator computes their assignment.
+//! The common core of consumer, share and streams groups (`ModernGroup`). In all these *modern* groups, the coordinator
+//! computes the assignment.
 //!
 //! A change of members, subscriptions or topics bumps the group epoch. The coordinator computes a target assignment for
 //! that epoch, and each member advances to it in its heartbeats.
 //!
-//! A kind of group holds a [`Membership`] and implements `ModernGroup`. It changes through a `Draft`, a working copy
-//! that collects the records of one event.
+//! Each kind of group holds a [`Membership`] and implements `ModernGroup`. A group is changed through a `Draft`, a
+//! working copy that collects the records of one event.
 
 mod commit;
 mod draft;
@@ -73,7 +74,7 @@ pub(crate) enum Change {
 }
 
 impl Change {
-    /// The change made by a record with this value, other than the group's main record.
+    /// Returns the change that a record with this value makes. Use this for any record but the group's main record.
     pub(crate) fn of_part<V>(value: &Option<V>) -> Self {
         if value.is_some() { Self::Write } else { Self::DeletePart }
     }

@@ -1,4 +1,4 @@
-//! Queries with which the broker watches its groups, and caps their number.
+//! Queries that the broker uses to monitor its groups and to limit their number.
 
 use model::{PartitionIndex, Timestamp, TopicName, TopicPartition};
 
@@ -20,7 +20,7 @@ pub struct GroupCount {
     pub groups: usize,
 }
 
-/// Asks for all groups of a coordinator, with their events after this time.
+/// Asks for all groups of a coordinator. The reply includes only the events after the given time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ObserveGroups(pub Timestamp);
 
@@ -35,15 +35,15 @@ pub struct ObservedGroup {
     pub epoch: i32,
     /// The shortest rebalance timeout of the members. Consumers send their `max.poll.interval.ms`.
     pub rebalance_timeout_ms: Option<i32>,
-    /// The committed offsets. If the group has members, only in the topics that they subscribe to.
+    /// The committed offsets. If the group has members, only the topics that they subscribe to are included.
     pub offsets: Vec<(TopicName, Map<PartitionIndex, CommittedOffset>)>,
-    /// True if a transaction has offsets of the group, and its marker has not arrived.
+    /// True if an open transaction contains offsets of the group.
     pub has_pending_offsets: bool,
     /// The recent events, oldest first.
     pub events: Vec<GroupEvent>,
 }
 
-/// What stays the same when a member leaves and joins again.
+/// Identifies a client across rejoins: unlike the member id, these fields stay the same when it leaves and joins again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Client {
     /// The `client.id`.
@@ -68,8 +68,9 @@ impl Client {
 }
 
 impl ObservedGroup {
-    /// Leaves out the offsets that a mirror keeps copying. They trail the source's, and so may lie below a log start
-    /// that the group has long passed there.
+    /// Removes the offsets that a mirror keeps copying from its source cluster. These copies lag behind the real
+    /// offsets. They may lie below the log start offset although the group has long passed that point in the source
+    /// cluster, which would look like a loss.
     pub fn drop_copied_offsets(&mut self, is_mirrored: impl Fn(&TopicName) -> bool) {
         for (topic, partitions) in &mut self.offsets {
             if !is_mirrored(topic) {

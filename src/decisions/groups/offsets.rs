@@ -14,7 +14,7 @@ use crate::{GroupId, Map};
 pub(crate) use commit::CommitValidator;
 pub(crate) use expire::{delete_orphaned_offsets, delete_topic_offsets};
 
-/// The tag of an empty field in the record of an offset that a mirror has copied. Apache Kafka ignores it.
+/// The tag of the empty tagged field that marks an offset record as copied by a mirror. Apache Kafka ignores the field.
 const COPY_TAG: u32 = own_tags::MIRROR.cast_unsigned();
 
 /// A committed offset (`OffsetAndMetadata`).
@@ -32,7 +32,7 @@ pub struct CommittedOffset {
     pub expires_at: Option<Timestamp>,
     /// The topic id; zero if it was unknown at commit time.
     pub topic_id: TopicId,
-    /// True if a mirror has committed it. A mirror sets back no other offset.
+    /// True if a mirror has copied this offset from another cluster. A mirror may move only such an offset backwards.
     pub is_copy: bool,
     /// The position of this commit among all replayed commits. Of two commits for a partition, the later one wins.
     sequence: u64,

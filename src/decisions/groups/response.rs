@@ -132,7 +132,7 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// The group's state.
     pub state: String,
-    /// The group type: `classic`, `consumer` or `share`.
+    /// The group type: `classic`, `consumer`, `share` or `streams`.
     pub group_type: &'static str,
 }
 

@@ -1,9 +1,11 @@
 //! Share groups (KIP-932): several members consume the same partition, and acknowledge each record.
 //!
-//! This coordinator knows only the members and their assignments. No member owns a partition, so each advances to its
-//! target assignment in one step. Which records have been delivered is stored by the share coordinators. A partition is
-//! assigned only after its state there has been initialized: `partitions` records how far that has come, and
-//! `state_changes` has the requests that are on their way.
+//! The group coordinator knows only the members and their assignments. No member owns a partition exclusively, so each
+//! member advances to its target assignment in one step.
+//!
+//! The share coordinators store which records have been delivered. A partition is assigned only after the share
+//! coordinators have initialized its state. `partitions` records which partitions are initialized, and `state_changes`
+//! tracks the requests to the share coordinators that are in flight.
 
 mod assignor;
 mod describe;
@@ -29,7 +31,7 @@ pub use state_changes::{StateChange, StateChanged, StateOperation};
 /// The pending changes of a share group.
 type Draft = crate::modern::Draft<ShareGroup>;
 
-/// The configuration of share groups. A group can override all but the size.
+/// The configuration of share groups. A group can override every setting except the maximum size.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ShareSettings {
     /// `group.share.session.timeout.ms`.

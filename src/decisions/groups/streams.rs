@@ -1,11 +1,12 @@
 //! Streams groups: the coordinator assigns the tasks of a Kafka Streams application (KIP-1071).
 //!
-//! The first member brings the application's topology. From it and the cluster's topics, `configured` derives the
-//! internal topics and the tasks. Once all topics exist, `assignor` computes the target assignment, and `reconcile`
-//! moves each member towards its target in its heartbeats. What keeps a group from running is reported as a [`Status`],
-//! not as an error.
+//! The first member sends the application's topology. `configured` derives the internal topics and the tasks from that
+//! topology and the cluster's topics. Once all topics exist, `assignor` computes the target assignment, and `reconcile`
+//! moves each member towards its target in its heartbeats. A problem that keeps a group from running, such as a missing
+//! topic, is reported as a [`Status`], not as an error.
 //!
-//! As in Apache Kafka 4.4, the assignor makes no warm-up tasks. Those in a loaded group are reconciled like standbys.
+//! As in Apache Kafka 4.4, the assignor creates no warm-up tasks. If a loaded group has warm-up tasks, they are
+//! reconciled like standby tasks.
 
 mod assignor;
 mod commit;

@@ -1,8 +1,8 @@
-//! Finds the groups that need attention, from observations at regular intervals.
+//! Finds groups that are stuck, lose records or keep rebalancing, by observing them at regular intervals.
 //!
-//! In each round the broker observes its groups, asks the leaders the [`Watch::questions`], and passes both to
-//! [`Watch::update`]. A partition whose leader gives no answer raises no warning. `offsets.rs` judges the progress of a
-//! group, `rebalances.rs` its members.
+//! In each round, the broker observes its groups and sends the [`Watch::questions`] to the partition leaders. It then
+//! passes the observations and the answers to [`Watch::update`]. A partition whose leader gives no answer raises no
+//! warning. `offsets.rs` checks the progress of a group, and `rebalances.rs` checks its members.
 
 mod offsets;
 mod rebalances;
@@ -18,7 +18,7 @@ use wire::own_fields::UnreadAnswer;
 
 use crate::{Client, GroupId, ObservedGroup};
 
-/// What is remembered of the groups of one broker.
+/// The state that is kept between rounds for the groups of one broker.
 #[derive(Debug, Default)]
 pub struct Watch {
     groups: BTreeMap<GroupId, Watched>,
@@ -32,7 +32,7 @@ struct Watched {
     usage: usage::Usage,
 }
 
-/// What a leader is asked.
+/// A question to a partition's leader about the records that a group has not read yet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Question {
     /// The partition.
@@ -43,33 +43,35 @@ pub struct Question {
     pub searches: bool,
 }
 
-/// What one round has learned.
+/// The observations and answers of one round.
 pub struct Round<'a> {
-    /// The groups, before the leaders were asked.
+    /// The groups as they were before the leaders were asked.
     pub groups: &'a [ObservedGroup],
-    /// The groups after the leaders have answered. Needed only if a log starts above a question's offset: Kafka Streams
-    /// commits and then trims, which in between would look like a loss.
+    /// The groups as they were after the leaders answered. They are needed only if a log starts above a question's
+    /// offset. Kafka Streams commits an offset and then deletes the records below it. If both happened after the first
+    /// observation, that would look like a loss without this second one.
     pub groups_afterwards: &'a [ObservedGroup],
     /// The answers of the leaders.
     pub answers: &'a BTreeMap<Question, UnreadAnswer>,
-    /// A monotonic clock.
+    /// The current time, by a monotonic clock.
     pub uptime: Timestamp,
-    /// The wall clock, which the events of groups have.
+    /// The current wall-clock time, for comparison with the timestamps of group events.
     pub now: Timestamp,
     /// `ottla.group.stall.ms`.
     pub stall_ms: i64,
 }
 
-/// Why a group needs attention, the worst first.
+/// The reason why a group needs attention. The most serious reason comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// Records were deleted before it had read them.
+    /// Records were deleted before the group had read them.
     Lost,
-    /// Retention is about to delete records that it has not read.
+    /// Retention is about to delete records that the group has not read.
     Retention,
-    /// Its members have records to read, but commit no progress. That lasts until the next commit, even if they leave.
+    /// The group's members have records to read, but commit no progress. The finding lasts until the next commit, even
+    /// if the members leave.
     Stalled,
-    /// It keeps rebalancing.
+    /// The group keeps rebalancing.
     Rebalancing,
     /// A member has exceeded `max.poll.interval.ms`.
     PollTimeout,
@@ -82,7 +84,8 @@ pub struct Finding {
     pub group: GroupId,
     /// The reason.
     pub kind: Kind,
-    /// The rest of a sentence that begins with the group.
+    /// The description of the problem. It continues a sentence whose subject is the group, for example "keeps
+    /// rebalancing".
     pub message: String,
     /// The worst partition, with its committed offset.
     pub position: Option<(TopicPartition, Offset)>,
@@ -119,7 +122,7 @@ impl Kind {
 }
 
 impl Watch {
-    /// Returns what the leaders must tell about these groups.
+    /// Returns the questions to send to the partition leaders for these groups.
     pub fn questions(&self, groups: &[ObservedGroup]) -> BTreeSet<Question> {
         let unknown = Watched::default();
         let mut questions = BTreeSet::new();
@@ -129,7 +132,8 @@ impl Watch {
         questions
     }
 
-    /// Takes a round, and returns at most one finding of each kind for a group, the worst kinds first.
+    /// Evaluates a round, and returns at most one finding of each kind for each group. The findings are sorted by
+    /// severity, except that those of abandoned groups come last.
     pub fn update(&mut self, round: &Round<'_>) -> Vec<Finding> {
         let elapsed_ms = self.last_round.replace(round.uptime).map_or(0, |last| round.uptime.ms_since(last));
         let afterwards = round.groups_afterwards.iter().map(|group| (&group.id, group)).collect_map();

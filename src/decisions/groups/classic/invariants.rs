@@ -3,7 +3,8 @@
 use super::{ClassicGroup, GroupState};
 
 impl ClassicGroup {
-    /// Checks the group after an event that found it in `generation`. Takes constant time, as a heartbeat does.
+    /// Checks the group after an event. `generation` is the group's generation before the event. The check takes
+    /// constant time, so that it does not slow down heartbeats.
     pub(super) fn assert_invariants(&self, generation: i32) {
         // A generation wraps around, as Java's `int` does.
         debug_assert!(self.generation.wrapping_sub(generation) >= 0, "the generation should only rise");

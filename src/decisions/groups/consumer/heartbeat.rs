@@ -74,7 +74,7 @@ impl Groups {
         let assignor_changed = updated.assignor != member.assignor
             && before.preferred_assignor().unwrap_or(default_assignor)
                 != draft.group.preferred_assignor().unwrap_or(default_assignor);
-        // A classic group that is upgraded in a rebalance still needs its new assignment.
+        // If a classic group is upgraded in the middle of a rebalance, it still needs a new assignment.
         let was_rebalancing = self.classic_group(&draft.id).is_some_and(|classic| {
             matches!(classic.state, GroupState::PreparingRebalance | GroupState::CompletingRebalance)
         });

@@ -1,7 +1,8 @@
 //! The invariants of consumer groups, as debug assertions.
 //!
-//! They say what a step of this coordinator preserves, not that a group is sound. A loaded group may lack records that
-//! compaction has removed, and an upgraded group starts with whatever its classic leader assigned.
+//! The assertions check only that each step of this coordinator preserves the invariants. They cannot assume that a
+//! group was consistent to begin with: a loaded group may lack records that compaction has removed, and an upgraded
+//! group starts with whatever its classic leader assigned.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ pub(crate) fn assert_epochs_rise(state: &State, records: &[Record]) {
     }
 }
 
-/// Checks a member's step towards its target assignment. `group` does not have the step yet.
+/// Checks a member's step towards its target assignment. `group` is the state before the step.
 pub(super) fn assert_step(group: &ConsumerGroup, before: &Member, after: &Member) {
     debug_assert!(
         before.epoch > group.assignment_epoch || (before.epoch..=group.assignment_epoch).contains(&after.epoch),

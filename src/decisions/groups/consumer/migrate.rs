@@ -76,7 +76,8 @@ impl Groups {
                  assignor before re-attempting the upgrade",
             ),
         })?;
-        // In a rebalance, the group may have selected no protocol yet, or one that a new member lacks (KAFKA-21467).
+        // Use the member's preferred protocol. During a rebalance, the group may have selected no protocol yet, or one
+        // that a new member does not support (KAFKA-21467).
         let preferred = member.protocols.first().ok_or_else(malformed)?;
         let subscription = embedded::subscription(&preferred.metadata, &self.cluster).ok_or_else(malformed)?;
         let protocols = member.protocols.iter().map(|it| ClassicProtocol {

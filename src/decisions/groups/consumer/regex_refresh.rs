@@ -82,8 +82,9 @@ impl Groups {
     }
 }
 
-/// Returns true if the target assignment of the group epoch gives a member a topic that only its previous regular
-/// expression matched. Nobody reads those partitions until the epoch is bumped (KAFKA-21409).
+/// Returns true if the current target assignment gives a member a topic that it no longer subscribes to, because only
+/// its previous regular expression matched the topic. Nobody reads those partitions until the group epoch is bumped
+/// (KAFKA-21409).
 fn has_unsubscribed_target(group: &ConsumerGroup, cluster: &ClusterView) -> bool {
     if group.assignment_epoch < group.epoch {
         return false;

@@ -22,10 +22,11 @@ pub(crate) struct Committer<'a> {
 }
 
 impl<M: GroupMember, T> Membership<M, T> {
-    /// Returns the member that commits; `None` for a client that may commit without being one.
+    /// Returns the member that commits, or `None` for a client that may commit without being a member.
     pub(crate) fn committing_member(&self, committer: &Committer<'_>) -> Result<Option<&Arc<M>>, ErrorCode> {
         let is_anonymous = committer.generation == -1 && committer.member.is_empty() && committer.instance.is_none();
-        // An admin client or a consumer with manual assignment, or a producer that was not told of the member.
+        // Admin clients and consumers with manual assignment may commit to an empty group. A transactional producer
+        // that was not given the consumer's member id may commit to any group.
         if (committer.generation < 0 && self.is_empty()) || (committer.transactional && is_anonymous) {
             return Ok(None);
         }

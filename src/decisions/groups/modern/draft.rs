@@ -55,7 +55,7 @@ impl<G: ModernGroup> Draft<G> {
     }
 
     /// Writes the target assignment for the group epoch (`TargetAssignmentBuilder`). A member gets a record only if its
-    /// target is new or has changed. A member that `targets` leaves out gets an empty one.
+    /// target is new or has changed. A member that is missing from `targets` gets an empty target.
     pub(crate) fn write_targets(&mut self, wall: Timestamp, mut targets: BTreeMap<MemberId, Arc<G::Assignment>>) {
         let members: Vec<_> = self.group.members().map(|member| member.id().clone()).collect();
         for member in members {

@@ -1,4 +1,4 @@
-//! What the members of all modern groups have, and the checks of a request's member id and epoch.
+//! The properties that the members of all modern groups share, and the checks of a request's member id and epoch.
 
 use std::sync::Arc;
 
@@ -81,8 +81,8 @@ impl MemberState {
     }
 }
 
-/// Validates the member epoch of a heartbeat. The previous epoch is accepted too, because the response with the new
-/// epoch may have been lost, provided that everything the request lists as owned is still assigned to the member.
+/// Validates the member epoch of a heartbeat. The response with the new epoch may have been lost, so the previous epoch
+/// is accepted too. In that case, everything that the request lists as owned must still be assigned to the member.
 pub(crate) fn check_epoch<G: ModernGroup>(
     member: &G::Member,
     received: i32,

@@ -154,7 +154,7 @@ impl<M: GroupMember, T> Membership<M, T> {
         self.members.insert_mut(member.id().clone(), member);
     }
 
-    /// Removes and returns a member. Its target assignment has a record of its own, and stays.
+    /// Removes and returns a member. Its target assignment stays, because a separate record deletes that.
     pub(crate) fn remove_member(&mut self, id: &str) -> Option<Arc<M>> {
         let old = self.members.get(id).cloned()?;
         self.forget_instance(id);

@@ -29,7 +29,7 @@ impl Groups {
         }
     }
 
-    /// Starts the timer of a member that has to revoke a part of its assignment, or cancels the timer if it has not.
+    /// Starts the revocation timer if the member has to revoke a part of its assignment. Otherwise cancels the timer.
     pub(crate) fn set_revocation_timer(&mut self, now: Timestamp, id: &GroupId, member: &impl GroupMember) {
         let timer = Timer::Revocation(member.id().clone());
         if member.state() == MemberState::UnrevokedPartitions {

@@ -26,7 +26,8 @@ pub(crate) enum CommitValidator {
     /// Only partitions that were assigned to the member in or before the given epoch, which comes from the request.
     /// Used when that epoch is older than the member's current epoch (KIP-1251).
     AssignedUpTo(Arc<consumer::Member>, i32),
-    /// The same for a member of a streams group.
+    /// Only partitions whose tasks a member of a streams group has held since the request's epoch, which is older than
+    /// the member's current epoch.
     Tasks(TaskFence),
 }
 

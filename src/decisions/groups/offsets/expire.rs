@@ -25,7 +25,8 @@ impl Groups {
     /// (`GroupCoordinatorShard.cleanupGroupMetadata`).
     pub(crate) fn expire(&mut self, state: &State, now: Timestamp, out: &mut Decision) {
         for (id, group) in &state.groups {
-            // A share group never expires: its progress is at the share coordinators, not in committed offsets.
+            // A share group never expires, because its progress is stored by the share coordinators, not in committed
+            // offsets.
             let may_expire = !matches!(group, Group::Share(_));
             if may_expire && self.expire_offsets(state, now, id, group, out) && self.is_empty(id, group) {
                 self.delete_group(id, group, out);

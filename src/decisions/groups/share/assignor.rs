@@ -1,5 +1,6 @@
-//! The assignor of share groups (`SimpleAssignor`). Every partition gets a member and every member a partition, so
-//! partitions are shared only if there are more members than partitions. Members keep what they have where they can.
+//! The assignor of share groups (`SimpleAssignor`). Every partition gets at least one member, and every member gets at
+//! least one partition. Members share a partition only if there are more members than partitions. Members keep their
+//! current partitions where possible.
 //!
 //! If all members subscribe to the same topics, the partitions of all topics are spread together. Otherwise each topic
 //! is spread over its own subscribers.
@@ -56,7 +57,7 @@ pub(super) fn assign(group: &ShareGroup, cluster: &ClusterView) -> BTreeMap<Memb
     group.members().zip(workers).map(|(member, worker)| (member.id.clone(), Arc::new(worker.next))).collect_map()
 }
 
-/// Spreads `partitions`, which are sorted, over `workers`, whose shares of them differ by at most one.
+/// Spreads `partitions`, which must be sorted, evenly over `workers`: their partition counts differ by at most one.
 fn spread(workers: Vec<&mut Worker>, partitions: &[Partition]) {
     if workers.is_empty() || partitions.is_empty() {
         return;
@@ -64,7 +65,7 @@ fn spread(workers: Vec<&mut Worker>, partitions: &[Partition]) {
     let sharing = workers.len().div_ceil(partitions.len());
     let (least, larger) = (sharing * partitions.len() / workers.len(), sharing * partitions.len() % workers.len());
     let topics = partitions[0].0..=partitions[partitions.len() - 1].0;
-    // Each worker with the positions in `partitions` that it holds.
+    // Pair each worker with the partitions that it already holds, as positions in `partitions`.
     let with_held = workers.into_iter().map(|worker| {
         let current = worker.current.range(topics.clone());
         let current = current.flat_map(|(topic, indexes)| indexes.iter().map(|index| (*topic, *index)));
@@ -72,7 +73,8 @@ fn spread(workers: Vec<&mut Worker>, partitions: &[Partition]) {
         (worker, held)
     });
     let mut workers: Vec<_> = with_held.collect();
-    // The larger shares go to those that hold enough already, and then to those with the least from other topics.
+    // Some workers get one partition more than the others. Prefer workers that already hold that many, and then those
+    // with the fewest partitions of other topics.
     workers.order_by_key(|(worker, held)| (held.len() <= least, worker.load));
     let share = |rank: usize| least + usize::from(rank < larger);
     let mut vacancies = vec![sharing; partitions.len()];
@@ -85,7 +87,8 @@ fn spread(workers: Vec<&mut Worker>, partitions: &[Partition]) {
     let mut open = open.map(|(at, count)| (Reverse(count), at)).collect_set();
     for (rank, (worker, mut held)) in workers.into_iter().enumerate() {
         while held.len() < share(rank) {
-            // If only a partition that the worker holds is left, it is shared by one member fewer than the others.
+            // A worker cannot get the same partition twice. If it already holds the only partition with a vacancy, the
+            // vacancy stays open, and that partition has one member fewer than the others.
             let is_new = |(_, at): &&(Reverse<usize>, usize)| sharing == 1 || !held.contains(at);
             let Some(&(Reverse(count), at)) = open.iter().find(is_new) else { break };
             open.remove(&(Reverse(count), at));

@@ -43,7 +43,7 @@ pub struct HeartbeatResult {
     pub heartbeat_interval_ms: i32,
     /// The member's assignment. `None` tells the member to keep its current one.
     pub assignment: Option<Partitions>,
-    /// True if the heartbeat has bumped the group epoch, other than by leaving.
+    /// True if the heartbeat has bumped the group epoch. Always false for a member that leaves.
     pub began_rebalance: bool,
 }
 
@@ -132,14 +132,14 @@ impl Groups {
         })
     }
 
-    /// Bumps the group epoch if the target assignment is out of date. Returns the request to initialize the subscribed
-    /// partitions that have no state yet, if there are any and no other request of the group is on its way.
+    /// Bumps the group epoch if the target assignment is out of date. If some subscribed partitions have no state yet,
+    /// returns the request that initializes them, unless the group already has a request in flight.
     fn refresh_share_group(&mut self, draft: &mut Draft, subscription_changed: bool) -> Option<StateChange> {
         let group = draft.group.clone();
         let is_idle = !self.share_changes.is_pending(&draft.id);
         let missing = if is_idle { uninitialized(&group, &self.cluster) } else { vec![] };
-        // A repeated initialization needs a higher state epoch. The earlier one may still arrive, from an earlier
-        // coordinator for example, and must not reset a partition that is in use by then.
+        // A repeated initialization needs a higher state epoch. The earlier request, perhaps from an earlier
+        // coordinator, may still arrive, and must not reset a partition that is in use by then.
         let is_retry = missing.iter().any(|(topic, index, _)| contains(&group.partitions.initializing, *topic, *index));
         let has_unassigned = group.assignment_epoch >= group.epoch && has_unassigned(&group, &self.cluster);
         if is_retry {
@@ -183,7 +183,8 @@ impl Groups {
         let (epoch, hash) = (draft.group.epoch.saturating_add(1), self.metadata_hash(draft.group.topics.keys()));
         draft.write(records::epoch(&id, Some((epoch, hash))));
         if draft.group.is_empty() {
-            // An empty target is complete. Without a time, it does not delay the assignment of the next member.
+            // An empty group has nothing to assign, so its target assignment is complete. The timestamp 0 lets the next
+            // member get its assignment without waiting for the assignment interval.
             draft.write_target_epoch(epoch, Timestamp(0));
         }
         self.cancel_member_timers(&id, &member.id);
@@ -201,7 +202,8 @@ impl Groups {
     }
 }
 
-/// Returns a draft of the share group with this id, or of a new one. No group of another kind becomes a share group.
+/// Returns a draft of the share group with this id, or of a new group. Fails if a group of another kind has the id,
+/// because no group is ever converted to a share group.
 pub(super) fn open_or_create(state: &State, id: &str) -> Result<Draft, ApiError> {
     let group = state.group(id).map(|_| state.find::<ShareGroup>(id)).transpose()?;
     Ok(Draft::of(id, group))
@@ -240,7 +242,7 @@ fn reconcile(draft: &mut Draft, member: &mut Member, cluster: &ClusterView) {
     draft.write(records::assignment(&draft.id, &member.id, Some(member)));
 }
 
-/// Returns true if the target assignment does not consist of exactly the partitions that can be assigned.
+/// Returns true if a topic's initialized partitions differ from its partitions in the target assignment.
 fn has_unassigned(group: &ShareGroup, cluster: &ClusterView) -> bool {
     let mut assigned = Partitions::new();
     for member in group.members() {

@@ -1,5 +1,5 @@
-//! The administration of an empty share group's state: AlterShareGroupOffsets, DeleteShareGroupOffsets, DeleteGroups.
-//! Each responds after the share coordinators have done their part.
+//! Administrative requests for an empty share group: AlterShareGroupOffsets, DeleteShareGroupOffsets and DeleteGroups.
+//! The response to each is sent only after the share coordinators have changed the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,7 @@ pub struct AlterShareGroupOffsets {
     pub offsets: BTreeMap<(TopicId, PartitionIndex), Offset>,
 }
 
-/// DeleteShareGroupOffsets: the group forgets what it has been delivered from these topics.
+/// DeleteShareGroupOffsets: the group forgets which records of these topics were delivered to it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeleteShareGroupOffsets {
     /// The group.
@@ -66,7 +66,7 @@ impl Groups {
             if starts.is_empty() {
                 return Ok(None);
             }
-            // The new epoch fences the leaders that still have the old state.
+            // Bump the epoch, which fences the partition leaders that still have the old state.
             let epoch = (draft.group.epoch.saturating_add(1), draft.group.metadata_hash);
             draft.write(records::epoch(&draft.id, Some(epoch)));
             draft.explain(NO_MEMBER, "its offsets were altered");
@@ -141,8 +141,8 @@ impl Groups {
         self.forget(id);
     }
 
-    /// Lists the topics as deleting, and returns the request to delete their state. Writes nothing and returns `None`
-    /// if none of them exists.
+    /// Marks the topics as being deleted, and returns the request to delete their state. Writes nothing and returns
+    /// `None` if none of the topics exists.
     fn begin_deleting(
         &mut self,
         mut draft: Draft,
@@ -164,8 +164,9 @@ impl Groups {
         Some(StateChange { group, operation: StateOperation::Delete(partitions) })
     }
 
-    /// Returns NON_EMPTY_GROUP if the group has members. While another request of the group to the share coordinators
-    /// is on its way, returns COORDINATOR_LOAD_IN_PROGRESS, after which clients retry.
+    /// Checks that an administrator may change the group's state now. Returns NON_EMPTY_GROUP if the group has members.
+    /// Returns COORDINATOR_LOAD_IN_PROGRESS, so that the client retries, if the group already has a request to the
+    /// share coordinators in flight.
     fn check_at_rest(&self, draft: &Draft) -> Result<(), ApiError> {
         if !draft.group.is_empty() {
             return Err(with_message(ErrorCode::NonEmptyGroup));

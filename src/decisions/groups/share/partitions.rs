@@ -1,7 +1,7 @@
 //! Which partitions of a share group have state at the share coordinators (`ShareGroupStatePartitionMetadata`).
 //!
-//! A partition is listed before its state is created and until that state is deleted, so that no failure leaves state
-//! behind that the group does not know of.
+//! A partition is listed here before its state is created, and stays listed until that state is deleted. So no failure
+//! can leave behind state that the group does not know about.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,14 +16,15 @@ use crate::{Decision, State};
 /// Partitions by topic, with the topic's name.
 pub(super) type Topics = BTreeMap<TopicId, (TopicName, BTreeSet<PartitionIndex>)>;
 
-/// The partitions of a group, by how far their state has come.
+/// The partitions of a group, sorted by the status of their state at the share coordinators.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct StatePartitions {
-    /// Their state may or may not have been created.
+    /// The partitions whose state may or may not have been created yet.
     pub initializing: Topics,
-    /// Their state exists, so they can be assigned. One whose offset is being altered is also in `initializing`.
+    /// The partitions whose state exists, so that they can be assigned. A partition whose offset is being altered is
+    /// also in `initializing`.
     pub initialized: Topics,
-    /// The state of these topics may or may not have been deleted.
+    /// The topics whose state may or may not have been deleted yet.
     pub deleting: BTreeMap<TopicId, TopicName>,
 }
 
@@ -68,7 +69,7 @@ impl StatePartitions {
         count: i32,
         partition: PartitionIndex,
     ) {
-        // After a failed deletion any partition may still have state, so all stay listed.
+        // After a failed deletion, any partition of the topic may still have state, so keep all of them listed.
         if self.deleting.remove(&topic).is_some() {
             (0..count).for_each(|index| add(&mut self.initializing, topic, name, PartitionIndex(index)));
         }

@@ -1,4 +1,4 @@
-//! Creates the records of a share group (`GroupCoordinatorRecordHelpers`). `None` gives a tombstone.
+//! Creates the records of a share group (`GroupCoordinatorRecordHelpers`). Pass `None` as the value to get a tombstone.
 
 use std::collections::BTreeSet;
 

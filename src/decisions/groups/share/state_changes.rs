@@ -1,9 +1,9 @@
 //! The requests of a group coordinator to the share coordinators, which initialize and delete the state of partitions.
 //!
-//! A group has at most one such request on its way, because a deletion that overtook an initialization would remove
-//! state that the group counts on. A request starts only after the record that lists its partitions is committed. If it
-//! fails or the coordinator moves, the partitions stay listed: the next heartbeat repeats an initialization, and the
-//! client repeats a deletion.
+//! A group has at most one such request in flight. Otherwise a deletion could be reordered with an initialization, and
+//! remove state that the group relies on. A request starts only after the record that lists its partitions is
+//! committed. If the request fails or the coordinator moves, the partitions stay listed. The next heartbeat then
+//! repeats an initialization, and the client repeats a deletion.
 
 use std::collections::BTreeMap;
 
@@ -79,7 +79,7 @@ impl Waiter {
     }
 }
 
-/// The requests that are on their way. They are soft state.
+/// The requests to the share coordinators that are in flight. They are kept only in memory.
 #[derive(Debug, Default)]
 pub(crate) struct PendingChanges {
     by_group: BTreeMap<GroupId, (StateOperation, Waiter)>,
@@ -94,7 +94,7 @@ impl PendingChanges {
 }
 
 impl Groups {
-    /// Makes a request once the records in `out` are committed.
+    /// Starts a request to the share coordinators. It is sent once the records in `out` are committed.
     pub(super) fn start_state_change(
         &mut self,
         now: Timestamp,
@@ -120,7 +120,8 @@ impl Groups {
         }
     }
 
-    /// Fails the client that has waited for too long. The request itself may still succeed, so it stays pending.
+    /// Sends an error to the client that has waited too long. The request itself may still succeed, so it stays
+    /// pending.
     pub(crate) fn on_state_change_deadline(&mut self, group: &str, out: &mut Decision) {
         if let Some((_, waiter)) = self.share_changes.by_group.get_mut(group) {
             std::mem::replace(waiter, Waiter::Nobody).fail(ErrorCode::CoordinatorNotAvailable, out);
@@ -130,7 +131,8 @@ impl Groups {
     /// Records the result of a request, and responds to the client that waits for it.
     pub(crate) fn on_state_changed(&mut self, state: &State, changed: StateChanged, out: &mut Decision) {
         let StateChanged { change: StateChange { group: id, operation }, errors } = changed;
-        // A request from before the partition was reloaded is not pending.
+        // Ignore a result that matches no pending request. It belongs to a request from before the partition was
+        // reloaded.
         if self.share_changes.by_group.get(&id).is_none_or(|(pending, _)| *pending != operation) {
             return;
         }
@@ -145,8 +147,9 @@ impl Groups {
         };
         match &operation {
             StateOperation::Initialize { partitions, .. } => {
-                // A topic that is new to the group becomes assignable as a whole. Otherwise the partitions that failed
-                // would count as added later, and start at 0. An altered offset stands alone.
+                // The partitions of a topic that is new to the group become assignable only if all of them succeeded.
+                // Otherwise a retry would treat the failed ones as added to a known topic, and start them at offset 0.
+                // A partition with an explicit start offset succeeds or fails on its own.
                 let is_done = |(topic, index, start): &&Start| match start.0 {
                     -1 => error_of(*topic).is_none(),
                     _ => !errors.contains_key(&(*topic, *index)),

@@ -1,8 +1,8 @@
 //! The sticky assignor (`StickyTaskAssignor`).
 //!
-//! It divides the tasks among the processes, and then each process's tasks among its members. Both steps balance each
-//! subtopology (`shares.rs`), and within that balance move as little state as they can (`past.rs`). A process gets each
-//! task at most once, because its members share one state directory.
+//! The assignor first divides the tasks among the processes, and then divides each process's tasks among its members.
+//! Both steps balance each subtopology (`shares.rs`). Within that balance, they move as little state as possible
+//! (`past.rs`). A process gets each task at most once, because its members share one state directory.
 
 mod flow;
 mod past;
@@ -22,10 +22,11 @@ use super::tasks::{HeldTasks, Role, SubtopologyId, TaskId, TaskOffsets, Tasks};
 /// The name of the assignor in `group.streams.assignors`.
 pub const STICKY: &str = "sticky";
 
-/// Bounds the work for a very large group. With more pairs of a member and a subtopology, several subtopologies are
-/// balanced as one. With more pairs of a process and a stateful task, a new standby is offered to only some processes.
+/// Limits the work for a very large group, in two ways. If members times subtopologies exceeds this number, several
+/// subtopologies are balanced as one. If processes times stateful tasks exceeds it, only some processes are considered
+/// for each new standby.
 const MAX_PAIRS: usize = 50_000;
-/// The standbys of a task are offered to at least this many more processes than they need.
+/// For the standbys of a task, at least this many more processes are considered than there are standbys to place.
 const SPARE_OFFERS: usize = 3;
 
 /// What the assignor knows of a member.
@@ -33,7 +34,7 @@ const SPARE_OFFERS: usize = 3;
 pub(super) struct Candidate<'a> {
     pub process: &'a str,
     pub current: &'a HeldTasks,
-    /// How far the state on the member's disk has got. A restarted process has such state, but no tasks.
+    /// The changelog offsets of the state on the member's disk. A restarted process has such state, but no tasks.
     pub offsets: Option<&'a TaskOffsets>,
 }
 
@@ -41,7 +42,7 @@ pub(super) struct Candidate<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Workload {
     pub tasks: i32,
-    /// True if the tasks have state. Only those get standbys.
+    /// True if the tasks have state. Only stateful tasks get standbys.
     pub is_stateful: bool,
 }
 
@@ -90,14 +91,14 @@ struct Job {
 }
 
 impl Job {
-    /// Asks for one host, preferably one of `choices`.
+    /// Returns a request for one host for this task, preferably one of `choices`.
     fn wish(&self, choices: impl IntoIterator<Item = (usize, flow::Cost)>) -> Wish {
         let elsewhere = Some(if self.kind.is_stateful { RESTORE } else { STATELESS_MOVE });
         Wish { kind: self.kind, copies: 1, choices: choices.into_iter().collect(), elsewhere }
     }
 }
 
-/// Returns the positions of the members of each process.
+/// Groups the members by process. Each member is given as its position in `members`.
 fn by_process(members: &[Candidate<'_>]) -> Vec<Vec<usize>> {
     let mut processes = BTreeMap::<&str, Vec<usize>>::new();
     for (position, member) in members.iter().enumerate() {
@@ -122,7 +123,7 @@ fn jobs(
     jobs
 }
 
-/// Returns the standbys of each process. They even out its tasks in both roles together.
+/// Returns the standby tasks of each process. They are placed so that active and standby tasks together are balanced.
 fn place_standbys<'a>(active: &[Vec<&'a Job>], sizes: &[usize], copies: usize) -> Vec<Vec<&'a Job>> {
     let mut standby = vec![Vec::new(); sizes.len()];
     let stateful: Vec<&Job> = active.iter().flatten().copied().filter(|job| job.kind.is_stateful).collect();
@@ -137,7 +138,8 @@ fn place_standbys<'a>(active: &[Vec<&'a Job>], sizes: &[usize], copies: usize) -
         for job in jobs.iter().filter(|job| job.kind.is_stateful) {
             let mut costs = job.past.costs();
             costs.remove(&owner);
-            // Each task starts at another process, so that many can take over from one that fails.
+            // The candidates for each task begin at a different process. This spreads the standbys of one process's
+            // tasks, so that many processes share its work if it fails.
             let first = wishes.len() * copies;
             let offered = (first..first + offers).map(|step| (owner + 1 + step % others) % sizes.len());
             let mut choices = Vec::from_iter(offered.map(|other| (other, costs.remove(&other).unwrap_or(RESTORE))));
@@ -152,7 +154,8 @@ fn place_standbys<'a>(active: &[Vec<&'a Job>], sizes: &[usize], copies: usize) -
     standby
 }
 
-/// Returns weights in proportion to `sizes`, except that no process's share is more than one of a task's `copies`.
+/// Returns weights in proportion to `sizes`, but capped: a process can hold only one of the `copies` of each task, so
+/// no weight exceeds `1 / copies` of the total.
 fn capped(sizes: &[usize], mut copies: usize) -> Vec<usize> {
     let mut sorted = sizes.to_vec();
     sorted.order();

@@ -12,8 +12,9 @@ use super::tasks::{Role, SubtopologyId, TaskId};
 use crate::modern::Committer;
 use crate::offsets::CommitValidator;
 
-/// The partitions for which a member may commit with an earlier epoch: those of the active tasks that it has held since
-/// that epoch. A commit is often under way while the epoch rises.
+/// Checks the partitions of a commit that has an earlier member epoch. The member may commit only for the active tasks
+/// that it has held since that epoch. Such commits are common, because the epoch often rises while a commit is in
+/// flight.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct TaskFence {
     readers: Arc<BTreeMap<TopicName, SubtopologyId>>,

@@ -16,11 +16,12 @@ use super::tasks::SubtopologyId;
 use super::topology::{InternalTopic, Subtopology, Topology};
 use crate::ClusterView;
 
-/// The most partitions that the subtopologies of a group may read together. It bounds the number of tasks, so that the
-/// assignment of a single member fits in a batch of the default size, and the lists for interactive queries.
+/// The maximum number of partitions that all subtopologies of a group may read together. This limits the number of
+/// tasks, so that a single member's assignment fits in a batch of the default size. It also limits the partition lists
+/// for interactive queries.
 pub const MAX_INPUT_PARTITIONS: i64 = 50_000;
 
-/// What follows from a topology and the topics that exist (`ConfiguredTopology`).
+/// The tasks and internal topics that result from a topology and the existing topics (`ConfiguredTopology`).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Configured {
     /// Why no tasks can be assigned; `None` if the topology is ready.
@@ -33,9 +34,9 @@ pub(super) struct Configured {
 
 /// Why a topology cannot be configured.
 enum Failure {
-    /// A change to the topics may help.
+    /// The cluster's topics do not fit the topology. Changing the topics may help.
     Topics(Status),
-    /// The topology is wrong.
+    /// The topology itself is invalid.
     Topology(ApiError),
 }
 

@@ -38,7 +38,7 @@ pub struct DescribedStreamsMember {
     pub member: Arc<Member>,
     /// The target assignment.
     pub target: Arc<Tasks>,
-    /// The offsets that it last reported to this coordinator.
+    /// The task offsets that the member last reported to this coordinator.
     pub reported: ReportedOffsets,
 }
 

@@ -30,7 +30,8 @@ pub(super) fn endpoints(group: &StreamsGroup, cluster: &ClusterView) -> Vec<Endp
             let mut list = Vec::new();
             for (id, tasks) in by_subtopology(member.assigned.keys(), roles) {
                 for topic in subtopologies.get(id).into_iter().flat_map(|it| it.inputs()) {
-                    // A subtopology has as many tasks as its largest input has partitions.
+                    // A subtopology has as many tasks as its largest input has partitions. A smaller input has no
+                    // partition for the higher-numbered tasks, so leave those out.
                     let count = cluster.topic(topic).map_or(0, crate::Topic::partitions);
                     let existing: Vec<_> = tasks.iter().copied().take_while(|partition| partition.0 < count).collect();
                     list.extend((!existing.is_empty()).then(|| (topic.clone(), existing)));

@@ -28,12 +28,12 @@ pub struct StreamsGroup {
 /// What the group's record stores beside the group epoch and the metadata hash.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct EpochBasis {
-    /// The topology's epoch if all its topics were in order; otherwise -1.
+    /// The topology's epoch if all its topics existed with the right partition counts; otherwise -1.
     pub validated_topology_epoch: i32,
     /// See [`super::StreamsSettings::assignment_configs`].
     pub assignment_configs: BTreeMap<String, String>,
-    /// The topology epochs whose descriptions a plugin of Apache Kafka has stored and refused (KIP-1331). They are only
-    /// preserved.
+    /// The topology epoch whose description a plugin of Apache Kafka has stored, and the epoch whose description it has
+    /// refused (KIP-1331). Ottla does not use these values, and only preserves them.
     pub description_epochs: (i32, i32),
 }
 
@@ -52,7 +52,8 @@ impl Deref for StreamsGroup {
 }
 
 impl StreamsGroup {
-    /// The state that clients see: that of any modern group, or `NotReady` while the topics are not in order.
+    /// Returns the state that clients see. It is `NotReady` while a group with members lacks topics or has topics with
+    /// the wrong partition counts. Otherwise it is the same as for any modern group.
     pub fn state_name(&self) -> &'static str {
         let is_ready = self.topology.as_ref().is_some_and(|it| it.epoch == self.basis.validated_topology_epoch);
         if is_ready || self.is_empty() { self.state().name() } else { "NotReady" }
@@ -73,8 +74,8 @@ impl StreamsGroup {
         self.holders.size()
     }
 
-    /// Returns true if `member` must wait for another member to give up the task. A task is active on one member, and
-    /// is on one member of a process in any role.
+    /// Returns true if `member` must wait for another member to give up the task. Two rules apply: a task is active on
+    /// at most one member, and at most one member of each process holds the task, in whatever role.
     pub(super) fn is_unreleased(&self, member: &Member, (role, id): &Task) -> bool {
         let is_in_process =
             |other: &str| self.member(other).is_some_and(|it| it.metadata.process == member.metadata.process);

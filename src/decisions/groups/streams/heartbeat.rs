@@ -18,7 +18,8 @@ use super::topology::Topology;
 use crate::modern::{Draft, GroupMember, LEAVE, STATIC_LEAVE};
 use crate::{Decision, Groups, State, Timer};
 
-/// The most members of a group, whatever `group.streams.max.size` allows. It bounds the list of endpoints.
+/// The maximum number of members in a group, even if `group.streams.max.size` allows more. This limits the size of the
+/// endpoint list.
 const MAX_MEMBERS: i32 = 10_000;
 
 impl Groups {
@@ -90,7 +91,8 @@ impl Groups {
         let tasks_changed = member.assigned != before.assigned;
         let transient = self.streams.entry(&id);
         if transient.checked.is_none() {
-            // An earlier coordinator may have put off repeating an assignment until the member's next epoch.
+            // This coordinator sees the group for the first time. The previous one may have postponed resending an
+            // assignment until the member's next epoch, so assume that members in an older epoch still need theirs.
             let rebalancing = was.members().filter(|other| other.epoch < was.epoch);
             transient.behind.extend(rebalancing.map(|other| other.id.clone()));
         }
@@ -106,11 +108,12 @@ impl Groups {
         // The first endpoints of a group have version 0.
         transient.endpoint_epoch = transient.endpoint_epoch.wrapping_add((endpoints_changed && !is_new).into());
         let (endpoint_epoch, shutdown_by) = (transient.endpoint_epoch, transient.shutdown_by.clone());
-        // After a failed heartbeat, the member reports its tasks. It may have missed a response with new ones.
+        // After a failed heartbeat, the member reports its tasks. If they differ from its assignment, the member has
+        // missed a response.
         let was_behind = transient.behind.remove(&member.id);
         let is_behind = request.owned.map_or(was_behind, |owned| !owned.iter().eq(member.assigned.keys()));
-        // An outdated assignment is not repeated, as it would pass for the result of the rebalance that is due. A
-        // member that must give up tasks cannot wait for that.
+        // Do not resend an outdated assignment, because the member would mistake it for the result of the pending
+        // rebalance. The exception is a member that must give up tasks, which cannot wait for the rebalance.
         let may_repeat = group.assignment_epoch >= group.epoch || !member.revoking.is_empty();
         let sends_tasks = joins || tasks_changed || (is_behind && may_repeat);
         if is_behind && !sends_tasks {
@@ -143,7 +146,8 @@ impl Groups {
         })
     }
 
-    /// Takes the offsets out of a request, and completes them with the member's last report; `None` if it has none.
+    /// Takes the task offsets and end offsets out of a request. If the request has only one of the two, the other comes
+    /// from the member's last report. Returns `None` if the request has neither.
     fn reported_offsets(&self, request: &mut StreamsGroupHeartbeat) -> Option<ReportedOffsets> {
         request.offsets.as_ref().or(request.end_offsets.as_ref())?;
         let last = self.streams.offsets(&request.group, &request.member).cloned().unwrap_or_default();
@@ -155,8 +159,8 @@ impl Groups {
 }
 
 impl Draft<StreamsGroup> {
-    /// Takes from a member that rejoins in another process the tasks which that process already has (KAFKA-21306). A
-    /// joining member runs no task, so it need not be asked to give them up.
+    /// Handles a member that rejoins from another process: removes those of its tasks that this process already has
+    /// (KAFKA-21306). A joining member runs no tasks, so there is no need to ask it to give them up.
     fn drop_doubled_tasks(&mut self, member: &mut Member) {
         let doubled: Vec<_> = member.held().filter(|task| self.group.is_unreleased(member, task)).cloned().collect();
         if doubled.is_empty() {
@@ -169,8 +173,8 @@ impl Draft<StreamsGroup> {
         self.write_assignment(member);
     }
 
-    /// Writes a member's metadata if it has changed. Returns true if the change needs a rebalance. A static member that
-    /// restarts as it was causes none.
+    /// Writes a member's metadata if it has changed. Returns true if the change needs a rebalance. A static member
+    /// causes a rebalance only if it changes something that the assignor could use.
     fn update_metadata(&mut self, before: &Member, after: &Member, is_static: bool) -> bool {
         if before.metadata == after.metadata {
             return false;
@@ -185,7 +189,8 @@ impl Draft<StreamsGroup> {
         needs_rebalance
     }
 
-    /// Returns the group's topology, which is the one that its first member brought.
+    /// Returns the group's topology. If the group has none yet, it adopts `brought`, the topology in the member's
+    /// request.
     fn adopt_topology(&mut self, brought: Option<&Topology>) -> Result<Arc<Topology>, ApiError> {
         match (&self.group.topology, brought) {
             (None, Some(brought)) => self.write_topology(brought),
@@ -223,7 +228,8 @@ fn stale_topology(member: &Member, topology: &Topology) -> Option<Status> {
 }
 
 fn assignment_delayed(group: &StreamsGroup, member: &Member, is_initial: bool) -> Option<Status> {
-    // Kafka Streams stops processing its tasks while it gets this status (KAFKA-21389).
+    // Do not send this status to a member with tasks: Kafka Streams stops processing while it gets the status
+    // (KAFKA-21389).
     if !member.assigned.is_empty() {
         return None;
     }

@@ -31,7 +31,8 @@ impl Groups {
         }
         let member = group.named_member(request)?;
         if request.member_epoch == STATIC_LEAVE {
-            // Whoever returns starts at epoch 0, and must be able to commit for these tasks.
+            // The returning member starts at epoch 0. Reset the tasks' epochs to 0, so that it can commit offsets for
+            // them.
             let assigned = Arc::new(member.assigned.keys().map(|task| (task.clone(), 0)).collect_map());
             draft.explain(member.names(), "left temporarily: its tasks stay assigned until its session expires");
             draft.write_assignment(&Member { epoch: STATIC_LEAVE, assigned, revoking: Arc::default(), ..member });
@@ -48,7 +49,7 @@ impl Groups {
         let (Timer::Session(member) | Timer::Revocation(member)) = timer else { return };
         let draft = Draft::of(id, Some(group));
         match (group.member(member), timer) {
-            // The member's join was not written.
+            // The member does not exist, because the records of its join were not written.
             (None, _) => self.forget_streams_member(id, member),
             (Some(member), Timer::Session(_)) => self.fence_streams_member(draft, member, SESSION_EXPIRED, out),
             (Some(member), _) if member.is_revoking() => self.fence_streams_member(draft, member, NOT_GIVEN_UP, out),
@@ -67,7 +68,7 @@ impl Groups {
         draft.delete_member(&member.id);
         draft.bump_epoch(draft.group.metadata_hash, &draft.group.basis.clone());
         if draft.group.is_empty() {
-            // Without a timestamp, the assignment interval does not delay the next member.
+            // The timestamp 0 lets the next member get its assignment without waiting for the assignment interval.
             draft.write_target_epoch(draft.group.epoch, Timestamp(0));
         }
         self.forget_streams_member(&draft.id, &member.id);

@@ -41,7 +41,7 @@ pub struct MemberMetadata {
     pub rebalance_timeout_ms: i32,
     /// The epoch of the topology that it runs.
     pub topology_epoch: i32,
-    /// The instance of the application. Its members share a state directory.
+    /// The id of the application instance that runs this member. All members of a process share a state directory.
     pub process: String,
     /// Where it answers interactive queries (`application.server`).
     pub endpoint: Option<Endpoint>,
@@ -78,7 +78,7 @@ impl Member {
 }
 
 impl MemberMetadata {
-    /// Returns true if an assignor could tell the two apart.
+    /// Returns true if the two differ in a field that an assignor could use.
     pub(super) fn differs_for_assignor(&self, other: &Self) -> bool {
         (self.topology_epoch, &self.rack, &self.tags, &self.process)
             != (other.topology_epoch, &other.rack, &other.tags, &other.process)

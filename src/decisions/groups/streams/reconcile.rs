@@ -1,10 +1,11 @@
 //! Moves a member one step towards its target assignment (`CurrentAssignmentBuilder`).
 //!
-//! A member first gives up the tasks that are not in its target, and stays in its epoch until it reports that it has.
-//! Then it advances to the target's epoch, and gets each new task once its previous holder has given it up.
+//! A member first gives up the tasks that are not in its target. It stays in its epoch until it reports that it has
+//! given them up. Then it advances to the target's epoch, and gets each new task once the previous holder has given
+//! that task up.
 //!
-//! A task that only changes its role on a member is never taken away in between, so that the member keeps its state
-//! stores open.
+//! If a task only changes its role on a member, for example from standby to active, the member holds it throughout.
+//! That lets the member keep its state stores open.
 
 use std::sync::Arc;
 
@@ -49,7 +50,7 @@ fn may_own_any(owned: Option<&Tasks>, tasks: &HeldTasks) -> bool {
     owned.is_none_or(|owned| tasks.keys().any(|task| owned.contains(task)))
 }
 
-/// `epoch` is the member's epoch for as long as it has tasks to give up.
+/// Computes the member's next state. If the member has to give up tasks first, its member epoch is `epoch`.
 fn step(group: &StreamsGroup, member: &Member, epoch: i32, owned: Option<&Tasks>) -> Member {
     let target = group.target(&member.id);
     let (mut assigned, surplus): (HeldTasks, HeldTasks) =
@@ -67,12 +68,13 @@ fn step(group: &StreamsGroup, member: &Member, epoch: i32, owned: Option<&Tasks>
         if role != Role::Active && target.contains(&(Role::Active, id.clone())) {
             promoted.push((role, id));
         } else if role == Role::Active || !is_converted {
-            // The next owner of an active task waits for this member's report, even if it keeps a standby.
+            // An active task is revoked even if this member keeps it as a standby, because the next owner must wait
+            // until this member reports that it has stopped.
             revoking.insert((role, id), assigned_in);
         }
     }
     let must_revoke = !revoking.is_empty() && may_own_any(owned, &revoking);
-    // A copy stays until the task becomes active.
+    // A standby or warm-up task that is to become active stays assigned until it can be made active.
     promoted.retain(|(_, id)| must_revoke || !free.contains(&(Role::Active, id.clone())));
     assigned.extend(promoted.into_iter().map(|task| (task, 0)));
 

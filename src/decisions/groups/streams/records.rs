@@ -193,7 +193,7 @@ pub(super) fn read_assignment(member: &mut Member, value: &StreamsGroupCurrentMe
         for (role, ids) in
             Role::ALL.into_iter().zip(lists).flat_map(|(role, list)| list.iter().map(move |it| (role, it)))
         {
-            // Early releases of Kafka wrote no epochs.
+            // Early releases of Kafka wrote no assignment epochs. Use the member epoch instead.
             let epochs = ids.assignment_epochs.iter().filter(|it| it.len() == ids.partitions.len()).flatten();
             let epochs = epochs.copied().chain(std::iter::repeat(value.member_epoch));
             let epochs = epochs.map(|epoch| if role == Role::Active { epoch } else { 0 });

@@ -12,12 +12,13 @@ use super::tasks::{HeldTasks, Role, TaskOffsets, Tasks};
 use super::topology::{InternalTopic, Topology};
 use crate::modern::STATIC_LEAVE;
 
-/// The most that a member's ids, endpoint and tags may take together, in bytes.
+/// The maximum total size of a member's ids, endpoint and tags, in bytes.
 const MAX_METADATA_BYTES: usize = 16 << 10;
-/// The longest host of an endpoint, in bytes, as in DNS. Every member gets the endpoints of all.
+/// The maximum length of an endpoint's host, in bytes, as in DNS. It is limited because every member receives the
+/// endpoints of all members.
 const MAX_HOST_BYTES: usize = 255;
 
-/// A heartbeat of a member. A field that is `None` has not changed since its last heartbeat.
+/// A heartbeat of a member. A field is `None` if it has not changed since the member's last heartbeat.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StreamsGroupHeartbeat {
     /// The group id, which is the `application.id`.
@@ -44,9 +45,9 @@ pub struct StreamsGroupHeartbeat {
     pub endpoint: Option<Endpoint>,
     /// The `client.tag.*` settings.
     pub tags: Option<BTreeMap<String, String>>,
-    /// How far the member's copies of the tasks' state have got.
+    /// For each task, the changelog offsets that the member's copy of the state has reached.
     pub offsets: Option<TaskOffsets>,
-    /// The ends of those tasks' changelogs.
+    /// For each of those tasks, the end offsets of its changelogs.
     pub end_offsets: Option<TaskOffsets>,
     /// True if all members should shut down.
     pub shutdown_application: bool,
@@ -77,11 +78,11 @@ pub struct StreamsGroupHeartbeatResult {
     pub assignment: Option<Arc<HeldTasks>>,
     /// The version of the group's endpoints.
     pub endpoint_epoch: i32,
-    /// The endpoints of all members, if the member knows another version.
+    /// The endpoints of all members; `None` if the member already has the current version.
     pub endpoints: Option<Vec<EndpointPartitions>>,
-    /// The internal topics that the caller should create, in the client's name.
+    /// The internal topics that the caller should create on behalf of the client.
     pub missing_topics: Vec<InternalTopic>,
-    /// True if this heartbeat bumped the group epoch, other than by leaving.
+    /// True if this heartbeat bumped the group epoch. Always false for a member that leaves.
     pub began_rebalance: bool,
 }
 
@@ -141,7 +142,7 @@ impl StreamsGroupHeartbeat {
             rebalance_timeout_ms: self.rebalance_timeout_ms.unwrap_or(old.rebalance_timeout_ms),
             topology_epoch: self.topology.as_ref().map_or(old.topology_epoch, |topology| topology.epoch),
             process: self.process.as_ref().unwrap_or(&old.process).clone(),
-            // A join says everything, so one without an endpoint has none.
+            // A join contains all of the member's metadata, so a join without an endpoint clears the old endpoint.
             endpoint: self.endpoint.as_ref().or(old.endpoint.as_ref().filter(|_| self.member_epoch != 0)).cloned(),
             tags: self.tags.as_ref().unwrap_or(&old.tags).clone(),
         };

@@ -11,8 +11,8 @@ use crate::records::GroupMetadataKey;
 use crate::{Group, GroupId, Groups, Record, State};
 
 impl Groups {
-    /// Returns a draft of a streams group. A join creates a missing group, and replaces an empty classic group, whose
-    /// offsets stay: that is how an application changes its protocol.
+    /// Returns a draft of a streams group. A join creates the group if it is missing. A join also replaces an empty
+    /// classic group and keeps its offsets, which is how an application switches to the streams protocol.
     pub(super) fn open_streams_draft(
         &self,
         state: &State,
@@ -37,8 +37,8 @@ impl Groups {
         let session_timeout_ms = self.streams_settings(id).session_timeout_ms;
         self.load_members(now, id, group, session_timeout_ms);
         if self.streams.get(id).is_none() && !group.is_empty() {
-            // Members know a version of the endpoints from the previous coordinator. Counting from 0 again would soon
-            // give that number to other endpoints.
+            // Members still know a version number of the endpoints from the previous coordinator. Counting from 0 again
+            // would soon reuse that number for different endpoints, so derive the first number from the clock.
             self.streams.entry(id).endpoint_epoch = (now.0 & 0x3fff_ffff) as i32;
         }
     }
@@ -50,7 +50,7 @@ impl Groups {
         StreamsGroup::tombstones(id)
     }
 
-    /// Returns true unless a heartbeat is sure to concern at most `many` members, topics and tasks.
+    /// Returns true if handling the heartbeat may involve more than `many` members, topics and tasks.
     pub(crate) fn is_heavy_streams_heartbeat(
         &self,
         state: &State,

@@ -9,8 +9,8 @@ use super::configured::Configured;
 use super::tasks::TaskOffsets;
 use crate::{GroupId, MemberId};
 
-/// The most memory for the reported offsets of all members of a coordinator, in bytes. They are hints for the assignor,
-/// so a report that does not fit is dropped.
+/// The memory limit for the reported offsets of all members of a coordinator, in bytes. The offsets are only hints for
+/// the assignor, so a report that does not fit is dropped.
 const MAX_OFFSET_BYTES: usize = 8 << 20;
 /// The approximate size of a reported offset without its subtopology id, in bytes.
 const OFFSET_BYTES: usize = 80;
@@ -31,9 +31,11 @@ pub(super) struct Transient {
     pub delayed_until: Option<Timestamp>,
     /// The first member that has asked all members to shut down, since the group was last empty.
     pub shutdown_by: Option<MemberId>,
-    /// The version of the group's endpoints. It changes with the endpoint or the tasks of a member that has one.
+    /// The version of the group's endpoints. It changes when a member's endpoint changes, or when a member with an
+    /// endpoint gets different tasks.
     pub endpoint_epoch: i32,
-    /// The members that may have missed their assignment, and get it again with the next target assignment.
+    /// The members that may have missed their assignment. It is sent to them again once the target assignment is up to
+    /// date.
     pub behind: BTreeSet<MemberId>,
     offsets: BTreeMap<MemberId, ReportedOffsets>,
 }
@@ -51,7 +53,7 @@ pub(super) struct CheckedTopology {
 /// What a member last reported about the state of tasks on its disk (`MemberTaskOffsets`).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ReportedOffsets {
-    /// How far its copies have got.
+    /// The changelog offsets that the member's copies of the state have reached.
     pub offsets: Arc<TaskOffsets>,
     /// The ends of the changelogs.
     pub end_offsets: Arc<TaskOffsets>,

@@ -53,8 +53,8 @@ impl Groups {
 }
 
 impl Draft<StreamsGroup> {
-    /// Bumps the group epoch if `member_changed`, or if the topics or the settings are not those of the current epoch.
-    /// Returns true if it did.
+    /// Bumps the group epoch if `member_changed` is true, or if the topics or the settings have changed since the
+    /// current epoch began. Returns true if it bumped the epoch.
     pub(super) fn refresh_epoch(
         &mut self,
         topology: &Topology,

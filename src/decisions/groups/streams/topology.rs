@@ -7,10 +7,11 @@ use sorting::{Collect as _, Order as _};
 
 use super::tasks::SubtopologyId;
 
-/// The limits of a topology. They bound the time for deriving its partition counts, which is quadratic.
+/// The size limits of a topology. They are needed because deriving the partition counts takes quadratic time.
 const MAX_SUBTOPOLOGIES: usize = 1_000;
 const MAX_TOPICS: usize = 10_000;
-/// The longest subtopology id, in bytes. Each member's records repeat the ids. Kafka Streams uses numbers.
+/// The maximum length of a subtopology id, in bytes. It is limited because each member's records repeat the ids. Kafka
+/// Streams itself uses short numbers as ids.
 pub const MAX_ID_BYTES: usize = 255;
 
 /// The subtopologies of an application, and their topics.
@@ -86,8 +87,8 @@ impl Subtopology {
         sources.chain(group.repartition_sources.iter().map(internal))
     }
 
-    /// Returns true if the subtopologies differ at most in the order of their lists. Clients make those from sets
-    /// (KAFKA-21302).
+    /// Returns true if the subtopologies differ at most in the order of their lists. Clients build these lists from
+    /// sets, so the order is arbitrary (KAFKA-21302).
     fn is_same(&self, other: &Self) -> bool {
         self.sources.iter().collect_set() == other.sources.iter().collect_set()
             && self.source_patterns.iter().collect_set() == other.source_patterns.iter().collect_set()

@@ -1,7 +1,8 @@
-//! Judges the committed offsets of a group: no progress, records near their deletion, and records that are gone.
+//! Checks the committed offsets of a group for three problems: no progress, unread records that will soon be deleted,
+//! and unread records that are already deleted.
 //!
-//! Lag alone says nothing, because most clients never commit past a transaction's marker or its aborted records. So the
-//! leader searches for a real record behind each offset that stands still.
+//! Lag alone proves nothing, because most clients never commit past a transaction marker or aborted records. So when a
+//! committed offset does not move, the leader searches for a readable record at or after that offset.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use crate::ObservedGroup;
 
 /// Unread records are reported once they have used up this percentage of their retention.
 const NEAR_DELETION: i8 = 80;
-/// A loss is reported for this long after the group has moved on.
+/// A loss is still reported for this long after the group has moved past the deleted offsets.
 const LOSS_TOLD_MS: i64 = 60 * 60 * 1_000;
 
 /// What is remembered of a group's offsets.
@@ -21,26 +22,28 @@ const LOSS_TOLD_MS: i64 = 60 * 60 * 1_000;
 pub(super) struct Progress {
     /// The partitions with lag.
     lagging: BTreeMap<TopicPartition, Lagging>,
-    /// The latest loss, and when its offset was last seen.
+    /// The latest loss, and the last time at which the group was seen at the deleted offset.
     loss: Option<Box<(Finding, Timestamp)>>,
-    /// The `max.poll.interval.ms` of the latest members.
+    /// The `max.poll.interval.ms` of the group's most recent members.
     poll_interval_ms: Option<i32>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Lagging {
     committed: Offset,
-    /// From the committed offset up to here, there is nothing to read.
+    /// The end of the offsets that the leader has searched: from the committed offset up to here, there is no record to
+    /// read.
     skipped_to: Offset,
     /// True if there is a record at `skipped_to`.
     has_record: bool,
     /// The last stable offset in the latest round.
     end: Offset,
-    /// For how long the group has had members and that record. Once they hang, it runs on without them.
+    /// How long the record at `skipped_to` has been waiting while the group had members. Once the members count as
+    /// hung, this time keeps growing even if they leave.
     stalled_ms: i64,
 }
 
-/// The partitions of a group with one kind of finding.
+/// The number of a group's partitions that have one kind of finding, and the worst of those findings.
 #[derive(Default)]
 struct Worst {
     count: usize,
@@ -77,7 +80,8 @@ impl Progress {
         elapsed_ms: i64,
     ) -> Vec<Finding> {
         self.poll_interval_ms = group.rebalance_timeout_ms.or(self.poll_interval_ms);
-        // librdkafka leaves its group when the application hangs. It takes a few rounds to see a stall begin.
+        // librdkafka leaves its group when the application hangs for `max.poll.interval.ms`, so a stall of that length
+        // must keep counting without members. Subtract three rounds, because a stall is noticed late.
         let hung_ms =
             self.poll_interval_ms.map_or(i64::MAX, |ms| i64::from(ms) - 3 * elapsed_ms).clamp(1, round.stall_ms);
         let mut lagging = BTreeMap::new();
@@ -102,7 +106,8 @@ impl Progress {
             let lag = answer.end.0 - state.skipped_to.0;
             if state.skipped_to < answer.start {
                 let lost = answer.start.0 - state.skipped_to.0;
-                // Kafka Streams deletes records once their transaction is committed, which is before its marker arrives.
+                // Kafka Streams deletes records once their transaction is committed, which is before the marker reaches
+                // this coordinator. So report no loss while the group has pending offsets.
                 let settled = afterwards.filter(|group| !group.has_pending_offsets);
                 if settled.and_then(|group| committed_in(group, &at)) == Some(offset) {
                     let offsets = format!("offsets {} to {} of {at}", state.skipped_to, answer.start.plus(-1));
@@ -113,7 +118,8 @@ impl Progress {
                     );
                 }
             } else {
-                // A group that moves is behind only if it has not reached what was there a round ago.
+                // A group that makes progress is behind only if it has not reached the end offset of the previous
+                // round.
                 let is_behind = before.is_some_and(|it| it.committed != offset && offset.plus(1) < it.end);
                 let used = answer.retention_used;
                 if used >= NEAR_DELETION && (state.has_record || is_behind) {
@@ -136,7 +142,8 @@ impl Progress {
         worst.into_values().filter_map(Worst::into_finding).chain(loss).collect()
     }
 
-    /// Returns the current loss, or else a recent one: a consumer skips deleted records without an error.
+    /// Returns the current loss, or else a recent one. A loss must be remembered, because a consumer skips deleted
+    /// records without an error and then looks healthy again.
     fn remember(&mut self, current: Option<Finding>, uptime: Timestamp) -> Option<Finding> {
         if let Some(current) = current {
             self.loss = Some(Box::new((current, uptime)));
@@ -147,7 +154,7 @@ impl Progress {
 }
 
 impl Lagging {
-    /// Returns the state after a round. `waited_ms` is the time for which the group has had members since the last one.
+    /// Returns the state after a round. `waited_ms` is the time since the last round that counts towards a stall.
     fn after(before: Option<Self>, committed: Offset, answer: &UnreadAnswer, waited_ms: i64) -> Self {
         let new = Self { committed, skipped_to: committed, has_record: false, end: answer.end, stalled_ms: 0 };
         let mut state = match before {
@@ -158,7 +165,8 @@ impl Lagging {
         if state.has_record {
             state.stalled_ms += waited_ms;
         } else if committed.plus(1) == answer.start && state.skipped_to == committed {
-            // A single deleted offset that was never looked at may have been a marker.
+            // Exactly one offset was deleted, and the leader never searched it. It may have been a transaction marker,
+            // so do not count it as lost.
             state.skipped_to = answer.start;
         } else {
             state.skipped_to = answer.skipped_to.min(answer.end).max(committed);

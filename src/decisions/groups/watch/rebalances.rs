@@ -1,6 +1,8 @@
-//! Judges the members of a group: those that keep leaving and joining, and rebalances that never end.
+//! Checks the members of a group for two problems: members that keep leaving and joining, and rebalances that never
+//! end.
 //!
-//! A deployment replaces each member once, and is over after some minutes. Neither raises a warning.
+//! A rolling deployment raises neither warning, because it replaces each member only once, and is over after some
+//! minutes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,14 +12,16 @@ use super::{Finding, Kind, duration};
 use crate::history::Movement;
 use crate::{Client, GroupEvent, ObservedGroup};
 
-/// Returns are counted over this many times `ottla.group.stall.ms`.
+/// The length of the window in which a client's rejoins are counted, as a multiple of `ottla.group.stall.ms`.
 const WINDOW: i64 = 10;
-/// A member is reported after this many returns that follow a timeout, or this many of any kind.
+/// A member is reported after this many rejoins that may have followed a timeout, or after `RETURNS` rejoins of any
+/// kind.
 const RETURNS_AFTER_TIMEOUT: usize = 3;
 const RETURNS: usize = 10;
-/// A group is reported if it has rebalanced in this many rounds, and for half the window without a rest.
+/// A group is reported if it has rebalanced in at least this many rounds, and has kept rebalancing for half the window.
 const RESTLESS_ROUNDS: usize = 10;
-/// The most clients of a group, and returns of a client, that are remembered. The oldest are forgotten.
+/// The maximum number of clients that are remembered for a group. `MAX_RETURNS` is the same for the rejoins of one
+/// client. Beyond these limits, the client with the fewest rejoins, or the oldest rejoin, is forgotten.
 const MAX_CLIENTS: usize = 64;
 const MAX_RETURNS: usize = 100;
 
@@ -26,13 +30,13 @@ const MAX_RETURNS: usize = 100;
 pub(super) struct Rebalances {
     clients: BTreeMap<Client, Visits>,
     last_event: Timestamp,
-    /// Of the latest members.
+    /// The shortest rebalance timeout of the group's most recent members.
     rebalance_timeout_ms: Option<i32>,
     epoch: Option<i32>,
     unrest: Option<Unrest>,
 }
 
-/// Rebalances that were at most `ottla.group.stall.ms` apart.
+/// A series of rebalances that were at most `ottla.group.stall.ms` apart.
 #[derive(Clone, Copy, Debug)]
 struct Unrest {
     first: Timestamp,
@@ -46,7 +50,7 @@ struct Visits {
     /// The latest departure.
     left: Option<Departure>,
     is_away: bool,
-    /// When it came back, and whether it may have been away because of a timeout.
+    /// The time of each rejoin, and whether a timeout may have caused the departure before it.
     returns: VecDeque<(Timestamp, bool)>,
 }
 
@@ -80,7 +84,8 @@ impl Rebalances {
                 is_abandoned: false,
             })
         };
-        // A member that overruns each time comes back less often than its timeout.
+        // A member that exceeds its timeout each time rejoins less often than once per timeout. Keep the finding for at
+        // least two timeouts, so that it does not clear between two departures.
         let quiet_ms = stall_ms.max(2 * i64::from(self.rebalance_timeout_ms.unwrap_or(0)));
         for (client, visits) in &mut self.clients {
             visits.returns.retain(|(at, _)| now.ms_since(*at) <= window_ms);
@@ -116,7 +121,7 @@ impl Rebalances {
         None
     }
 
-    /// Forgets the visits of members that have done their work and closed, as a scheduled job does.
+    /// Forgets the rejoins of members that finished their work and then closed, as a scheduled job does.
     pub(super) fn note_finished_job(&mut self, has_read_all: bool) {
         self.unrest = None;
         for visits in self.clients.values_mut() {
@@ -148,7 +153,8 @@ impl Rebalances {
             visits.is_away = false;
             return;
         }
-        // Most clients give no reason. One that has stayed for less than its timeout cannot have exceeded it.
+        // Most clients give no reason for leaving, so a voluntary departure may also be a timeout. But a member that
+        // stayed for less than its timeout cannot have exceeded it.
         let stayed_ms = visits.joined.map_or(i64::MAX, |joined| at.ms_since(joined));
         let has_outstayed = self.rebalance_timeout_ms.is_some_and(|timeout_ms| stayed_ms >= timeout_ms.into());
         visits.left = Some(Departure {

@@ -1,20 +1,20 @@
-//! Tells a group that somebody depends on from one that a tool or a job has left behind.
+//! Distinguishes a group that is in real use from one that a tool or a job has left behind.
 
 use model::Timestamp;
 
 use super::offsets::committed;
 use crate::ObservedGroup;
 
-/// A group is in lasting use if it was active at two times that are this many times `ottla.group.stall.ms` apart.
+/// A group is in lasting use if its first and last activity are at least this multiple of `ottla.group.stall.ms` apart.
 const LASTING: i64 = 20;
 
-/// When a group has had members or made commits, as far as this coordinator has seen.
+/// The times at which this coordinator has seen a group active, that is, with members or with new commits.
 #[derive(Debug, Default)]
 pub(super) struct Usage {
     sum_of_offsets: Option<i64>,
     first_active: Option<Timestamp>,
     last_active: Timestamp,
-    /// True if it has committed progress since it was last seen without members.
+    /// True if the group has committed progress since it was last seen without members.
     has_moved: bool,
 }
 

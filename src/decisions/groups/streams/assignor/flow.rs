@@ -1,11 +1,12 @@
-//! A maximum flow of minimum cost, by the primal-dual method. Among equal paths, it prefers the edges added first.
+//! Computes a maximum flow of minimum cost, by the primal-dual method. Among paths of equal cost, it prefers the edges
+//! that were added first.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
 pub(super) type Cost = i64;
 pub(super) type Node = usize;
-/// An edge and its reverse differ in the lowest bit.
+/// The index of an edge. The indexes of an edge and of its reverse edge differ only in the lowest bit.
 pub(super) type EdgeId = usize;
 
 pub(super) const SOURCE: Node = 0;
@@ -19,7 +20,7 @@ pub(super) struct Network {
 struct Edge {
     to: Node,
     room: usize,
-    /// Never negative while the edge has room.
+    /// The cost per unit of flow. It is never negative while the edge has room.
     cost: Cost,
 }
 
@@ -54,7 +55,8 @@ impl Network {
         }
     }
 
-    /// Shifts the costs by the distances from the source (Dijkstra). Returns false if no path is left.
+    /// Adjusts the edge costs by each node's distance from the source (Dijkstra), so that the cheapest paths to the
+    /// sink become *free*: their cost is 0. Returns false if no path is left.
     fn make_cheapest_paths_free(&mut self) -> bool {
         let mut distances = vec![Cost::MAX; self.outgoing.len()];
         distances[SOURCE] = 0;
@@ -84,7 +86,7 @@ impl Network {
         true
     }
 
-    /// Returns the number of free edges between the source and each node.
+    /// Returns the depth of each node: the smallest number of free edges that lead to it from the source.
     fn depths(&self) -> Vec<usize> {
         let mut depths = vec![usize::MAX; self.outgoing.len()];
         depths[SOURCE] = 0;
@@ -101,7 +103,8 @@ impl Network {
         depths
     }
 
-    /// Fills the free paths that lead ever deeper (Dinic). Returns false if there was none.
+    /// Saturates the free paths on which each edge leads one level deeper (Dinic). Returns false if there was no such
+    /// path.
     fn fill_free_paths(&mut self) -> bool {
         let depths = self.depths();
         let mut tried = vec![0; self.outgoing.len()];

@@ -1,4 +1,4 @@
-//! Where each task and its state are, and so what it costs to put the task on a process.
+//! Computes the cost of placing a task on a process, from where the task runs now and where its state is stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,27 +8,31 @@ use super::flow::Cost;
 use super::{Candidate, Workload};
 use crate::streams::tasks::{Role, SubtopologyId, TaskId};
 
-/// A running task within its member's share, one that rounds the share up, and one beyond it. So a process gives up the
-/// tasks that would otherwise move between its members.
+/// The cost of leaving an active task where it runs. The three values are for a task within its member's fair share
+/// (rounded down), for the task that rounds the share up, and for a task beyond that. So a process that must give up
+/// tasks gives up those that would otherwise have to move between its own members.
 const RUNNING: [Cost; 3] = [0, 1, 2];
 pub(super) const STATELESS_MOVE: Cost = 3;
 const STANDBY: Cost = 6;
-/// The most advanced copy on a disk, the second, and any other.
+/// The cost of a process that has only the task's state on disk: for the most advanced copy, the second most advanced,
+/// and any other.
 const ON_DISK: [Cost; 3] = [9, 12, 15];
-/// Reading the whole changelog is worse than several moves to standbys.
+/// The cost of a process without the task's state. Reading the whole changelog is worse than several moves to standbys.
 pub(super) const RESTORE: Cost = 30;
 
-/// The past of one task. Processes and members are known by their positions.
+/// The current placement of one task and of its state. Processes and members are identified by their positions.
 #[derive(Default)]
 pub(super) struct Past {
-    /// For each process that has the task: the member within the process, and the cost of staying.
+    /// For each process that has the task: the member that holds it, and the cost of leaving the task in that process.
     holders: BTreeMap<usize, (usize, Cost)>,
-    /// How far the state of each process has got. All members of a process can use it.
+    /// For each process, the offset that its copy of the task's state has reached. All members of a process can use
+    /// that copy.
     offsets: BTreeMap<usize, i64>,
 }
 
 impl Past {
-    /// `processes` has the positions of each process's members.
+    /// Returns the current placement of each task. `processes` lists the members of each process, as positions in
+    /// `members`.
     pub(super) fn of_tasks<'a>(
         members: &[Candidate<'a>],
         processes: &[Vec<usize>],

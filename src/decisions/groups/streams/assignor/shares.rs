@@ -1,7 +1,8 @@
 //! Divides tasks among hosts, which are processes or the members of one process.
 //!
-//! Each host gets its share, rounded up or down, of each kind of tasks, of the stateful ones, of the stateless ones, and
-//! of all. Of the divisions that come closest to this, the cheapest is a flow of minimum cost:
+//! Each host should get its fair share, rounded up or down, at three levels: of each kind of task, of the stateful and
+//! of the stateless tasks, and of all tasks. Among the divisions that come closest to this, the cheapest one is found
+//! as a flow of minimum cost through this network:
 //!
 //! ```text
 //! source -> task -> a host's tasks of that kind -> its stateful or stateless tasks -> all its tasks -> sink
@@ -12,29 +13,31 @@ use std::iter::repeat_n;
 
 use super::flow::{Cost, EdgeId, Network, Node, SINK, SOURCE};
 
-/// The cost of a task beyond a host's share. It outweighs all moves.
+/// The cost of giving a host a task beyond its share. It outweighs the cost of all moves together.
 const IMBALANCE: Cost = 1 << 32;
 
-/// Tasks that are taken to cause equal work: those of a subtopology.
+/// A class of tasks that are assumed to cause equal work. Normally these are the tasks of one subtopology.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Kind {
     pub is_stateful: bool,
     pub number: usize,
 }
 
-/// Where a task may go. Hosts are known by their positions.
+/// The hosts that may get a task, with their costs. Hosts are identified by their positions.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Wish {
     pub kind: Kind,
-    /// The number of different hosts that it needs.
+    /// The number of different hosts that the task needs.
     pub copies: usize,
     pub choices: Vec<(usize, Cost)>,
-    /// The cost of any other host, if it may go there. Only for a single copy.
+    /// The cost of a host that is not in `choices`; `None` if the task may not go to such a host. Set this only if
+    /// `copies` is 1.
     pub elsewhere: Option<Cost>,
 }
 
 impl Wish {
-    /// A task that has its host, and counts towards that host's shares.
+    /// Returns the wish of a task that is already placed on `host`. It is included so that it counts towards that
+    /// host's shares.
     pub(super) fn settled(kind: Kind, host: usize) -> Self {
         Self { kind, copies: 1, choices: vec![(host, 0)], elsewhere: None }
     }
@@ -43,7 +46,7 @@ impl Wish {
 /// The nodes for one kind of tasks.
 struct Row {
     hosts: Vec<Node>,
-    /// Leads to each of `hosts`, by `exits`.
+    /// The node for tasks that may go to any host. The edges in `exits` lead from it to each of `hosts`.
     anywhere: Node,
     exits: Vec<EdgeId>,
 }
@@ -74,7 +77,8 @@ pub(super) fn divide(wishes: &[Wish], weights: &[usize]) -> Vec<Vec<usize>> {
     let mut hosts = vec![Vec::new(); wishes.len()];
     for ((wish, tasks), edges) in alike.iter().zip(edges) {
         let mut chosen = edges.into_iter().flat_map(|(host, edge)| repeat_n(host, network.flow(edge)));
-        // No host is chosen more often than there are tasks, so dealing in turn gives none a task twice.
+        // Deal the chosen hosts to the tasks in turn. No host is chosen more often than there are tasks, so no host
+        // gets the same task twice.
         for task in repeat_n(tasks, wish.copies).flatten() {
             hosts[*task].extend(chosen.next().or_else(|| vacancies.get_mut(&wish.kind)?.pop_front()));
         }
@@ -107,7 +111,7 @@ fn add_shares(network: &mut Network, count: usize, weights: &[usize], next: &[No
     let mut nodes = Vec::new();
     for (weight, &next) in weights.iter().zip(next) {
         let (node, least, most) = (network.add_node(), count * weight / total, (count * weight).div_ceil(total));
-        // Rounding up has a cost, so that all hosts get their least first.
+        // Give the rounded-up share a cost, so that all hosts reach their rounded-down share first.
         network.add_edge(node, next, least, 0);
         network.add_edge(node, next, most - least, IMBALANCE);
         network.add_edge(node, next, count - most, 2 * IMBALANCE);

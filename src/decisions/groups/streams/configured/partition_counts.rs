@@ -54,23 +54,24 @@ impl<'a> PartitionCounts<'a> {
         Ok(counts)
     }
 
-    /// The partitions that a topic has, or will have once it is created.
+    /// Returns the partition count that a topic has, or will have once it is created.
     pub(super) fn of(&self, topic: &TopicName) -> i32 {
         let existing = self.cluster.topic(topic).map(crate::Topic::partitions);
         existing.or_else(|| self.decided.get(topic).copied()).unwrap_or(0)
     }
 
-    /// The partitions that an internal topic should have.
+    /// Returns the partition count that an internal topic should have.
     pub(super) fn needed(&self, topic: &InternalTopic) -> i32 {
         if topic.partitions == 0 { self.decided.get(&topic.name).copied().unwrap_or(0) } else { topic.partitions }
     }
 
-    /// The number of tasks of a subtopology: the partitions of its largest input.
+    /// Returns the number of tasks of a subtopology, which is the partition count of its largest input topic.
     pub(super) fn tasks(&self, subtopology: &Subtopology) -> i32 {
         subtopology.inputs().map(|topic| self.of(topic)).max().unwrap_or(0)
     }
 
-    /// Gives each repartition topic the partitions of the largest known input of a subtopology that writes it.
+    /// Derives the partition count of each repartition topic from a subtopology that writes to it. The count is that of
+    /// the subtopology's largest input whose count is already known.
     fn derive_repartition_topics(&mut self, mut waiting: Vec<&'a Subtopology>) -> Result<(), Failure> {
         loop {
             let known = self.decided.len();
@@ -97,8 +98,9 @@ impl<'a> PartitionCounts<'a> {
         }
     }
 
-    /// Gives the repartition topics of a copartition group one count: that of the user's topics in the group, otherwise
-    /// that of the topology's fixed repartition topics, otherwise the largest.
+    /// Gives all repartition topics of a copartition group the same partition count. If the group has user topics,
+    /// their count is used. Otherwise the count that the application has chosen for its repartition topics is used, if
+    /// it has chosen one. Otherwise the largest count in the group is used.
     fn copartition(
         &mut self,
         group: impl Iterator<Item = &'a TopicName>,
