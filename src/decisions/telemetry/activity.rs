@@ -15,7 +15,7 @@ use sorting::Collect as _;
 pub const INTERVAL_MS: u64 = 10_000;
 /// The number of points that are kept: one hour.
 pub const POINTS: usize = 360;
-/// The maximum number of topics with a series, and likewise of groups.
+/// The maximum number of topics that have a series. The same limit applies separately to groups.
 pub const MAX_SERIES: usize = 2_000;
 
 /// The state of a cluster at one time.
@@ -131,7 +131,8 @@ pub struct Activity {
 #[derive(Debug, Default)]
 struct SeriesByName<T>(BTreeMap<String, Series<T>>);
 
-/// Points that end at the latest sample. A point is `None` if the sample lacked the topic or group.
+/// The points of a topic or a group, ending at the latest sample. A point is `None` if its sample did not include the
+/// topic or group.
 #[derive(Debug)]
 struct Series<T> {
     points: VecDeque<Option<T>>,
@@ -166,13 +167,15 @@ impl Activity {
         self.cluster.iter().copied().collect()
     }
 
-    /// Returns the series of a topic, from its first activity on; empty if it has none.
+    /// Returns the series of a topic, starting at its first activity. The series is empty if the topic has had no
+    /// activity.
     pub fn topic(&self, name: &str) -> Points<Option<Traffic>> {
         self.timed(self.topics.0.get(name))
     }
 
-    /// Returns the series of a group, from its first activity on; empty if it has none. A point adds up all topics of
-    /// the group, so it is left out if it covers more than the `visible_partitions` of the user who asks.
+    /// Returns the series of a group, starting at its first activity. The series is empty if the group has had no
+    /// activity. A point is the sum over all of the group's topics, including any that the user may not see. So a point
+    /// is hidden if it covers more partitions than the user's `visible_partitions`.
     pub fn group(&self, name: &str, visible_partitions: usize) -> Points<Option<Consumption>> {
         let is_visible = |point: &Consumption| point.partitions as usize <= visible_partitions;
         self.timed(self.groups.0.get(name)).into_iter().map(|(time, point)| (time, point.filter(is_visible))).collect()
@@ -182,12 +185,13 @@ impl Activity {
     pub fn latest_traffic(&self, name: &str) -> Option<Traffic> {
         match self.topics.0.get(name) {
             Some(series) => *series.points.back()?,
-            // While there is room for more series, a topic without one is idle.
+            // A topic without a series is idle, unless the limit on series has been reached: then its traffic is
+            // unknown.
             None => (!self.cluster.is_empty() && self.topics.0.len() < MAX_SERIES).then(Traffic::default),
         }
     }
 
-    /// Returns the unfenced brokers that the latest sample lacks.
+    /// Returns the unfenced brokers that did not report in the latest sample.
     pub fn silent(&self) -> Vec<i32> {
         self.last.as_ref().map(|last| last.silent.clone()).unwrap_or_default()
     }
@@ -236,7 +240,8 @@ fn growth(before: i64, after: i64) -> f32 {
     (if after < before { after } else { after.saturating_sub(before) }) as f32
 }
 
-/// Returns the traffic of each topic. A broker that `last` lacks adds only sizes: its counters cover an unknown time.
+/// Returns the traffic of each topic. A broker that is missing from `last` contributes only its log sizes, because we
+/// do not know over what time its counters have grown.
 fn traffic<'a>(last: &Sample, sample: &'a Sample, seconds: f32) -> BTreeMap<&'a str, Traffic> {
     let mut topics = BTreeMap::<&str, Traffic>::new();
     for (id, broker) in &sample.brokers {
@@ -255,7 +260,7 @@ fn traffic<'a>(last: &Sample, sample: &'a Sample, seconds: f32) -> BTreeMap<&'a 
 
 fn consumption<'a>(last: &Sample, sample: &'a Sample, seconds: f32) -> BTreeMap<&'a str, Consumption> {
     let point = |(name, now): (&'a String, &GroupSample)| {
-        // Sums over different partitions cannot be compared.
+        // If the number of partitions has changed, the two sums of offsets cannot be compared, so report no progress.
         let before = last.groups.get(name).filter(|before| before.partitions == now.partitions).unwrap_or(now);
         let records_out = now.committed.saturating_sub(before.committed).max(0) as f32 / seconds;
         let partitions = u32::try_from(now.partitions).unwrap_or(u32::MAX);

@@ -1,7 +1,8 @@
 //! Counts what clients have created in the last ten minutes, by principal and client id.
 //!
-//! Java's clients number their ids (`producer-1`, `producer-2`), so a leak has a new id each time. Ids that differ only
-//! in numbers are therefore counted together. When the table is full, new clients are counted under `*`: none escapes.
+//! Java's clients number their ids (`producer-1`, `producer-2`), so an application that leaks clients uses a new id
+//! each time. Ids that differ only in numbers are therefore counted together. When the table is full, new clients are
+//! counted under `*`, so that nothing goes uncounted.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,20 +15,20 @@ use crate::ProducerClient;
 
 /// The length of the window.
 pub const WINDOW_MINUTES: usize = 10;
-/// The most client ids that are told apart, for one principal and for all.
+/// The maximum number of client id patterns that are counted separately: for one principal, and (below) in total.
 const MAX_OF_PRINCIPAL: usize = 200;
 const MAX_CLIENTS: usize = 2_000;
 /// The maximum length of a stored client id or principal, in bytes.
 const MAX_TEXT: usize = 200;
 const ANY: &str = "*";
 
-/// The counts of one kind of thing. Times must come from a monotonic clock.
+/// The counts for one kind of thing that clients create, such as topics. Times must come from a monotonic clock.
 #[derive(Debug, Default)]
 pub struct Creations(Mutex<Table>);
 
 #[derive(Debug, Default)]
 struct Table {
-    /// By principal, and by the pattern of the client id.
+    /// The counts by principal, and then by the pattern of the client id.
     clients: BTreeMap<String, BTreeMap<String, Counts>>,
     len: usize,
     /// The minute in which idle clients were last removed.
@@ -37,10 +38,10 @@ struct Table {
 
 #[derive(Debug)]
 struct Counts {
-    /// The current minute comes first.
+    /// One count for each minute of the window. The current minute comes first.
     by_minute: [u64; WINDOW_MINUTES],
     minute: i64,
-    /// `None` once several client ids have been counted.
+    /// The client id, as long as only one id has matched this pattern; `None` after that.
     only_id: Option<String>,
     address: IpAddr,
 }
@@ -54,7 +55,7 @@ pub struct Creator {
     pub client_id: String,
     /// The latest address.
     pub address: IpAddr,
-    /// What they have created in the window.
+    /// The number of things that these clients have created in the window.
     pub count: u64,
 }
 

@@ -7,7 +7,8 @@ use parking_lot::{Mutex, RwLock};
 
 use crate::traffic::{Counted, Window};
 
-/// The maximum number of clients tracked per topic. At the limit, a new client replaces the one of least weight.
+/// The maximum number of clients tracked per topic. At the limit, a new client replaces the client with the lowest
+/// weight (see `Writes::weight`).
 const MAX_PRODUCERS: usize = 50;
 /// The maximum length of a stored client id or principal, in bytes.
 const MAX_TEXT: usize = 200;
@@ -15,7 +16,8 @@ const MAX_TEXT: usize = 200;
 /// previous window.
 const INTERVAL_MS: i64 = 30_000;
 
-/// The clients that write to a topic. A known client takes only its own lock exclusively.
+/// The clients that write to a topic. Recording a write of a known client takes only a read lock on the list, and the
+/// lock of that client's entry.
 #[derive(Debug, Default)]
 pub struct TopicProducers(RwLock<Vec<Tracked>>);
 
@@ -38,10 +40,12 @@ struct Writes {
     present: Produced,
     /// The amount written in the previous window.
     before: Produced,
-    /// The bytes of the last minutes. All clients of a topic have one origin, so that their rates add up to the topic's.
+    /// The bytes of the last three minutes. The windows of all clients of a topic start at the same time, so that their
+    /// rates add up to the topic's rate.
     traffic: Window,
-    /// The bytes written, halved with each interval. A client inherits the weight of the one that it replaces, so any
-    /// client with over a fiftieth of the bytes stays in the list (the Space-Saving algorithm).
+    /// The bytes written, halved at the end of each interval. A new client inherits the weight of the client that it
+    /// replaces. This is the Space-Saving algorithm, which keeps every client with over a fiftieth of the bytes in the
+    /// list.
     weight: u64,
 }
 
@@ -87,7 +91,7 @@ impl TopicProducers {
             return;
         }
         let mut all = self.0.write();
-        // Another request of this client may have come first.
+        // Look again: another request of this client may have added the entry while we waited for the write lock.
         if let Some(known) = all.iter_mut().find(|tracked| tracked.is(client)) {
             known.writes.get_mut().add(produced, now);
             return;
@@ -107,7 +111,8 @@ impl TopicProducers {
     }
 }
 
-/// Removes the client of least weight, or the least recent of several, and returns its weight.
+/// Removes the client with the lowest weight, and returns that weight. If there is a tie, removes the client whose last
+/// write is oldest.
 fn remove_lightest(all: &mut Vec<Tracked>, now: Timestamp) -> u64 {
     let ranks = all.iter_mut().enumerate().map(|(index, tracked)| {
         let writes = tracked.writes.get_mut();

@@ -2,7 +2,7 @@
 
 use crate::Counter;
 
-/// What this broker has asked of remote storage for one topic.
+/// Counts this broker's requests to remote storage for one topic.
 #[derive(Debug, Default)]
 pub struct RemoteMetrics {
     /// Attempts to copy a segment.

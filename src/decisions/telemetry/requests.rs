@@ -65,9 +65,9 @@ impl RequestMetrics {
     pub const SLOTS: usize = 128;
     /// The slot of the Fetch requests of consumers, which is their API key.
     pub const FETCH_CONSUMER: usize = 1;
-    /// The slot of those of followers.
+    /// The slot of the Fetch requests of followers.
     pub const FETCH_FOLLOWER: usize = Self::SLOTS - 1;
-    /// The slot in which both are recorded once more, as in Kafka.
+    /// The slot for all Fetch requests. As in Kafka, each Fetch request is recorded here in addition to its own slot.
     pub const FETCH: usize = Self::SLOTS - 2;
 
     /// Records the latencies of completed requests. `connection` identifies the connection that they arrived on. It

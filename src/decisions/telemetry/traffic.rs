@@ -1,7 +1,7 @@
 //! The bytes that clients have written and read in the last three minutes.
 //!
-//! No timer drives this: slots expire when bytes are added, and a reader ignores those that are too old. So an idle
-//! replica causes no work.
+//! No timer is involved: old slots are cleared when bytes are added, and a reader ignores the slots that are too old.
+//! So an idle replica causes no work.
 
 use model::Timestamp;
 use parking_lot::Mutex;
@@ -9,9 +9,10 @@ use parking_lot::Mutex;
 /// The time over which rates are averaged.
 const WINDOW_MS: i64 = 180_000;
 const SLOT_MS: i64 = 15_000;
-/// The window covers a part of its oldest slot, and a part of its newest.
+/// The number of slots. One extra slot is needed, because the window covers only a part of its oldest slot and a part
+/// of its newest.
 const SLOTS: i64 = WINDOW_MS / SLOT_MS + 1;
-/// Keeps the first batch from showing as a huge rate.
+/// The shortest time over which a rate is computed. Without it, the first batch would show as a huge rate.
 const MIN_MEASURED_MS: i64 = 1_000;
 
 /// A number of bytes, and the time in which they were counted.
@@ -58,7 +59,8 @@ impl Window {
         self.last(WINDOW_MS, now)
     }
 
-    /// Returns the bytes of the last `span_ms`, or since the origin. The oldest slot counts in proportion.
+    /// Returns the bytes of the last `span_ms`, or since the origin if that is more recent. If the span covers only a
+    /// fraction of its oldest slot, that fraction of the slot's bytes is counted.
     fn last(&self, span_ms: i64, now: Timestamp) -> Counted {
         let age_ms = now.0 - self.origin.0;
         let mut bytes = 0;
@@ -77,7 +79,8 @@ pub struct ReplicaTraffic(Mutex<Measurement>);
 #[derive(Debug)]
 struct Measurement {
     role_since: Timestamp,
-    /// These begin with the first bytes, so that the time in which clients find a new leader does not lower its rates.
+    /// The windows start with the first bytes, not with the change of role. Clients need time to find a new leader, and
+    /// that idle time would lower the leader's rates.
     windows: Option<Box<Windows>>,
 }
 
@@ -95,9 +98,9 @@ pub struct MeasuredTraffic {
     pub bytes_in: i64,
     /// To consumers.
     pub bytes_out: i64,
-    /// The part of that for consumers which choose a replica by their rack.
+    /// The part of `bytes_out` that goes to consumers that choose a replica by their rack.
     pub bytes_out_by_rack: i64,
-    /// The time over which those are averaged.
+    /// The time over which the three rates above are averaged.
     pub measured_ms: i64,
     /// From producers, in the last 15 seconds.
     pub recent_bytes_in: i64,
@@ -137,7 +140,8 @@ impl ReplicaTraffic {
         }
     }
 
-    /// Notes that bytes of [`ReplicaTraffic::add_out`] went to a consumer which chooses a replica by its rack.
+    /// Records that some bytes, which are also counted by [`ReplicaTraffic::add_out`], went to a consumer that chooses
+    /// a replica by its rack.
     pub fn note_out_by_rack(&self, bytes: u64, now: Timestamp) {
         if bytes > 0 {
             self.0.lock().windows(now).read_by_rack.add(bytes, now);
