@@ -1,7 +1,8 @@
 //! Which dynamic broker configs a node applies, and which of them decide who may log in.
 //!
-//! The metadata may hold any name: Apache Kafka accepts unknown keys, and read-only ones behind a listener's prefix. Of
-//! a running listener's security, it changes only the key store and the trust store.
+//! The metadata may hold a config of any name, because Apache Kafka accepts unknown keys, and also read-only keys if
+//! they have a listener's prefix. But Kafka does not apply them all: the only security settings that it changes on a
+//! running listener are the key store and the trust store.
 
 use model::java_trim;
 
@@ -13,12 +14,14 @@ use crate::{Key, NodeConfig, Scope, Settings};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
-/// Prefixes of the security keys that let nobody in: a node's own credentials, and the encryption.
+/// Prefixes of the security keys that cannot grant anybody access. They configure only the node's own credentials and
+/// the encryption.
 const ADMIT_NOBODY: [&str; 5] =
     ["ssl.keystore.", "ssl.key.password", "ssl.cipher.suites", "ssl.enabled.protocols", "sasl.login.refresh."];
 
-/// Ottla 0.3 has stored this key without effect. Such a value must not stop producers after an upgrade, so it counts
-/// only beside an equal [`MIN_FREE_CONFIRMED`].
+/// The key for the minimum of free disk space. Ottla 0.3 stored it as a dynamic config, but did not apply it. Such an
+/// old value must not stop producers after an upgrade, so a dynamic value applies only if [`MIN_FREE_CONFIRMED`] has
+/// the same value.
 pub const MIN_FREE: &str = "ottla.disk.min.free.bytes";
 /// The controller writes this key whenever it writes [`MIN_FREE`].
 pub const MIN_FREE_CONFIRMED: &str = "ottla.disk.min.free.bytes.confirmed";
@@ -36,8 +39,8 @@ fn is_security(key: &Key) -> bool {
     key.name.starts_with("ssl.") || key.name.starts_with("sasl.") || OTHERS.contains(&key.name)
 }
 
-/// Returns why a node with this `file` does not apply a dynamic config. It applies only the keys that the table
-/// declares as dynamic, whatever their prefix.
+/// Returns the reason why a node with this `file` does not apply a dynamic config, or `None` if the config is applied.
+/// A node applies only the keys that the table declares as dynamic, with or without a listener's prefix.
 pub(crate) fn why_withheld(file: &Settings, name: &str, value: &str) -> Option<&'static str> {
     let Some(key) = key_of(name).filter(|key| !key.is_read_only()) else {
         return Some("it is read only from the node's configuration file");
@@ -52,7 +55,8 @@ pub(crate) fn why_withheld(file: &Settings, name: &str, value: &str) -> Option<&
 
 /// The prefix of the keys in which `ottla apply --shared-state` keeps its state.
 pub const APPLIED_PREFIX: &str = "ottla.applied.";
-/// How that state starts until a node has applied a file.
+/// The beginning of the value of such a key, as long as no node has applied a file, and files have only been applied by
+/// hand.
 pub const APPLIED_ONLY_BY_HAND: &str = r#"{"versions":[]"#;
 
 /// Warns of a dynamic broker config named `ottla.*` that is accepted, but has no effect.
@@ -69,10 +73,10 @@ pub fn own_key_warning(name: &str) -> Option<String> {
 }
 
 /// Returns true if a change of this dynamic broker config can let somebody log in, or change a principal. Such a change
-/// is as powerful as one of the ACLs.
+/// is as powerful as a change of the ACLs.
 pub fn decides_logins(name: &str) -> bool {
     let Some(key) = key_of(name) else { return false };
-    // A broker of Apache Kafka opens new listeners while it runs.
+    // Listeners count too, because an Apache Kafka broker opens new listeners without a restart.
     let opens_listener = ["listeners", "listener.security.protocol.map"].contains(&key.name);
     opens_listener || is_security(key) && !ADMIT_NOBODY.iter().any(|prefix| key.name.starts_with(prefix))
 }
@@ -93,7 +97,8 @@ pub enum Login {
     Certificate,
 }
 
-/// Returns the listener, in lower case, and the login that a read-only key decides on.
+/// If `name` is a listener's read-only setting for logins, returns the listener, in lower case, and the kind of login
+/// that the setting affects.
 pub fn read_only_login(name: &str) -> Option<(&str, Login)> {
     let (listener, key) = (name.strip_prefix("listener.name.")?.split_once('.')?.0, listener_key(name)?);
     let login = match key.name {
@@ -106,11 +111,13 @@ pub fn read_only_login(name: &str) -> Option<(&str, Login)> {
 }
 
 impl NodeConfig {
-    /// Returns the stored read-only login settings that the file does not repeat. An earlier release has applied them,
-    /// and Apache Kafka has not. Either value may be the laxer one, so the logins that depend on them are refused.
+    /// Returns the read-only login settings that are stored as dynamic configs, but do not have the same value in the
+    /// file. An earlier release of Ottla applied the stored value, whereas Apache Kafka uses the file's. We cannot tell
+    /// which of the two values is stricter, so the logins that depend on them are refused.
     pub fn disputed_logins(&self) -> impl Iterator<Item = &str> {
         let differing = self.layers.dynamic().filter(|(name, value)| self.layers.file.get(*name) != Some(value));
-        // Nothing is laxer than unsigned tokens.
+        // A stored handler for unsigned tokens is not disputed: nothing is less strict, so the file's value is the safe
+        // one.
         let stricter = differing.filter(|(_, value)| !value.ends_with(".OAuthBearerUnsecuredValidatorCallbackHandler"));
         stricter.map(|(name, _)| name.as_str()).filter(|name| read_only_login(name).is_some())
     }
@@ -121,8 +128,8 @@ impl NodeConfig {
         disputed.any(|(name, disputed)| disputed == login && name.eq_ignore_ascii_case(listener))
     }
 
-    /// Returns a warning for each dynamic config that is withheld although it would count in the file, and for each
-    /// that takes effect here but not in Apache Kafka.
+    /// Returns warnings about two kinds of dynamic configs: those that are not applied, although the same key would
+    /// take effect in the file, and those that take effect here but not in Apache Kafka.
     pub fn dynamic_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if is_unconfirmed(&self.layers.cluster, MIN_FREE) || is_unconfirmed(&self.layers.broker, MIN_FREE) {

@@ -18,7 +18,7 @@ pub enum Effect {
     Refused {
         /// Why the key is not supported.
         reason: &'static str,
-        /// The values, besides the default, that ask for nothing more than the node does.
+        /// The values, besides the default, that are accepted because they describe what the node does anyway.
         harmless: &'static [&'static str],
     },
 }
@@ -160,7 +160,7 @@ pub(crate) fn check_supported(name: &str, value: &str) -> Result<(), ConfigError
     }
 }
 
-/// Returns why a setting has no effect: its key has none, or none with this prefix.
+/// Returns why a setting has no effect: either its key is ignored, or the key is not read with this prefix.
 pub(crate) fn why_ignored(scope: Scope, name: &str) -> Option<&'static str> {
     match key_of(scope, name).map(Key::effect) {
         Some(Effect::Ignored(reason)) => Some(reason),

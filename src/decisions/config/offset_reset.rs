@@ -24,7 +24,8 @@ impl OffsetReset {
         }
     }
 
-    /// Returns a spelling that Kafka reads, if it would refuse `text` for its letter case or for an overflow.
+    /// Returns a spelling of `text` that Kafka accepts, if Kafka would refuse `text` because of its letter case or
+    /// because its duration overflows.
     pub(crate) fn respelled(text: &str) -> Option<String> {
         let spelled = match Self::parse(text)? {
             Self::Earliest | Self::Latest => text.to_ascii_lowercase(),
@@ -63,7 +64,8 @@ fn sum_nanos(sign: i128, mut text: &str, units: &[(char, i128)]) -> Option<i128>
         }
         let (whole, fraction): (i64, i128) = (whole.parse().ok()?, format!("{fraction:0<9}").parse().ok()?);
         let nanos = sign * own_sign * (i128::from(whole) * seconds * 1000 * NANOS_PER_MS + fraction);
-        // A negative part must not hide that another overflows in Java.
+        // Reject a negative part that is out of range. Otherwise it could cancel out a positive part that overflows in
+        // Java.
         if nanos / NANOS_PER_MS < i64::MIN.into() {
             return None;
         }

@@ -53,8 +53,11 @@ pub fn resolve_providers(settings: &mut Settings, environment: &dyn Environment)
 }
 
 /// Replaces the variables in dynamic broker configs, using the providers declared in `server.properties`. Removes the
-/// configs that cannot be resolved, and returns an error for each. The file's credentials may be revoked ones, so a
-/// secret that decides on logins keeps its last value instead, or gets an invalid one.
+/// configs that cannot be resolved, and returns an error for each.
+///
+/// A secret that decides who may log in is not removed, because the node would then fall back to the credentials in its
+/// file, which may have been revoked. Such a secret keeps its last value instead, or gets an invalid value if it had
+/// none.
 ///
 /// Only sensitive keys may contain variables. The values of other keys appear in responses and error messages, so
 /// variables in them would let a client read the broker's files and environment.

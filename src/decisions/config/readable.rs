@@ -1,4 +1,4 @@
-//! Values of configs as people type them.
+//! Formats config values with units, as people would write them.
 
 /// Returns a number of milliseconds or bytes in the largest unit that is exact, such as `7d` or `8MiB`. Any other value
 /// stays as it is.

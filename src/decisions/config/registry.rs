@@ -4,11 +4,11 @@ use model::SecurityProtocol;
 
 use crate::{ConfigError, HostPort, NodeConfig, address};
 
-/// The key for the registry's address, which turns it on.
+/// The key for the registry's address. Setting it turns the registry on.
 pub const REGISTRY_LISTENER: &str = "ottla.schema.registry.listener";
-/// The key for the listener whose TLS and logins the registry has.
+/// The key that names the listener whose TLS and login settings the registry uses.
 pub const REGISTRY_SECURITY: &str = "ottla.schema.registry.security";
-/// The topic keys that make a topic demand a registered schema.
+/// The topic keys that require records to have a registered schema.
 pub const SCHEMA_VALIDATION: [&str; 2] = ["confluent.key.schema.validation", "confluent.value.schema.validation"];
 
 /// Where and to whom a broker serves the schema registry.
@@ -23,7 +23,8 @@ pub struct RegistryConfig {
 }
 
 impl RegistryConfig {
-    /// Returns `None` if the registry is off. Controllers may share a file with brokers, and serve none.
+    /// Returns `None` if the registry is off. A node that is only a controller never serves the registry, even if it
+    /// shares its configuration file with brokers.
     pub(crate) fn read(node: &NodeConfig) -> Result<Option<Self>, ConfigError> {
         let value = |key: &str| node.layers().file.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
         let Some(address) = value(REGISTRY_LISTENER).filter(|_| node.is_broker) else { return Ok(None) };

@@ -39,7 +39,8 @@ pub struct RemoteStoreConfig {
     pub chunk_bytes: u64,
     /// Which segments are compressed.
     pub compression: StoreCompression,
-    /// Whether a copy's custom metadata holds its size, its prefix, and its key.
+    /// Three flags, which say whether the custom metadata of a remote segment includes its size, its prefix and its
+    /// key.
     pub custom_fields: [bool; 3],
     /// The size of the parts of an upload.
     pub part_bytes: u64,
@@ -51,7 +52,7 @@ pub struct RemoteStoreConfig {
     pub read_ahead_bytes: u64,
     /// The time for which a request may make no progress.
     pub timeout: Duration,
-    /// The time after which a request is not repeated.
+    /// The time after which a failed request is no longer retried.
     pub retry_timeout: Duration,
 }
 
@@ -169,7 +170,7 @@ impl RemoteStoreConfig {
     }
 }
 
-/// Returns true if an object can have this key in every store, and in a folder without leaving it.
+/// Returns true if this key is valid in every kind of store. In a folder, it must not lead outside the folder.
 pub fn is_valid_key(key: &str) -> bool {
     key.split('/').all(|part| !matches!(part, "" | "." | "..")) && !key.contains(char::is_control)
 }
@@ -187,7 +188,8 @@ fn location(node: &NodeConfig, plug_in: &PlugIn<'_>) -> Result<(StoreLocation, S
             return rule(format!("{name} needs {backend}"));
         }
         (Some(url), false) => url::parse(url, settings)?,
-        // Brokers that each had a folder of their own would lose the history of a partition when its leader changes.
+        // The default folder is only for a single node. If each broker had a folder of its own, a partition would lose
+        // its remote segments when its leader changes.
         (None, false) if !node.is_controller || node.voters.len().max(node.bootstrap_servers.len()) > 1 => {
             return rule(format!(
                 "remote.log.storage.system.enable: set {REMOTE_STORAGE_URL} to a store that all brokers share"
@@ -205,7 +207,8 @@ fn location(node: &NodeConfig, plug_in: &PlugIn<'_>) -> Result<(StoreLocation, S
     }
 }
 
-/// Returns the value of one of Ottla's own keys. If it is not set, `of_plug_in` goes before its default.
+/// Returns the value of one of Ottla's own keys. If the key is not set, the plug-in's setting `of_plug_in` takes
+/// precedence over the key's default.
 fn own_number(resolved: &Resolved, name: &'static str, of_plug_in: Option<u64>) -> Result<u64, ConfigError> {
     match of_plug_in.filter(|_| !resolved.raw.contains_key(name)) {
         Some(number) => Ok(number),
@@ -237,7 +240,7 @@ pub struct RemoteMetadataConfig {
 }
 
 impl RemoteMetadataConfig {
-    /// The plug-in's settings count only if tiered storage is on.
+    /// Reads the settings. Those of the plug-in are used only if tiered storage is on.
     pub(crate) fn read(resolved: &Resolved) -> Result<Self, ConfigError> {
         const CLASS: &str = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager";
         let replicas = resolved.get::<i16>("offsets.topic.replication.factor")?.min(3);

@@ -36,7 +36,7 @@ sections! {
         sasl_max_receive_size: i32 = "sasl.server.max.receive.size",
     }
 
-    /// The search for damage, repairs, and the replicas that the controller adds.
+    /// The search for damage, the repair of damage, and the replicas that the controller adds.
     HealingConfig {
         scrub_interval_ms: i64 = "ottla.scrub.interval.ms",
         scrub_max_bytes_per_second: i64 = "ottla.scrub.max.bytes.per.second",
@@ -49,7 +49,7 @@ sections! {
         broker_replace_after_ms: i64 = "ottla.broker.replace.after.ms",
     }
 
-    /// The bounds on what clients create, and the watch over groups.
+    /// The limits on what clients create, and the detection of stalled groups.
     GuardsConfig {
         max_partitions: i64 = "ottla.max.partitions",
         max_groups: i64 = "ottla.max.groups.per.broker",

@@ -1,5 +1,6 @@
-//! Ottla accepts a few spellings of dynamic configs that Apache Kafka refuses. They are stored in Kafka's spelling,
-//! because its brokers drop all configs of a resource if they cannot read one.
+//! Ottla accepts a few spellings of dynamic config values that Apache Kafka refuses. Such values are converted to
+//! Kafka's spelling before they are stored, because a Kafka broker drops all configs of a resource if it cannot read
+//! one of them.
 
 use model::java_trim;
 

@@ -77,22 +77,24 @@ impl TopicConfig {
         }
     }
 
-    /// Returns how long copied segments stay on the local disk; negative for no limit.
+    /// Returns how long a segment that has been uploaded stays on the local disk. A negative value means no limit.
     pub fn effective_local_retention_ms(&self) -> i64 {
         if self.local_retention_ms == -2 { self.retention_ms } else { self.local_retention_ms }
     }
 
-    /// Returns the size above which copied segments leave the local disk; negative for no limit.
+    /// Returns the local size above which uploaded segments are deleted from the local disk. A negative value means no
+    /// limit.
     pub fn effective_local_retention_bytes(&self) -> i64 {
         if self.local_retention_bytes == -2 { self.retention_bytes } else { self.local_retention_bytes }
     }
 
-    /// Returns the age at which a segment is copied; negative if its age is no reason to copy it.
+    /// Returns the age at which a segment is uploaded. A negative value means that age does not trigger an upload.
     pub fn effective_copy_lag_ms(&self) -> i64 {
         if self.remote_copy_lag_ms == -1 { self.effective_local_retention_ms() } else { self.remote_copy_lag_ms }
     }
 
-    /// Returns the number of later bytes at which a segment is copied; negative if they are no reason to copy it.
+    /// Returns how many bytes must follow a segment before it is uploaded. A negative value means that size does not
+    /// trigger an upload.
     pub fn effective_copy_lag_bytes(&self) -> i64 {
         match self.remote_copy_lag_bytes {
             -1 => self.effective_local_retention_bytes(),

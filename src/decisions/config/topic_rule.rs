@@ -1,6 +1,7 @@
-//! Rules for topics, in the place of Apache Kafka's `CreateTopicPolicy` and `AlterConfigPolicy`.
+//! Rules for topics, which replace Apache Kafka's `CreateTopicPolicy` and `AlterConfigPolicy`.
 //!
-//! A rule is one cluster-wide broker config, because Apache Kafka keeps unknown keys only there:
+//! Each rule is stored as one cluster-wide broker config, because broker configs are the only place where Apache Kafka
+//! keeps unknown keys. For example:
 //!
 //! ```text
 //! ottla.rule.payments=topics=pay-*,ledger;protected=true;min-replicas=3;retention.ms=86400000..
@@ -25,20 +26,20 @@ const MAX_NAME_BYTES: usize = 100;
 const MAX_PATTERNS: usize = 100;
 const MAX_PATTERN_BYTES: usize = 249;
 
-/// What the topics with certain names must be like.
+/// The requirements for the topics with certain names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicRule {
     /// Names of topics, or patterns with `*` and `?`.
     pub topics: Vec<String>,
-    /// Names and patterns that are left out.
+    /// Names and patterns of the topics that are exempt from the rule.
     pub except: Vec<String>,
-    /// True if the topics cannot be deleted or trimmed, or made to keep less.
+    /// True if the topics cannot be deleted, trimmed (as by DeleteRecords), or configured to keep less data.
     pub is_protected: bool,
-    /// The least replication factor.
+    /// The minimum replication factor.
     pub min_replicas: Option<u32>,
-    /// The least `min.insync.replicas`.
+    /// The minimum of `min.insync.replicas`.
     pub min_isr: Option<u32>,
-    /// The most partitions of one topic.
+    /// The maximum number of partitions of one topic.
     pub max_partitions: Option<u32>,
     /// The effective values that topic configs may have.
     pub configs: BTreeMap<String, Allowed>,
@@ -48,7 +49,7 @@ impl TopicRule {
     /// Parses the value of a rule's config.
     ///
     /// # Errors
-    /// What is wrong with the text.
+    /// The text is invalid; the message says why.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut rule = Self::default();
         let mut seen = Vec::new();
@@ -112,7 +113,8 @@ impl TopicRule {
         Ok(())
     }
 
-    /// Returns true if the rule is for this topic. A pattern leaves out the topics that the brokers create.
+    /// Returns true if the rule applies to this topic. The topics that brokers create for themselves are covered only
+    /// if the rule names them exactly, not by a pattern.
     pub fn covers(&self, topic: &str) -> bool {
         if self.except.iter().any(|pattern| matches(pattern, topic)) {
             return false;
@@ -128,8 +130,8 @@ impl TopicRule {
         self.is_protected && self.covers(topic)
     }
 
-    /// Returns true if the topic may not be trimmed. A pattern leaves out the repartition topics of Kafka Streams,
-    /// which only trimming keeps from growing for ever.
+    /// Returns true if the topic may not be trimmed. A repartition topic of Kafka Streams may be trimmed unless the
+    /// rule names it exactly, because only trimming keeps such a topic from growing for ever.
     pub fn forbids_trimming(&self, topic: &str) -> bool {
         self.protects(topic) && (!is_repartition_topic(topic) || self.names(topic))
     }
@@ -165,7 +167,8 @@ impl fmt::Display for TopicRule {
 
 /// Returns the rules among the cluster-wide broker configs, by name.
 ///
-/// Apache Kafka stores any text. One that cannot be read protects all topics, since it may have been meant for any.
+/// A rule's text may be invalid, because Apache Kafka stores any text. An invalid rule protects all topics, since we
+/// cannot tell which topics it was meant for.
 pub fn stored_rules<'a>(configs: impl IntoIterator<Item = (&'a String, &'a String)>) -> BTreeMap<String, TopicRule> {
     let mut rules = BTreeMap::new();
     for (key, text) in configs {
@@ -179,7 +182,7 @@ pub fn stored_rules<'a>(configs: impl IntoIterator<Item = (&'a String, &'a Strin
 /// Checks the name of a rule.
 ///
 /// # Errors
-/// What a name must be like.
+/// The name is invalid; the message says which names are allowed.
 pub fn check_rule_name(name: &str) -> Result<(), String> {
     if (1..=MAX_NAME_BYTES).contains(&name.len()) && name.chars().all(is_name_character) {
         return Ok(());
@@ -210,7 +213,7 @@ fn matches(pattern: &str, name: &str) -> bool {
         return false;
     }
     let Some(last) = parts.next_back() else { return rest.is_empty() };
-    // The earliest place of each part leaves the most room for the others.
+    // Match each part at its earliest position, because that leaves the most room for the later parts.
     for part in parts.filter(|part| !part.is_empty()) {
         let Some(at) = rest.windows(part.len()).position(|text| fits(part, text)) else { return false };
         rest = &rest[at + part.len()..];

@@ -10,7 +10,8 @@ use super::{Bucket, MIB, StoreCompression, StoreLocation, StoreService};
 use crate::ConfigError;
 use crate::effect::NO_JAVA;
 
-/// Rejects the options that Ottla lacks, and that change what is stored or how it travels.
+/// Rejects the options that Ottla does not support, and cannot ignore because they change what is stored or how it is
+/// transferred.
 pub(super) fn refuse_unsupported(plug_in: &PlugIn<'_>) -> Result<(), ConfigError> {
     if plug_in.flag("encryption.enabled")? == Some(true) {
         return Err(plug_in.unsupported("encryption.enabled", "encrypted segments can be neither read nor written"));
@@ -41,7 +42,8 @@ pub(super) fn location(plug_in: &PlugIn<'_>) -> Result<StoreLocation, ConfigErro
     }
 }
 
-/// Returns the settings that are present under their new names.
+/// Converts the plug-in's settings to options of the object store. Each pair in `names` has the name of a setting and
+/// the name of its option. Settings that are not set are left out.
 fn renamed(plug_in: &PlugIn<'_>, names: &[(&str, &str)]) -> BTreeMap<String, String> {
     let value = |name: &str| plug_in.text(&format!("storage.{name}")).map(str::to_owned);
     names.iter().filter_map(|(name, option)| Some(((*option).to_owned(), value(name)?))).collect_map()
@@ -107,7 +109,8 @@ fn azure(plug_in: &PlugIn<'_>) -> Result<Bucket, ConfigError> {
     if let Some(text) = plug_in.text("storage.azure.connection.string") {
         options.extend(connection_string(text));
     }
-    // With a token, the endpoint is enough: the account's name matters only for signatures.
+    // With a token, the account name need not be set, because it matters only for signatures. Derive it from the
+    // endpoint.
     if let (Some(endpoint), false) = (options.get("endpoint"), options.contains_key("account_name")) {
         let account = endpoint.split("://").last().and_then(|host| host.split('.').next()).unwrap_or_default();
         options.insert("account_name".to_owned(), account.to_owned());
@@ -162,8 +165,8 @@ pub(super) fn part_bytes(plug_in: &PlugIn<'_>, location: &StoreLocation) -> Resu
     }
 }
 
-/// Returns the size of the plug-in's cache if that is in memory and bounded. A size meant for a disk must not be taken
-/// from memory.
+/// Returns the size of the plug-in's cache, if that cache is in memory and bounded. The size of a disk cache is
+/// ignored, because Ottla's cache is always in memory.
 pub(super) fn cache_bytes(plug_in: &PlugIn<'_>) -> Result<Option<u64>, ConfigError> {
     let is_in_memory = plug_in.text("fetch.chunk.cache.class").is_some_and(|it| it.ends_with(".MemoryChunkCache"));
     let size = plug_in.number("fetch.chunk.cache.size", -1..=i64::MAX)?.filter(|_| is_in_memory);

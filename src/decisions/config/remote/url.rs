@@ -1,4 +1,5 @@
-//! Parses `ottla.remote.storage.url` and its options. Errors do not quote the URL: it may hold a password by mistake.
+//! Parses `ottla.remote.storage.url` and its options. Errors do not quote the URL, because it may contain a password by
+//! mistake.
 
 use sorting::Collect as _;
 

@@ -9,7 +9,7 @@ use crate::{ConfigType, Scope, Value};
 /// The values that a topic config may have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Allowed {
-    /// `MIN..MAX`, of which one may be missing. Both are allowed.
+    /// `MIN..MAX`. Both ends are inclusive, and one of them may be missing.
     Range {
         /// The lowest value.
         min: Option<i64>,
@@ -50,7 +50,7 @@ impl Allowed {
         }
     }
 
-    /// Returns how far a value is from being allowed; 0 if it is.
+    /// Returns how far a value is from the allowed values, or 0 if it is allowed.
     pub(super) fn distance(&self, key: &str, value: Option<&Value>) -> u64 {
         match (self, value) {
             (Self::OneOf(values), Some(value)) => u64::from(!values.contains(&spelling(value))),
@@ -86,7 +86,7 @@ fn bound(key: &str, text: &str) -> Result<Option<i64>, String> {
     }
 }
 
-/// A negative retention keeps everything.
+/// Converts a negative retention, which means no limit, to the largest number.
 pub(super) fn unlimited_as_max(retention: i64) -> i64 {
     if retention < 0 { i64::MAX } else { retention }
 }

@@ -1,4 +1,4 @@
-//! Judges a change of a topic by a rule.
+//! Checks a change of a topic against a rule.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::layers::Resolved;
 use crate::topic::resolve_topic;
 use crate::{ConfigError, NodeConfig, Settings, Value, readable};
 
-/// What rules look at.
+/// The properties of a topic that rules check.
 #[derive(Clone, Debug)]
 pub struct TopicState {
     /// The number of partitions.
@@ -34,13 +34,16 @@ impl TopicState {
         Self { partitions, replicas, configs: self.configs.clone() }
     }
 
-    /// Returns the configs by which a topic keeps more `on_replicas` than it would `anywhere`, with those values.
+    /// Returns the configs under which a topic keeps more records on the brokers that have its replicas
+    /// (`on_replicas`) than it would on some other broker (`anywhere`). Brokers can differ, because they may have
+    /// different defaults. Each config comes with the value that keeps what the replicas keep.
     pub fn at_risk(on_replicas: &[Self], anywhere: &[Self]) -> Vec<(&'static str, String)> {
         let mut configs = Vec::new();
         let Some(first) = on_replicas.first() else { return configs };
         let policy = first.text("cleanup.policy");
         let all_have_policy = |states: &[Self]| states.iter().all(|state| state.text("cleanup.policy") == policy);
-        // If the replicas disagree, either policy may delete what the other has kept.
+        // Report the policy only if all replicas agree on it. Otherwise there is no safe value, because either policy
+        // may delete what the other has kept.
         if all_have_policy(on_replicas) && !all_have_policy(anywhere) {
             configs.push(("cleanup.policy", policy));
         }
@@ -54,7 +57,7 @@ impl TopicState {
         configs
     }
 
-    /// Returns the configs that delete more if they are lowered.
+    /// Returns the configs that make the topic delete more records if they are lowered.
     fn limits(&self) -> Vec<&'static str> {
         let mut limits = Vec::new();
         if self.has_policy("delete") {
@@ -87,16 +90,17 @@ impl TopicState {
         self.configs.list("cleanup.policy").iter().any(|it| it == policy)
     }
 
-    /// A partition never waits for more replicas than it has.
+    /// Returns the effective minimum ISR. It is capped at the replication factor, because a partition never waits for
+    /// more replicas than it has.
     fn min_isr(&self) -> usize {
         usize::try_from(self.number("min.insync.replicas")).unwrap_or_default().min(self.replicas)
     }
 }
 
-/// One way in which a topic is not as a rule demands.
+/// One way in which a topic violates a rule.
 struct Breach {
     subject: String,
-    /// How far it is from what the rule demands.
+    /// How far the value is from what the rule demands.
     distance: u64,
     value: String,
     demand: String,
@@ -109,14 +113,15 @@ impl Breach {
 }
 
 impl TopicRule {
-    /// Says in which ways a topic is not as the rule demands.
+    /// Describes each way in which a topic violates the rule.
     pub fn breaches(&self, topic: &TopicState) -> Vec<String> {
         self.measure(topic).iter().map(Breach::describe).collect()
     }
 
     /// Says why the rule forbids a change, if it does. `before` is `None` for a new topic.
     ///
-    /// A topic that is older than the rule may stay as it is, and may come closer step by step.
+    /// A topic that is older than the rule may already violate it. Such a violation is tolerated if the change leaves
+    /// the value as it is, or brings the value closer to what the rule demands.
     pub fn objection(&self, before: Option<&TopicState>, after: &TopicState) -> Option<String> {
         if self.is_protected
             && let Some(loss) = before.and_then(|before| loss(before, after))
