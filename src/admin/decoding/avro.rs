@@ -1,4 +1,5 @@
-//! Writes Avro values as JSON. A union is written as the value of its branch, and a logical type as what it means.
+//! Writes Avro values as JSON. A union is written as the value of its branch. A logical type is written in its readable
+//! form, such as a date instead of a number of days.
 //!
 //! See the [specification](https://avro.apache.org/docs/1.12.0/specification/).
 
@@ -11,7 +12,8 @@ use uuid::Uuid;
 use crate::output::{DecodeError, Detail, Output, Written, take_at_most};
 use crate::types::Pointer;
 
-/// The maximum length of a decimal, whose conversion to digits takes quadratic time. This is room for 2,400 digits.
+/// The maximum length of a decimal, enough for 2,400 digits. It is limited because the conversion to digits takes
+/// quadratic time.
 pub const MAX_DECIMAL_BYTES: usize = 1_024;
 /// A decimal with more places than this is written with an exponent.
 const MAX_PLACES: i64 = 100;
@@ -40,8 +42,9 @@ struct Decoder<'a> {
 }
 
 impl Decoder<'_> {
-    /// Unions do not contain unions, and names stand for neither, so the recursion soon opens an object or an array,
-    /// where the output counts the depth.
+    /// Writes one value. The recursion needs no depth check of its own. A union never contains a union, and a name
+    /// never stands for a union or another name. So the recursion soon opens an object or an array, and the output
+    /// limits the depth of those.
     fn value(&mut self, of: &Type) -> Written {
         let (input, out) = (&mut self.input, &mut *self.out);
         match of {
@@ -150,7 +153,7 @@ fn logical(meaning: Logical, underlying: &Type, input: &mut Input<'_>, out: &mut
     }
 }
 
-/// Writes bytes with one code point for each, as Avro's JSON encoding does.
+/// Writes bytes as a string with one code point for each byte, as Avro's JSON encoding does.
 fn binary(length: u64, input: &mut Input<'_>, out: &mut Output) -> Written {
     let (bytes, is_whole) = take_at_most(&mut input.0, length);
     out.characters(bytes.iter().copied().map(char::from), is_whole)
@@ -174,7 +177,7 @@ fn decimal(unscaled: &[u8], scale: i64, out: &mut Output) -> Written {
     }
 }
 
-/// Writes a date or time as in ISO 8601, or as its number if the calendar does not reach that far.
+/// Writes a date or time in the format of ISO 8601, or as a plain number if it is outside the range of the calendar.
 fn time(meaning: Logical, number: i64, out: &mut Output) -> Written {
     let per_second = units_per_second(meaning);
     let seconds = number.div_euclid(per_second);

@@ -9,12 +9,12 @@ use crate::{SchemaError, SchemaId, Stored, Types, json, schema_id};
 /// How to read keys or values. Numbers are big-endian, as Kafka's serializers write them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Decoder {
-    /// With the schema that the bytes name, if they name one.
+    /// Decodes with the schema that the record names, if it names one.
     #[default]
     Auto,
     /// UTF-8, with escapes for other bytes and for control characters.
     Text,
-    /// JSON, also after a schema id.
+    /// JSON, which may follow a schema id.
     Json,
     /// A signed integer of 1, 2, 4 or 8 bytes.
     Int,
@@ -22,7 +22,7 @@ pub enum Decoder {
     Float,
     /// Two hexadecimal digits for each byte.
     Hex,
-    /// As it is stored, even if it names a schema.
+    /// Shows the bytes as they are stored, even if they name a schema.
     Raw,
 }
 
@@ -35,7 +35,7 @@ pub struct Decoded {
     pub schema_id: Option<SchemaId>,
     /// The types that the schema gives it.
     pub types: Types,
-    /// True if [`Detail::Defaults`] could give it more fields.
+    /// True if decoding with [`Detail::Defaults`] could show more fields.
     pub omits_defaults: bool,
 }
 
@@ -70,12 +70,13 @@ impl Decoder {
         }
     }
 
-    /// Returns true if what it decodes is JSON, and false if it is plain text.
+    /// Returns true if this decoder's output is JSON, and false if it is plain text.
     pub fn yields_json(self) -> bool {
         !matches!(self, Self::Text | Self::Hex)
     }
 
-    /// Returns a whole key or value as one line; `None` if it stays as it is stored. `schema` looks up a schema id.
+    /// Decodes a whole key or value to one line. Returns `None` if there is nothing to decode, and the bytes should be
+    /// shown as they are stored. `schema` looks up a schema id.
     ///
     /// # Errors
     /// The bytes are not what the decoder reads, their schema is missing, or the text would exceed `max_bytes`.
@@ -98,7 +99,8 @@ impl Decoder {
         Ok(Some(Decoded { text: out.into_text(), schema_id: Some(id), types, omits_defaults: schema.is_protobuf() }))
     }
 
-    /// Writes a key or value; unless `is_whole`, `bytes` may be only its start. `Auto` and `Raw` write nothing.
+    /// Writes a key or value. If `is_whole` is false, `bytes` may be only its start. `Auto` and `Raw` write nothing,
+    /// and return `None`.
     pub(crate) fn write(self, bytes: &[u8], is_whole: bool, out: &mut Output) -> Option<Written> {
         Some(match self {
             Self::Auto | Self::Raw => return None,

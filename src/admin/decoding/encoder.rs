@@ -1,4 +1,5 @@
-//! Turns JSON into keys and values, as the serializers of a schema registry write them. It takes what decoding prints.
+//! Turns JSON into keys and values, in the format that the serializers of a schema registry write. The encoder accepts
+//! the JSON that the decoder prints.
 
 mod avro;
 mod json_schema;
@@ -15,7 +16,8 @@ use crate::{Decoded, Stored, Types};
 
 /// The maximum size of a value, as JSON and once encoded.
 const MAX_BYTES: usize = 16 << 20;
-/// The maximum number of characters in the reason of an error, which may quote the value.
+/// The maximum number of characters in the reason of an error. A limit is needed because the reason may quote the
+/// value.
 const MAX_REASON: usize = 300;
 
 /// Encodes keys or values with one schema.
@@ -39,14 +41,15 @@ pub struct EncodeError {
     /// The names and indexes that lead to the field, the innermost first.
     path: Vec<String>,
     reason: String,
-    /// True if the value fits several types, so that no other type is tried instead.
+    /// True if the value fits several types. This error is final: an enclosing union does not go on to try its other
+    /// branches.
     is_ambiguous: bool,
 }
 
 type Encoded<T = ()> = Result<T, EncodeError>;
 
 impl Encoder {
-    /// `message` chooses one of a Protobuf schema; the default is the first.
+    /// Creates an encoder. `message` chooses a message of a Protobuf schema; the default is the first message.
     pub(crate) fn new(
         id: i32,
         schema_type: &str,
@@ -73,10 +76,11 @@ impl Encoder {
         self.encode_as(text, &Types::default())
     }
 
-    /// Encodes what was decoded from `stored`, perhaps with another schema, and may have been edited since.
+    /// Encodes a copy of a key or value. `decoded` was decoded from `stored`, perhaps with another schema, and may have
+    /// been edited since.
     ///
     /// # Errors
-    /// As for [`Self::encode`]; or the schema has several types, and not the one of the value.
+    /// As for [`Self::encode`]; or the schema has several types, and the value's type is not among them.
     pub fn encode_copy(&self, decoded: &Decoded, stored: Option<Stored<'_>>) -> Result<Vec<u8>, EncodeError> {
         let payload = stored.and_then(Stored::split).map(|(_, payload)| payload);
         if let Some(payload) = &payload
@@ -99,8 +103,8 @@ impl Encoder {
         }
     }
 
-    /// Returns true if this schema reads the same value and types from the bytes. They are then kept, with all that
-    /// JSON does not show.
+    /// Returns true if this schema decodes `payload` to the same text and types as in `decoded`. A copy can then reuse
+    /// the original bytes, which preserves everything that the JSON does not show.
     fn means(&self, payload: &[u8], decoded: &Decoded) -> bool {
         let mut out = Output::with(MAX_BYTES, Detail::Branches);
         let written = match &self.kind {
@@ -117,7 +121,8 @@ impl Encoder {
         check_size(text)?;
         let text = str::from_utf8(text).map_err(|_| EncodeError::new("it is not UTF-8"))?;
         let (json, mut out) = (tree::parse(text)?, self.prefix.clone());
-        // Unions try their branches, and defaults expand, so the work is not bounded by the text alone.
+        // Limit the steps: a union tries each of its branches, and defaults are expanded, so the length of the text
+        // alone does not bound the work.
         let max_steps = 100_000 + 16 * text.len();
         match &self.kind {
             Kind::Avro(layout) => avro::write(layout, &json, types, max_steps, &mut out)?,
@@ -150,7 +155,7 @@ impl EncodeError {
         Self::new("with this schema, it takes too many steps or levels")
     }
 
-    /// Names the field or the index that the error is in.
+    /// Adds the enclosing field name or array index to the error's path.
     fn within(mut self, step: impl fmt::Display) -> Self {
         self.path.push(format!("{step:.MAX_REASON$}"));
         self

@@ -5,8 +5,8 @@ use std::str::FromStr;
 
 use crate::json;
 
-/// A condition on JSON: `customer.id=7` for a field with this value, or `customer.id` for one with any. An array stands
-/// for each of its items.
+/// A condition on JSON. `customer.id=7` requires that the field has this value, and `customer.id` only that the field
+/// exists. If the path leads through an array, any of its items may match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Field {
     /// The names, each after a dot. A name may itself contain dots.
@@ -33,7 +33,7 @@ impl FromStr for Field {
 }
 
 impl Field {
-    /// Returns true if it asks for a value, and not only for the field.
+    /// Returns true if the condition requires a value, and not only that the field exists.
     pub fn has_value(&self) -> bool {
         self.value.is_some()
     }
@@ -42,7 +42,8 @@ impl Field {
     pub fn is_in(&self, bytes: &[u8]) -> bool {
         let Some(text) = json::checked(bytes, true) else { return false };
         let mut tokens = json::tokens(text).peekable();
-        // What is left of the path at the current value, and at each object around it.
+        // `left` is the part of the path that remains to be matched at the current value. `objects` holds the same for
+        // each enclosing object.
         let (mut left, mut objects) = (self.path.as_str(), Vec::new());
         while let Some(token) = tokens.next() {
             match token {
@@ -62,7 +63,8 @@ impl Field {
     }
 }
 
-/// Returns true if JSON is the value that a user has typed: a string may lack its quotes, and a number its last zeros.
+/// Returns true if a JSON value equals the text that a user has typed. The user may leave out the quotes of a string,
+/// and the trailing zeros of a fraction.
 pub fn is_value(json: &str, typed: &str) -> bool {
     if json.starts_with('"') {
         return json == typed || unquoted(json).is_some_and(|text| text == typed);

@@ -1,11 +1,11 @@
-//! Changes the white space in JSON text, and nothing else. Parsing it into values would round long numbers, sort keys
-//! and drop duplicates.
+//! Changes the white space in JSON text, and nothing else. The text is not parsed into values, because that would round
+//! long numbers, sort keys and drop duplicates.
 
 use serde::de::IgnoredAny;
 
 use crate::output::{DecodeError, Output, Written, utf8};
 
-/// Returns the text if it is JSON; unless `is_whole`, the start of JSON is enough.
+/// Returns the text if it is JSON. If `is_whole` is false, the text may also be just the start of a JSON value.
 pub fn checked(bytes: &[u8], is_whole: bool) -> Option<&str> {
     let text = utf8(bytes, is_whole)?;
     // Ignoring a value needs no recursion, however deep the value is.
@@ -22,8 +22,8 @@ pub fn compact(bytes: &[u8], is_whole: bool, out: &mut Output) -> Written {
     if is_whole { Ok(()) } else { Err(DecodeError::Truncated) }
 }
 
-/// Returns JSON, or its start, with a line for each item. Returns `None` if that takes more than `max_bytes`: the
-/// indentation grows with the square of the depth.
+/// Formats JSON, or the start of JSON, with one line for each item. Returns `None` if the result exceeds `max_bytes`,
+/// which can easily happen because the total indentation grows with the square of the depth.
 pub fn indented(text: &str, max_bytes: usize) -> Option<String> {
     let (mut out, mut depth, mut previous) = (String::new(), 0usize, "");
     for token in tokens(text) {

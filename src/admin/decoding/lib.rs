@@ -1,14 +1,14 @@
 //! Shows keys and values as text, for the console and `ottla consume`.
 //!
 //! [`Decoder::decode`] turns a whole value into one line. A serializer for a schema registry writes a zero byte and a
-//! [`schema_id`] before each value; its [`Schema`] comes from the [`SchemaRegistry`]. [`Decoder::short`] and
-//! [`Decoder::long`] decode for a page, and fall back to text or hexadecimal. A [`Field`] searches the result. An
-//! [`Encoder`] goes the other way, for `ottla produce`.
+//! [`schema_id`] before each value, and the [`SchemaRegistry`] provides the [`Schema`] for that id. [`Decoder::short`]
+//! and [`Decoder::long`] decode for a page of the console, and fall back to text or hexadecimal. A [`Field`] searches
+//! the decoded JSON. An [`Encoder`] turns JSON back into bytes, for `ottla produce`.
 //!
-//! Producers choose both records and schemas, and the console runs inside a broker, so everything here is bounded.
-//! The crate `schemas` parses the schemas, within the limits of the registry. Decoded values
-//! are written as JSON while they are read, and never built in memory: the limit on the output then also bounds memory and
-//! time, and the start of a long value can be shown without reading the rest.
+//! Everything here is bounded, because producers control both the records and the schemas, and the console runs inside
+//! a broker. The crate `schemas` parses the schemas, within the limits of the registry. Values are written as JSON
+//! while they are read, and are never built in memory. So the limit on the output also bounds memory and time, and the
+//! start of a long value can be shown without reading the rest.
 
 mod avro;
 mod decoder;

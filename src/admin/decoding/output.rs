@@ -33,19 +33,19 @@ pub enum DecodeError {
 
 pub type Written = Result<(), DecodeError>;
 
-/// What decoding yields beyond the stored fields and the name of their type.
+/// What decoding yields in addition to the stored fields and the name of their type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Detail {
     /// Nothing.
     #[default]
     Plain,
-    /// [`Types::branches`], for a copy.
+    /// [`Types::branches`], which is needed to encode a copy of the value.
     Branches,
-    /// The Protobuf fields that are not stored because they have their default, for a search.
+    /// The Protobuf fields that are not stored because they have their default value. A search needs them.
     Defaults,
 }
 
-/// JSON without white space. After an error it holds the start of the value.
+/// The decoder's output: JSON without white space. After an error, it holds the start of the value.
 #[derive(Debug)]
 pub struct Output {
     text: String,
@@ -64,7 +64,7 @@ impl Output {
         Self { text: String::new(), max_bytes, depth: 0, detail, types: Types::default() }
     }
 
-    /// Notes the branch of a union, which counts against the limit.
+    /// Records which branch a union has taken. The memory for that counts against the output limit.
     pub fn branch(&mut self, pointer: &str, name: &str) -> Written {
         let bytes = ENTRY_BYTES + pointer.len() + name.len();
         if self.text.len() + bytes > self.max_bytes {
@@ -105,7 +105,8 @@ impl Output {
         self.characters(text.chars(), true)
     }
 
-    /// Appends a string; unless `is_whole`, only its start is known.
+    /// Appends a string. If `is_whole` is false, the characters are only the start of the string: the closing quote is
+    /// left out, and the result is `Truncated`.
     pub fn characters(&mut self, characters: impl Iterator<Item = char>, is_whole: bool) -> Written {
         self.raw("\"")?;
         let mut escaped = String::new();
@@ -124,7 +125,7 @@ impl Output {
         if is_whole { self.raw("\"") } else { Err(DecodeError::Truncated) }
     }
 
-    /// Appends UTF-8 as a string; unless `is_whole`, only its start is known.
+    /// Appends UTF-8 bytes as a string. If `is_whole` is false, the bytes are only the start of the string.
     pub fn utf8(&mut self, bytes: &[u8], is_whole: bool) -> Written {
         let text = utf8(bytes, is_whole).ok_or(DecodeError::Mismatch("a string is not UTF-8"))?;
         self.characters(text.chars(), is_whole)
@@ -159,7 +160,8 @@ impl Output {
     }
 }
 
-/// Returns bytes as text, if they are UTF-8. Unless `is_whole`, they may end inside a character, which is dropped.
+/// Returns bytes as text, if they are UTF-8. If `is_whole` is false, they may end in the middle of a character, and
+/// that character is dropped.
 pub fn utf8(bytes: &[u8], is_whole: bool) -> Option<&str> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Some(text),

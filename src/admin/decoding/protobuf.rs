@@ -15,7 +15,7 @@ use schemas::protobuf_layout::{Field, Kind, Layout, Message, Shape};
 use crate::output::{DecodeError, Detail, Output, Written, is_printable, utf8};
 use fields::{Fields, Wire};
 
-/// Bytes of an unknown field are taken for a message down to this depth.
+/// The maximum depth to which we guess that the bytes of an unknown field are a nested message.
 const MAX_GUESSED_DEPTH: usize = 16;
 
 pub fn write(layout: &Layout, mut bytes: &[u8], is_whole: bool, out: &mut Output) -> Written {
@@ -31,14 +31,15 @@ pub fn write_message(layout: &Layout, of: Option<&Message>, bytes: &[u8], is_who
     message(layout, of, &fields, 0, out)
 }
 
-/// `guesses` counts the enclosing messages that are only presumed to be messages.
+/// Writes a message. `guesses` counts the enclosing values that we have only guessed to be messages.
 fn message(layout: &Layout, of: Option<&Message>, fields: &Fields<'_>, guesses: usize, out: &mut Output) -> Written {
     if of.is_some_and(|it| it.name == "google.protobuf.Timestamp")
         && let Some(time) = timestamp(fields)
     {
         return out.time(time);
     }
-    // Scripts read the fields of these by number. A search also finds them by name.
+    // Show the fields of common types, such as those of `google.type`, by number, because scripts read them that way. A
+    // search also finds them by name.
     let of = of.filter(|it| !it.is_common_type || out.detail == Detail::Defaults);
     out.open("{")?;
     for (number, values) in &fields.values {
@@ -78,7 +79,7 @@ fn timestamp(fields: &Fields<'_>) -> Option<DateTime<chrono::Utc>> {
     DateTime::from_timestamp(number(1)?, u32::try_from(number(2)?).ok()?).filter(|_| is_plain)
 }
 
-/// Returns true if the field can be encoded like this. Otherwise the value counts as an unknown field.
+/// Returns true if the value's wire type is possible for this field. If not, the value is shown as an unknown field.
 fn fits(field: &Field, value: &Wire<'_>) -> bool {
     match (value, field.kind.wire_type()) {
         (Wire::Bytes(..), wire_type) => wire_type == WireType::LengthDelimited || is_list(field),
@@ -140,7 +141,7 @@ fn map_entry(layout: &Layout, entry: &Message, value: &Wire<'_>, out: &mut Outpu
     single(layout, entry.fields[1].kind, part(2), out)
 }
 
-/// The occurrences of a message field make one message together.
+/// Merges all occurrences of a message field into one message, as Protobuf requires.
 fn merged<'a>(values: &[Wire<'a>]) -> Result<Fields<'a>, DecodeError> {
     let mut fields = Fields::default();
     for value in values {
@@ -150,7 +151,8 @@ fn merged<'a>(values: &[Wire<'a>]) -> Result<Fields<'a>, DecodeError> {
     Ok(fields)
 }
 
-/// Writes a field that is not repeated. Its last occurrence counts; without one, it has its type's default.
+/// Writes a field that is not repeated. The last occurrence wins. If there is none, the default of the field's type is
+/// written.
 fn single(layout: &Layout, kind: Kind, values: &[Wire<'_>], out: &mut Output) -> Written {
     if let Kind::Message(index) = kind {
         return message(layout, Some(&layout.messages[index]), &merged(values)?, 0, out);
@@ -190,7 +192,8 @@ fn unknown_field(layout: &Layout, values: &[Wire<'_>], guesses: usize, out: &mut
     out.close("]")
 }
 
-/// A fixed-width value may be an integer or a float, so its bits are written.
+/// Writes a value of an unknown field. A fixed-width value may be an integer or a float, so its bits are written in
+/// hexadecimal.
 fn unknown(layout: &Layout, value: Wire<'_>, guesses: usize, out: &mut Output) -> Written {
     match value {
         Wire::Varint(number) => out.plain(number),

@@ -36,7 +36,7 @@ type Fetch = dyn Fn(&str) -> Result<Option<String>, SchemaError> + Send + Sync;
 #[derive(Clone)]
 pub struct SchemaRegistry {
     fetch: Arc<Fetch>,
-    /// The topic whose subjects say which context an id is in.
+    /// The topic whose records are decoded. Its subjects show which context an id belongs to.
     topic: Option<Arc<str>>,
     cache: Arc<Mutex<Cache>>,
 }
@@ -47,7 +47,7 @@ struct Cache {
     entries: BTreeMap<SchemaId, (Lookup, Instant)>,
     /// The ids of the entries, the oldest first.
     order: VecDeque<SchemaId>,
-    /// When a page last waited for the registry in vain.
+    /// When a page last timed out waiting for the registry.
     silent_since: Option<Instant>,
     /// True once the cluster has answered that it has no registry.
     is_absent: bool,
@@ -93,7 +93,8 @@ impl SchemaRegistry {
         load.await.map_err(SchemaError::invalid)?
     }
 
-    /// Looks up the schemas for a page, which waits only briefly for them. Without a registry, the result is empty.
+    /// Looks up the schemas for a page of the console, and waits only briefly for them. If there is no registry, the
+    /// result is empty.
     pub async fn get(&self, ids: impl IntoIterator<Item = SchemaId>) -> Schemas {
         let (mut found, mut loads, deadline) = (Schemas::new(), 0, monotonic().plus(TIMEOUT));
         let timed_out = || Err(SchemaError::Unavailable("it timed out".to_owned()));
@@ -177,7 +178,7 @@ impl Cache {
         if self.entries.insert(id, (lookup, monotonic())).is_none() {
             self.order.push_back(id);
         }
-        // The newest stays whatever its size, or it would be loaded again for each record.
+        // Always keep the newest schema, however large it is. Otherwise it would be loaded again for each record.
         while self.entries.len() > MAX_SCHEMAS
             || (self.entries.len() > 1 && bytes(self.entries.values().map(|(lookup, _)| lookup)) > MAX_CACHED_BYTES)
         {

@@ -8,8 +8,8 @@ use schemas::{Dependency, Format, Invalid, Layout, avro_layout, protobuf_layout}
 use crate::output::{Output, Written};
 use crate::{avro, json, protobuf};
 
-/// The maximum size of a whole value as JSON. Nulls and field names take no space in Avro, so a few bytes can stand
-/// for any amount of text.
+/// The maximum size of a whole value as JSON. A limit is needed because nulls and field names take no space in Avro, so
+/// a few bytes can stand for any amount of text.
 pub const MAX_DECODED_BYTES: usize = 64 << 20;
 /// About how much memory a byte of a schema takes in its layout.
 const EXPANSION: usize = 16;
@@ -20,7 +20,7 @@ pub struct Schema {
     kind: Kind,
     /// About how much memory it takes.
     bytes: usize,
-    /// A subject and a version that have it, if the registry tells.
+    /// A subject and a version that have this schema, if the registry reports them.
     pub(crate) version: Option<(String, i32)>,
 }
 
@@ -28,7 +28,7 @@ pub struct Schema {
 enum Kind {
     Avro(avro_layout::Layout),
     Protobuf(protobuf_layout::Layout),
-    /// Protobuf whose schema cannot be parsed, and why. The fields can still be shown by number.
+    /// A Protobuf schema that cannot be parsed, with the reason. The fields can still be shown by number.
     RawProtobuf(String),
     Json,
 }
@@ -51,7 +51,7 @@ pub enum SchemaError {
     /// The schema cannot be parsed.
     #[error("it is invalid: {0}")]
     Invalid(String),
-    /// The schema is valid, but cannot be used for encoding as it was asked.
+    /// The schema is valid, but cannot be used for the requested encoding.
     #[error("{0}")]
     Unsuitable(String),
     /// The schema exceeds a limit.
@@ -74,9 +74,11 @@ pub struct Reference {
     pub text: String,
 }
 
-/// Parses a schema of a type as the registry names it. Each of `references` comes after those that it refers to.
+/// Parses a schema. `schema_type` is the registry's name for its format. Each of `references` must come after the
+/// schemas that it refers to.
 pub fn layout(schema_type: &str, text: &str, references: &[Reference]) -> Result<Layout, SchemaError> {
-    // The console runs inside a broker, and the largest schemas take a hundred megabytes while they are parsed.
+    // Parse only one schema at a time. The console runs inside a broker, and the largest schemas take a hundred
+    // megabytes while they are parsed.
     static PARSING: Mutex<()> = Mutex::new(());
     let format = match Format::from_name(schema_type) {
         Some(Format::Json) => return Ok(Layout::Json),
@@ -93,7 +95,7 @@ pub fn layout(schema_type: &str, text: &str, references: &[Reference]) -> Result
 }
 
 impl Schema {
-    /// Takes what [`layout`] does.
+    /// Parses a schema. The arguments are those of [`layout`].
     pub(crate) fn parse(schema_type: &str, text: &str, references: &[Reference]) -> Result<Self, SchemaError> {
         let text_bytes = text.len() + references.iter().map(|it| it.text.len()).sum::<usize>();
         let (kind, name_bytes) = match layout(schema_type, text, references) {

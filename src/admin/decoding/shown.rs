@@ -21,7 +21,7 @@ const LONG_TEXT_BYTES: usize = 1 << 20;
 pub struct Shown {
     /// The schema that the value names.
     pub schema_id: Option<SchemaId>,
-    /// A subject and a version that have this schema, if the registry tells.
+    /// A subject and a version that have this schema, if the registry reports them.
     pub version: Option<(String, i32)>,
     /// The Avro type or the Protobuf message that it was decoded as.
     pub type_name: Option<String>,
@@ -57,7 +57,7 @@ impl Decoder {
         }
     }
 
-    /// Returns the text of any decoder but `Auto` and `Raw`, and whether it is all.
+    /// Returns the text, and whether it shows the whole value. Returns `None` for `Auto` and `Raw`.
     fn show(self, (bytes, is_whole): (&[u8], bool), max_bytes: usize) -> Option<Result<(String, bool), DecodeError>> {
         let mut out = Output::new(max_bytes);
         Some(match self.write(bytes, is_whole, &mut out)? {
@@ -114,12 +114,14 @@ pub fn long<'a>(stored: impl Into<Stored<'a>>, schemas: &Schemas) -> Shown {
     marked(Shown { text, ..undecoded }, is_whole)
 }
 
-/// Returns the first `length` bytes, and whether they are certainly all: the caller may have cut them at that length.
+/// Returns the first `length` bytes, and whether they are certainly the whole value. A value of exactly `length` bytes
+/// does not count as whole, because the caller may have cut it at that length.
 fn start(bytes: &[u8], length: usize) -> (&[u8], bool) {
     (&bytes[..bytes.len().min(length)], bytes.len() < length)
 }
 
-/// Decodes a value with the schema that it names, and says whether the text is all of it. The error has no text.
+/// Decodes a value with the schema that it names, and says whether the text shows the whole value. On failure, the
+/// returned `Shown` has no text, and the caller must fill that in.
 fn decode(
     stored: Stored<'_>,
     is_whole: bool,

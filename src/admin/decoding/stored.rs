@@ -39,7 +39,8 @@ impl<'a, T: AsRef<[u8]> + ?Sized> From<&'a T> for Stored<'a> {
 }
 
 impl<'a> Stored<'a> {
-    /// Returns the schema that is named, and the bytes to read with it. As for Confluent's deserializers, a header wins.
+    /// Returns the id of the schema, and the bytes to decode with that schema. As in Confluent's deserializers, a
+    /// header takes precedence over an id in the first bytes.
     pub fn split(self) -> Option<(SchemaId, Cow<'a, [u8]>)> {
         match self.header.and_then(<[u8]>::split_first_chunk::<17>) {
             Some(([1, guid @ ..], [])) => Some((SchemaId::Guid(*guid), self.bytes.into())),

@@ -6,7 +6,7 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b
 
 /// Returns a subject as a part of a URL.
 pub fn escaped(subject: &str) -> String {
-    // As a part of a path, these would name another resource.
+    // An empty name, `.` or `..` would change the meaning of a URL's path, so put the default context in front.
     let context = if matches!(subject, "" | "." | "..") { ":.:" } else { "" };
     utf8_percent_encode(&[context, subject].concat(), RESERVED).to_string()
 }
@@ -17,7 +17,8 @@ pub fn split(subject: &str) -> (&str, &str) {
     subject.split_at(end.map_or(0, |end| end + ":.:".len()))
 }
 
-/// Returns the subject that a reference of `referrer` means: one in the same context, unless it names another.
+/// Returns the full subject of a reference in a schema of `referrer`. It is in the context of `referrer`, unless it
+/// names another context.
 pub fn referred(referrer: &str, subject: &str) -> String {
     let context = if subject.starts_with(":.") { "" } else { split(referrer).0 };
     [context, subject].concat().trim_start_matches(":.:").to_owned()

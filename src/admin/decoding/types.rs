@@ -1,4 +1,4 @@
-//! What the JSON of a value does not say: its type, and the branches that its unions have taken.
+//! The type information that the JSON of a value lacks: the value's type, and the branches that its unions have taken.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -6,9 +6,11 @@ use std::fmt::Display;
 /// The types within a value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Types {
-    /// The full name of the Avro type or of the Protobuf message. If the schema is a union, the branch.
+    /// The full name of the Avro type or of the Protobuf message. If the schema is a union, this is the name of the
+    /// branch.
     pub name: Option<String>,
-    /// By JSON pointer, the branch of each inner Avro union that has a choice beyond null.
+    /// The branch of each nested Avro union, by JSON pointer. A union is left out if its branch is evident, as when it
+    /// has only null and one other type.
     pub branches: BTreeMap<String, String>,
 }
 
@@ -17,7 +19,8 @@ pub struct Types {
 pub struct Pointer(Option<String>);
 
 impl Pointer {
-    /// Unless it `is_needed`, it costs nothing and stays unknown.
+    /// Creates a pointer. If `is_needed` is false, the position is not tracked, which costs nothing, and `get` returns
+    /// `None`.
     pub fn new(is_needed: bool) -> Self {
         Self(is_needed.then(String::new))
     }
@@ -40,7 +43,8 @@ impl Pointer {
     }
 }
 
-/// Returns the one of `choices` that has this full name, or else the only one that has it in another namespace.
+/// Returns the choice that has this full name. Failing that, returns the only choice that has the same name in another
+/// namespace.
 pub fn find_named<'a, T>(name: &str, choices: impl IntoIterator<Item = (&'a str, T)>) -> Option<T> {
     let mut namesakes = Vec::new();
     for (own, choice) in choices {

@@ -22,7 +22,8 @@ pub fn write(layout: &Layout, json: &Json, types: &Types, max_steps: usize, out:
     if writer.steps_left == 0 { Err(EncodeError::too_complex()) } else { written }
 }
 
-/// Returns the index of the root's branch with this name. A root that is no union is its only branch.
+/// Returns the index of the root's branch with this name. If the root is not a union, it counts as a union with one
+/// branch.
 pub fn root_named(layout: &Layout, name: &str) -> Option<usize> {
     let root = &layout.root;
     branch_named(layout, if let Type::Union(branches) = root { branches } else { std::slice::from_ref(root) }, name)
@@ -38,7 +39,8 @@ struct Writer<'a> {
     pointer: Pointer,
     out: &'a mut Vec<u8>,
     steps_left: usize,
-    /// A default has the form of the underlying type, not of the logical one.
+    /// True while a field's default is being written. A default is in the form of the underlying type, not of the
+    /// logical type.
     is_in_default: bool,
 }
 
@@ -126,15 +128,20 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Writes the branch that a copy had, or else the one that takes the value. Failing that, `{"TYPE": VALUE}` names
-    /// one, as in Avro's own JSON.
+    /// Writes a union. The branch is the first of these that works:
+    ///
+    /// 1. For a copy, the branch that the original value had.
+    /// 2. The branch that accepts the value.
+    /// 3. The branch that the value names as `{"TYPE": VALUE}`, as in Avro's own JSON encoding.
     fn union(&mut self, branches: &[Type], json: &Json, depth: usize) -> Encoded {
         self.spend(branches.len())?;
         if let Some(name) = self.former_branch().filter(|_| !matches!(json, Json::Null)) {
             let has_several_named = branches.iter().filter(|branch| matches!(branch, Type::Named(_))).count() > 1;
             match branch_named(self.layout, branches, name) {
                 Some(index) => match self.branch(branches, index, json, depth) {
-                    // An edit may have made a number of a string, but no record becomes another unasked.
+                    // The value no longer fits its former branch. Try the others, because an edit may have turned a
+                    // string into a number, for example. But never turn a record into another type unless the value
+                    // names that type.
                     Err(_) if !matches!(branches[index], Type::Named(_)) || self.wrapped(branches, json).is_some() => {}
                     written => return written,
                 },
@@ -166,8 +173,8 @@ impl<'a> Writer<'a> {
         })
     }
 
-    /// Writes the first branch that takes the value, and returns true if there is one. If two records, maps or enums
-    /// take it, either could change its meaning.
+    /// Writes the first branch that accepts the value, and returns true if there is one. Fails if two records, maps or
+    /// enums accept the value, because the wrong choice would change its meaning.
     fn only_fitting_branch(
         &mut self,
         branches: &[Type],
@@ -178,7 +185,8 @@ impl<'a> Writer<'a> {
         let layout = self.layout;
         let mut order = Vec::from_iter(0..branches.len());
         if !self.is_in_default {
-            // These would round a number, or take text for bytes, which another branch may keep as it is.
+            // Try these types last. They would round a number or read text as bytes, whereas another branch may keep
+            // the value exactly.
             order.sort_by_key(|index| match layout.resolved(&branches[*index]) {
                 Type::Double | Type::Bytes | Type::Fixed(_) => 1,
                 Type::Float => 2,
@@ -211,7 +219,7 @@ impl<'a> Writer<'a> {
         self.value(&branches[index], json, depth).inspect_err(|_| self.out.truncate(start))
     }
 
-    /// Returns the index of the branch and the value in `{"TYPE": VALUE}`.
+    /// If the value has the form `{"TYPE": VALUE}`, returns the index of the branch TYPE, and VALUE.
     fn wrapped<'j>(&self, branches: &[Type], json: &'j Json) -> Option<(usize, &'j Json)> {
         let Json::Object(members) = json else { return None };
         let (name, value) = members.first().filter(|_| members.len() == 1)?;

@@ -58,7 +58,8 @@ impl Validator {
 
 struct References {
     all: Vec<Reference>,
-    /// A reference with a relative path to itself has ever new addresses.
+    /// How many more bytes may be retrieved. Without this limit, a schema that refers to itself by a relative path
+    /// would be retrieved for ever, under a new address each time.
     bytes_left: AtomicUsize,
 }
 
@@ -71,7 +72,8 @@ impl References {
 }
 
 impl Retrieve for References {
-    /// The name of a reference is the `$ref` as it is written, which may be relative.
+    /// Finds a reference by the end of the URI. A reference is named as the `$ref` is written, which may be a relative
+    /// URI.
     fn retrieve(&self, uri: &Uri<String>) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
         let is_named = |reference: &&Reference| {
             let name = reference.name.split('#').next().unwrap_or_default().trim_start_matches(['.', '/']);

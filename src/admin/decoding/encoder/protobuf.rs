@@ -1,5 +1,6 @@
-//! Writes JSON as a Protobuf message. As in generated code, fields are in the order of their numbers, and implicit
-//! defaults are left out, so a key goes to the same partition as an application's.
+//! Writes JSON as a Protobuf message. As in generated code, fields are written in the order of their numbers, and
+//! implicit defaults are left out. So a key gets the same bytes, and the same partition, as when an application writes
+//! it.
 
 mod messages;
 mod well_known;
@@ -24,7 +25,7 @@ fn message(layout: &Layout, of: &Message, json: &Json, out: &mut Vec<u8>) -> Enc
     Ok(())
 }
 
-/// Writes the members of an object. Without a message, they must all be numbers.
+/// Writes the members of an object as fields. If the message is unknown, all member names must be field numbers.
 fn fields<'j>(
     layout: &Layout,
     of: Option<&Message>,
@@ -36,7 +37,8 @@ fn fields<'j>(
         let refused = |reason: &str| Err(EncodeError::new(reason).within(name));
         let number = name.parse().ok().filter(|number| (1..=MAX_TAG).contains(number));
         let field = of.and_then(|message| match number {
-            // These are shown by number, in the forms of unknown fields.
+            // The decoder shows the fields of common types by number, as it does unknown fields, so read them back in
+            // that form.
             Some(_) if message.is_common_type => None,
             Some(number) => message.field(number),
             None => message.field_named(name),
@@ -148,7 +150,7 @@ fn content(layout: &Layout, kind: Kind, json: &Json) -> Encoded<Vec<u8>> {
         Kind::Bool => out.push(json.boolean()?.into()),
         Kind::String => out.extend(json.string()?.as_bytes()),
         Kind::Bytes => {
-            // Protobuf's own JSON also has the alphabet for URLs, and needs no padding.
+            // Protobuf's standard JSON also allows the URL-safe alphabet of base64, and needs no padding.
             let standard = json.string()?.trim_end_matches('=').replace('-', "+").replace('_', "/");
             out = STANDARD_NO_PAD.decode(standard).map_err(|_| json.is_not("base64"))?;
         }
@@ -156,7 +158,7 @@ fn content(layout: &Layout, kind: Kind, json: &Json) -> Encoded<Vec<u8>> {
     Ok(out)
 }
 
-/// Writes a field that the schema lacks, from the form in which it is shown.
+/// Writes a field that the schema lacks, from the form in which the decoder shows such fields.
 fn unknown_field(layout: &Layout, number: u32, json: &Json, out: &mut Vec<u8>) -> Encoded {
     let typed = |kind: Kind, json: &Json| content(layout, kind, json).map(|bytes| (kind.wire_type(), bytes));
     let (wire_type, bytes) = match json {

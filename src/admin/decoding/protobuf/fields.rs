@@ -6,7 +6,8 @@ use prost_reflect::prost::encoding::{DecodeContext, WireType, decode_key, decode
 
 use crate::output::{DecodeError, take_at_most};
 
-/// The maximum number of values in one message. Each takes 24 bytes here, and at least two in the message.
+/// The maximum number of values in one message. A value may take only two bytes in the message, but takes 24 bytes
+/// here.
 const MAX_VALUES: usize = 1 << 20;
 
 /// One occurrence of a field.
@@ -15,7 +16,8 @@ pub enum Wire<'a> {
     Varint(u64),
     Fixed32(u32),
     Fixed64(u64),
-    /// A string, bytes, a message, a group or packed numbers; and false if this is only their start.
+    /// A string, bytes, a message, a group or packed numbers. The flag is false if these bytes are only the start of
+    /// the value.
     Bytes(&'a [u8], bool),
 }
 
@@ -23,7 +25,7 @@ pub enum Wire<'a> {
 #[derive(Debug, Default)]
 pub struct Fields<'a> {
     pub values: BTreeMap<u32, Vec<Wire<'a>>>,
-    /// True if the message goes on after these.
+    /// True if only the start of the message was read, so that it may have more fields.
     pub has_more: bool,
 }
 

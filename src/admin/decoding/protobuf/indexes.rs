@@ -1,4 +1,4 @@
-//! The message indexes before a Protobuf value, which say which of its file's messages it is.
+//! The message indexes that precede a Protobuf value. They say which message of the schema's file is the value's type.
 //!
 //! They are zigzag varints: a count, then an index for each level of nesting. A count of 0 stands for the first message.
 

@@ -42,7 +42,7 @@ struct Download<'a> {
     fetch: Fetch<'a>,
     started: Instant,
     text_bytes: usize,
-    /// The names of the references that were requested. A cycle ends here.
+    /// The names of the references that have been requested. Each is requested only once, so cycles end.
     names: BTreeSet<String>,
     references: Vec<Reference>,
 }
@@ -56,7 +56,7 @@ pub fn schema(id: SchemaId, topic: Option<&str>, fetch: Fetch<'_>) -> Result<Sch
     };
     let root = root?.ok_or(SchemaError::Unknown)?;
     let schema_type = root.schema_type.as_deref().unwrap_or("AVRO");
-    // JSON is read without its schema.
+    // JSON can be decoded without its schema, so its references are not needed.
     if schema_type != "JSON" {
         download.follow(root.subject.as_deref().unwrap_or_default(), root.references.unwrap_or_default(), 0)?;
     }
@@ -75,7 +75,7 @@ pub fn encoder(
     let version = version.map_or("latest".to_owned(), |version| version.to_string());
     let path = format!("/subjects/{}/versions/{version}", subject::escaped(subject));
     let root = download.get(&path)?.ok_or(SchemaError::Unknown)?;
-    // A rule may encrypt a field, which must not be written in the clear.
+    // Refuse a schema with rules. A rule may encrypt a field, and we must not write that field unencrypted.
     if root.rule_set.is_some_and(|set| ["domainRules", "encodingRules"].iter().any(|rules| set[rules][0].is_object())) {
         return Err(SchemaError::Unsuitable("it has rules, which only a serializer can run".to_owned()));
     }
@@ -89,7 +89,9 @@ impl<'a> Download<'a> {
         Self { fetch, started: monotonic(), text_bytes: 0, names: BTreeSet::new(), references: Vec::new() }
     }
 
-    /// Each context counts its own ids. The one in which a subject of the topic has the id wins over the default one.
+    /// Downloads the schema with an id in a topic's records. Each context has its own ids, so the same id can stand for
+    /// several schemas. A context in which one of the topic's subjects has the id takes precedence over the default
+    /// context.
     fn get_for_topic(&mut self, id: i32, topic: &str) -> Result<Option<Response>, SchemaError> {
         let path = |name: &str| format!("/schemas/ids/{id}?subject={}", subject::escaped(name));
         let name = format!("{topic}-value");

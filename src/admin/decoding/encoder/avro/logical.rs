@@ -1,4 +1,5 @@
-//! Avro's UUIDs, decimals, dates, times and durations. None is rounded: a value with too many digits is refused.
+//! Encodes Avro's UUIDs, decimals, dates, times and durations. Nothing is rounded: a value with too many digits is
+//! refused.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Utc};
 use num_bigint::{BigInt, Sign};
@@ -85,7 +86,8 @@ fn duration(json: &Json, out: &mut Vec<u8>) -> Encoded {
     Ok(())
 }
 
-/// Returns the number of a date or time, which is given as that number or as in ISO 8601.
+/// Returns the number that Avro stores for a date or time. The JSON may have that number, or a text in the format of
+/// ISO 8601.
 fn time(meaning: Logical, underlying: &Type, json: &Json) -> Encoded<i64> {
     let text = match (json, underlying) {
         (Json::Number(_), Type::Int) => return json.integer::<i32>().map(i64::from),

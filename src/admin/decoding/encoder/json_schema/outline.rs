@@ -1,5 +1,5 @@
-//! Counts the steps and the levels that the validator may need, before it runs. It has no limits of its own, and with
-//! `$ref` a short schema can take exponential time, or overflow the stack.
+//! Counts the steps and the nesting levels that the validator may need, before it runs. The validator has no limits of
+//! its own, and with `$ref` a short schema can take exponential time or overflow the stack.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +9,11 @@ use sorting::Collect as _;
 
 use crate::schema::SchemaError;
 
-/// The maximum number of subschemas, with each `$ref` expanded until it recurs.
+/// The maximum number of subschemas when each `$ref` is expanded, stopping only at cycles.
 const MAX_EXPANDED: usize = 200_000;
 /// The maximum depth of that expansion.
 const MAX_SCHEMA_DEPTH: usize = 64;
-/// The maximum number of subschemas that a validation is in at once.
+/// The maximum depth of nested subschemas during one validation.
 const MAX_VALIDATION_DEPTH: usize = 320;
 const MAX_PATTERNS: usize = 256;
 
@@ -21,14 +21,15 @@ const MAX_PATTERNS: usize = 256;
 #[derive(Debug)]
 pub struct Outline(Vec<Node>);
 
-/// The indexes of the subschemas in one, by what they may apply to.
+/// One subschema. It holds the indexes of its own subschemas, grouped by the part of a value that they may apply to.
 #[derive(Debug, Default)]
 struct Node {
     in_place: Vec<usize>,
     properties: BTreeMap<String, usize>,
-    /// Those for any item or member.
+    /// The subschemas that may apply to any item or member.
     children: Vec<usize>,
-    /// `unevaluatedProperties` and `unevaluatedItems` go through the other keywords again.
+    /// How often the validator goes through the subschemas. `unevaluatedProperties` and `unevaluatedItems` each add a
+    /// pass.
     passes: usize,
 }
 

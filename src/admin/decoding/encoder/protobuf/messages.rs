@@ -12,12 +12,12 @@ pub struct Messages {
     pub layout: Layout,
     /// As [`indexes::all`] returns them; never empty.
     all: Vec<(usize, Vec<u8>)>,
-    /// The one of them that the user has named.
+    /// The index in `all` of the message that the user has named, if any.
     chosen: Option<usize>,
 }
 
 impl Messages {
-    /// `name` is the full name of a message, or its end.
+    /// `name` chooses a message by its full name, or by the last parts of that name if they are unambiguous.
     pub fn new(layout: Layout, name: Option<&str>) -> Result<Self, SchemaError> {
         let mut messages = Self { all: indexes::all(&layout), layout, chosen: None };
         if messages.all.is_empty() {
@@ -43,8 +43,8 @@ impl Messages {
         format!("{:.1000}", Vec::from_iter(self.names().map(|(name, _)| name)).join(", "))
     }
 
-    /// Returns the message with this full name, or else the only one that has it in another package. The messages that
-    /// enclose it are part of its name.
+    /// Returns the message with this full name. Failing that, returns the only message that has the same name in
+    /// another package. The name of a nested message includes the messages that enclose it.
     pub fn named(&self, name: &str) -> Option<usize> {
         if let Some((_, exact)) = self.names().find(|(own, _)| *own == name) {
             return Some(exact);
@@ -61,12 +61,13 @@ impl Messages {
         }
     }
 
-    /// Returns true unless the user has chosen another message than the one with this name.
+    /// Returns true if the user has chosen no message, or has chosen the message with this name.
     pub fn allows(&self, name: Option<&str>) -> bool {
         self.chosen.is_none() || self.chosen == name.and_then(|name| self.named(name))
     }
 
-    /// Checks that a copy of an unknown type can only be one message.
+    /// Checks that the message is unambiguous for a copy whose original type is unknown: either the user has chosen a
+    /// message, or the schema has only one at its top level.
     pub fn check_evident(&self) -> Encoded {
         if self.chosen.is_some() || self.layout.top.len() == 1 {
             return Ok(());
@@ -74,7 +75,7 @@ impl Messages {
         Err(EncodeError::new(format!("its message is not known: choose one of {}", self.listed())))
     }
 
-    /// Writes the message indexes and the value. `former` is the type that a copy had.
+    /// Writes the message indexes and the value. For a copy, `former` is the type of the original value.
     pub fn write(&self, json: &Json, former: Option<&str>, out: &mut Vec<u8>) -> Encoded {
         let mut choice = self.chosen.unwrap_or(0);
         if let Some(name) = former {

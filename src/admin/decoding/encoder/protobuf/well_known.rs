@@ -1,6 +1,7 @@
 //! Protobuf's [standard JSON](https://protobuf.dev/programming-guides/json/) for its well-known types.
 //!
-//! Decoding shows all but `Timestamp` as plain messages. Where an object could be either, it is read in that way.
+//! The decoder shows all of these types except `Timestamp` as plain messages. So if an object could be either a plain
+//! message or the standard form, it is read as a plain message.
 
 use chrono::{DateTime, Utc};
 use prost_reflect::prost::Message as _;
@@ -25,7 +26,7 @@ const WRAPPERS: [&str; 9] = [
     "StringValue",
     "BytesValue",
 ];
-/// The other types with a form of their own.
+/// The other well-known types that have a special form in JSON.
 const SPECIAL: [&str; 7] = ["Timestamp", "Duration", "FieldMask", "Struct", "ListValue", "Value", "Any"];
 /// The fields of `Value`, also by their JSON names.
 const VALUE_FIELDS: [&str; 12] = [
@@ -70,7 +71,7 @@ pub fn encode(layout: &Layout, of: &Message, json: &Json) -> Encoded<Option<Vec<
     }))
 }
 
-/// Returns true if null is a value of the field, and not its absence.
+/// Returns true if a JSON null is a value of this field, rather than a sign that the field is absent.
 pub fn takes_null(layout: &Layout, field: &Field) -> bool {
     let Kind::Message(index) = field.kind else { return false };
     field.shape == Shape::Optional && layout.messages[index].name == "google.protobuf.Value"
@@ -159,7 +160,8 @@ fn write_part(number: u32, content: &[u8], out: &mut Vec<u8>) {
     write_tagged(number, WireType::LengthDelimited, content, out);
 }
 
-/// Returns true for an object that is empty, or whose only member `fits`. One of the `fields` that is null is absent.
+/// Returns true for an object that is empty, or whose only member `fits`. A member that is named in `fields` counts as
+/// absent if it is null.
 fn is_plain(json: &Json, fields: &[&str], fits: impl Fn(&str, &Json) -> bool) -> bool {
     let Json::Object(members) = json else { return false };
     let mut present =
