@@ -59,8 +59,7 @@ impl Index {
         self.partitions().saturating_add(partitions) <= self.max_partitions
     }
 
-    /// Adds a session. Its partitions count towards the limit only after the first call of
-    /// [`note_use`](Index::note_use).
+    /// Adds a session. Its partitions count towards the limit only after the first call of `Index::note_use`.
     pub(super) fn insert(&self, id: i32, session: FetchSession, now: Timestamp) -> Arc<SharedSession> {
         let last_read = session.len().into();
         let shared = SharedSession { session: Mutex::new(session), size: 0.into(), last_read, last_used: now.0.into() };
