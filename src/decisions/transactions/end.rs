@@ -43,8 +43,9 @@ impl Transactions {
         };
         match end {
             Err(error) => {
-                // This refusal is fatal for the producer. Write the state again, so that it waits for a commit, which a
-                // deposed coordinator does not get.
+                // This error is fatal for the producer, so make sure that this is still the coordinator. Write the
+                // unchanged state again: the response then waits until that record is committed, which never happens on
+                // a deposed coordinator.
                 if may_have_begun_elsewhere(transaction, request) {
                     out.write(&request.id, Some(Arc::new(Transaction::clone(transaction))));
                 }
@@ -65,8 +66,9 @@ impl Transactions {
     }
 }
 
-/// Returns true if a successor of this coordinator may have the transaction that a request ends. Under transaction
-/// version 2 the brokers add the partitions, so a producer does not notice that its coordinator has moved.
+/// Returns true if the request may be for a transaction that began on a successor of this coordinator. Under
+/// transaction version 2, brokers add the partitions on behalf of the producer, so the producer does not notice that
+/// its coordinator has moved.
 fn may_have_begun_elsewhere(transaction: &Transaction, request: &EndTxn) -> bool {
     request.version == TransactionVersion::V2
         && request.producer == transaction.producer
@@ -95,8 +97,8 @@ pub(crate) fn needs_new_id(transaction: &Transaction, version: TransactionVersio
 /// | CompleteAbort | repeated | ends | fenced | invalid |
 /// | CompleteCommit | invalid | ends | repeated | invalid |
 ///
-/// A timeout aborts the transaction and bumps the epoch, so a late commit has the previous epoch. Applications recover
-/// from PRODUCER_FENCED, but not from INVALID_TXN_STATE (KAFKA-20785).
+/// A timeout aborts the transaction and bumps the epoch, so a commit that arrives afterwards has the previous epoch. It
+/// gets PRODUCER_FENCED, because applications recover from that error, but not from INVALID_TXN_STATE (KAFKA-20785).
 fn check(transaction: &Transaction, request: &EndTxn) -> Result<End, ErrorCode> {
     let (current, sent, state) = (transaction.producer, request.producer, transaction.state);
     if state.is_prepared() {

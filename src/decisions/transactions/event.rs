@@ -148,7 +148,8 @@ pub enum Effect {
     WriteMarkers(MarkerRequest),
     /// Allocate producer ids.
     AllocateProducerIds {
-        /// How many are needed now. With fewer, the other requests wait for one more commit.
+        /// How many ids are needed now. If fewer are allocated, the remaining requests must wait for another
+        /// allocation.
         count: usize,
     },
 }

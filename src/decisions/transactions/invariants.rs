@@ -1,7 +1,7 @@
 //! The invariants of the coordinator's decisions, as debug assertions.
 //!
-//! They concern only the records that this coordinator writes. Loaded records are never checked: compaction leaves
-//! gaps between them.
+//! The assertions check only the records that this coordinator writes. Loaded records are never checked, because
+//! compaction may have removed the states between them.
 
 use std::collections::BTreeSet;
 

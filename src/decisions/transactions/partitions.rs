@@ -56,15 +56,18 @@ pub(crate) fn verify(state: &State, request: Partitions, out: &mut Decision) -> 
     request.partitions.into_iter().map(verify).collect_map()
 }
 
-/// Writes the state of a transactional id again if a successor of this coordinator might accept the request. The
-/// refusal, which is fatal for most producers, then waits for a commit that a deposed coordinator does not get.
-/// Partition leaders send these requests, so the producer does not notice that its coordinator has moved.
+/// Makes sure that only the current coordinator refuses a request, because the refusal is fatal for most producers.
+///
+/// If a successor of this coordinator might accept the request, this writes the unchanged state of the transactional id
+/// again. The refusal then waits until that record is committed, which never happens on a deposed coordinator. The
+/// producer cannot notice by itself that its coordinator has moved, because partition leaders send these requests on
+/// its behalf.
 fn confirm_refusal(state: &State, request: &Partitions, out: &mut Decision) {
     let transaction = state.get(&request.id);
     let needs_no_commit = transaction.is_some_and(|transaction| {
         let (current, sent) = (transaction.producer, request.producer);
         let has_old_epoch = sent.id == current.id && sent.epoch < current.epoch;
-        // A prepared state is not written twice: that would look like the end of another transaction.
+        // Never write a prepared state twice, because the second record would look like the end of another transaction.
         has_old_epoch || transaction.state.is_prepared()
     });
     if !request.id.is_empty() && !needs_no_commit {

@@ -239,8 +239,9 @@ impl Transaction {
         }
     }
 
-    /// Returns the error for a request with another producer id. A timeout in the last epoch replaces the id, and that
-    /// producer is only fenced.
+    /// Returns the error for a request whose producer id is not the current one. If a transaction times out in the last
+    /// epoch of its producer id, the id is replaced. A producer that still sends the old id is then told that it is
+    /// fenced, not that its id is invalid.
     pub(crate) fn refusal_of_other_id(&self, sent: ProducerIdAndEpoch) -> ErrorCode {
         if sent.id == self.previous_producer_id && sent.is_exhausted() {
             ErrorCode::ProducerFenced
