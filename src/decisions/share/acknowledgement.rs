@@ -34,8 +34,9 @@ pub struct Acknowledgement {
 }
 
 impl Acknowledgement {
-    /// Converts the batches of one partition: first offset, last offset, and one type or a type for each offset
-    /// (`KafkaApis.validateAcknowledgementBatches`). `may_renew` is the request's `IsRenewAck`.
+    /// Parses the acknowledgement batches of one partition (`KafkaApis.validateAcknowledgementBatches`). Each batch has
+    /// a first offset, a last offset, and either one type for all its offsets or one type for each. `may_renew` is the
+    /// request's `IsRenewAck`.
     ///
     /// # Errors
     /// INVALID_REQUEST if the batches are out of order, or their types are unknown or do not match the offsets.

@@ -1,5 +1,6 @@
-//! The records of a dead letter queue (KIP-1191, `ShareGroupDLQStateManager`). Each has headers that say which record
-//! was given up and why, and, if the group asks for it, that record's key, value and headers.
+//! Builds the records of a dead letter queue (KIP-1191, `ShareGroupDLQStateManager`). Each record has headers that say
+//! which original record was given up, and why. If the group asks for it, the record also has the original's key, value
+//! and headers.
 
 use std::ops::Range;
 
@@ -11,7 +12,7 @@ use model::{Offset, Timestamp, TopicPartition};
 const RECORD_OVERHEAD: usize = 64;
 /// An upper bound for the two lengths of a copied header.
 const HEADER_OVERHEAD: usize = 10;
-/// The records of a compressed batch are copied up to this size.
+/// The most bytes that are decompressed from one batch. Records beyond this limit are not copied.
 const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
 
 /// Why a record was given up.
@@ -34,7 +35,7 @@ pub struct DeadLetter {
     pub cause: Cause,
 }
 
-/// Where dead letters come from, and what their batch must be like.
+/// The origin of the dead letters, and the settings for their batch.
 #[derive(Clone, Copy, Debug)]
 pub struct Envelope<'a> {
     /// The share group.
@@ -47,23 +48,26 @@ pub struct Envelope<'a> {
     pub now: Timestamp,
 }
 
-/// What the log has of the original records.
+/// The original records, as read from the log.
 #[derive(Clone, Debug)]
 pub struct Originals {
     /// Record batches.
     pub batches: Bytes,
-    /// An offset below this one that is not in `batches` has no record to copy. Later ones need another read.
+    /// The end of the offsets that were read. An offset below it that is not in `batches` has no record to copy. Later
+    /// offsets need another read.
     pub end: Offset,
 }
 
 impl Originals {
-    /// Nothing is copied.
+    /// No originals. Use this if the dead letters should not copy the original records.
     pub const NONE: Self = Self { batches: Bytes::new(), end: Offset(i64::MAX) };
 }
 
-/// Returns a batch with the first of `letters`, and the letters that it covers. It covers at least one record if the
-/// first is below `originals.end`. A copy that is too large for the queue loses the headers of its original, and then
-/// the key and the value. Nothing is copied of a damaged record.
+/// Builds a batch from as many of `letters` as fit, in order. Returns the batch and the letters that it covers. The
+/// batch has at least one record if the first letter is below `originals.end`.
+///
+/// If a single record is too large for the queue, the original's headers are left out, and then also its key and value.
+/// Nothing is copied from a damaged original.
 ///
 /// # Errors
 /// The batch cannot be encoded.
@@ -79,7 +83,7 @@ pub fn build(
         if !is_wanted || batch.is_control() || batch.check_crc().is_err() {
             continue;
         }
-        // The records behind a damaged one count as missing.
+        // Ignore a decoding error: the damaged record and the rest of its batch then count as missing.
         let _ = batch::for_each_record::<BatchError>(&batch, MAX_DECOMPRESSED_BYTES, |record| {
             let offset = batch.base_offset().plus(record.offset_delta.into());
             writer.add_missing(offset);
@@ -114,7 +118,7 @@ impl<'a> Writer<'a> {
         self.letters.first().filter(|_| !self.is_full).map(|letter| (letter.offsets.start.max(self.next), letter))
     }
 
-    /// Adds the records below `end`, without copying them.
+    /// Adds dead letters for the offsets below `end`, without the content of their originals.
     fn add_missing(&mut self, end: Offset) {
         while self.due().is_some_and(|(offset, _)| offset < end) {
             self.add(None);

@@ -1,4 +1,4 @@
-//! What a read of the log found, as far as acquisition needs it.
+//! The batch headers that a read of the log found. They are all that is needed to acquire records.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -21,7 +21,7 @@ pub struct LogBatch {
 /// The result of a read.
 #[derive(Clone, Debug)]
 pub struct LogRead {
-    /// The offset at which the read started. The log has no record between it and the first batch.
+    /// The offset at which the read started. The log has no record between this offset and the first batch.
     pub from: Offset,
     /// Consecutive batches of the log.
     pub batches: Vec<LogBatch>,

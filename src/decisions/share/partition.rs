@@ -32,12 +32,13 @@ pub struct Rules {
     pub has_dead_letter_queue: bool,
 }
 
-/// The records of a partition that a share group has in flight.
+/// The records of a partition that a share group has in flight. Drive it as follows:
 ///
 /// - To serve a fetch, read the log at [`Self::wanted`], and pass the batches to [`Self::acquire`].
 /// - Pass acknowledgements to [`Self::acknowledge`], and answer them when the next write has ended.
-/// - After every call, send what [`Self::begin_write`] returns to the share coordinator, and report the result to
-///   [`Self::end_write`]. One write is in progress at a time, and the next carries all changes made meanwhile.
+/// - After every call, send the result of [`Self::begin_write`] to the share coordinator, and report the outcome to
+///   [`Self::end_write`]. Only one write is in progress at a time. The next write carries all changes that were made in
+///   the meantime.
 /// - Call [`Self::expire`] at [`Self::next_expiry`].
 /// - Write [`Self::dead_letters`] to their topic, and then call [`Self::archive`].
 /// - Drop the share partition if the coordinator fences a write, or if the broker stops leading.
@@ -50,8 +51,9 @@ pub struct SharePartition {
     stored_start: Offset,
     /// The start offset in the write that is in progress.
     writing: Option<Offset>,
-    /// True from a failed write until one succeeds. Nothing is handed out meanwhile: acknowledgements would fail, and
-    /// records that were processed would reach the delivery limit.
+    /// True after a failed write, until a write succeeds. No records are handed out during that time. Their
+    /// acknowledgements could not be stored, so records that were processed would be redelivered until they reach the
+    /// delivery limit.
     is_unwritable: bool,
     /// No lock expires before this time.
     next_expiry: Option<Timestamp>,
@@ -74,7 +76,7 @@ impl SharePartition {
             record.set(match batch.delivery_state {
                 id::AVAILABLE => State::Available,
                 id::ACKNOWLEDGED => State::Acknowledged,
-                // The cause is not stored. Kafka infers it in the same way.
+                // The cause is not stored, so infer it from the delivery count, as Kafka does.
                 id::ARCHIVING if deliveries >= rules.delivery_limit => State::Archiving(Cause::DeliveryLimit),
                 id::ARCHIVING => State::Archiving(Cause::Rejected),
                 id::ARCHIVED => State::Archived,
@@ -96,7 +98,7 @@ impl SharePartition {
         })
     }
 
-    /// Returns the offset below which all records are done with.
+    /// Returns the start offset. All records below it are acknowledged or archived.
     pub fn start_offset(&self) -> Offset {
         self.window.start()
     }
@@ -106,7 +108,7 @@ impl SharePartition {
         self.window.iter().filter(|(_, record)| !record.is_void()).map(|(range, _)| length(&range)).sum()
     }
 
-    /// Describes the records that were delivered and are not done with.
+    /// Describes the records that were delivered, but are neither acknowledged nor archived.
     pub fn report(&self, partition: &TopicPartition) -> InFlightReport {
         let mut report = InFlightReport { partitions: vec![partition.to_string()], ..InFlightReport::default() };
         for (range, record) in self.window.iter().filter(|(_, record)| record.deliveries > 0) {
@@ -139,7 +141,7 @@ impl SharePartition {
         self.window.range_count()
     }
 
-    /// Returns a time at or before which the next lock expires; `None` if nothing has to be watched.
+    /// Returns when to call [`Self::expire`] next; no lock expires earlier. Returns `None` if no lock can expire.
     pub fn next_expiry(&self) -> Option<Timestamp> {
         self.next_expiry
     }
@@ -163,7 +165,8 @@ impl SharePartition {
         let mut had_records = false;
         self.window.update_all(|_, record| match &mut record.state {
             State::Acquired(lock) if *lock.member != *member => {}
-            // If the acknowledgement cannot be stored, the lock expires at once.
+            // The member has acknowledged this record, and the write is pending. If that write fails, the lock should
+            // expire at once.
             State::Acquired(lock) if lock.outcome.is_some() => lock.until = now,
             State::Acquired(_) => {
                 record.change_to(State::released(record.deliveries, rules));
@@ -175,14 +178,14 @@ impl SharePartition {
         had_records
     }
 
-    /// Gives up the available records below the log start offset. Acquired ones can still be acknowledged.
+    /// Archives the available records below the log start offset. Acquired records can still be acknowledged.
     pub fn move_log_start(&mut self, log_start: Offset) {
         self.skip(self.window.start()..log_start);
         self.window.advance();
     }
 
-    /// Returns the records that are due in the dead letter queue. A record is due only when the coordinator has stored
-    /// that it is, so that the next leader does not deliver it again.
+    /// Returns the records that should now be written to the dead letter queue. A record is returned only after the
+    /// share coordinator has stored its state as archiving. Otherwise the next leader could deliver it again.
     pub fn dead_letters(&self) -> Vec<DeadLetter> {
         let due = self.window.iter().filter_map(|(offsets, record)| match (&record.state, record.write) {
             (State::Archiving(cause), Write::Stored) => {
@@ -193,7 +196,7 @@ impl SharePartition {
         due.collect()
     }
 
-    /// Finishes records that [`Self::dead_letters`] has returned.
+    /// Archives records from [`Self::dead_letters`], after they have been written to the dead letter queue.
     pub fn archive(&mut self, letters: &[DeadLetter]) {
         for letter in letters {
             self.window.update(letter.offsets.clone(), |record| record.change_to(State::Archived));
@@ -211,7 +214,7 @@ impl SharePartition {
             && self.window.iter().all(|(_, record)| is_at_rest(record))
     }
 
-    /// Archives the available records among offsets that have nothing to deliver.
+    /// Skips `offsets`, which have nothing to deliver, by archiving those that are still available.
     fn skip(&mut self, offsets: Range<Offset>) {
         debug_assert!(offsets.start <= self.window.end(), "records before {offsets:?} were passed over");
         self.window.extend(offsets.end, Record::NEW);

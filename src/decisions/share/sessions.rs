@@ -13,7 +13,8 @@ pub const INITIAL_EPOCH: i32 = 0;
 /// The epoch of a request that closes a session.
 pub const FINAL_EPOCH: i32 = -1;
 
-/// The most partitions in one session. A client may name partitions that do not exist.
+/// The maximum number of partitions in one session. A limit is needed because a client may name partitions that do not
+/// exist.
 const MAX_SESSION_PARTITIONS: usize = 50_000;
 /// The most partitions in all sessions.
 const MAX_PARTITIONS: usize = 1_000_000;
@@ -37,12 +38,13 @@ struct Session<T> {
     connection: u64,
     /// For each partition, whether the next response must name it even without records.
     partitions: BTreeMap<SessionPartition, bool>,
-    /// The last partition that had records. The next fetch starts behind it, so that none starves.
+    /// The last partition that returned records. The next fetch starts with the partition after it, so that no
+    /// partition starves.
     served: Option<SessionPartition>,
     attachment: T,
 }
 
-/// The sessions. Each carries a `T` of the caller's.
+/// The share sessions of a broker. The caller attaches a value of type `T` to each session.
 #[derive(Debug)]
 pub struct ShareSessions<T> {
     sessions: BTreeMap<SessionKey, Session<T>>,
@@ -97,8 +99,8 @@ impl<T> ShareSessions<T> {
         Ok(previous)
     }
 
-    /// Takes a further request of a session, and returns the session's attachment. A request of the final epoch changes
-    /// nothing: call [`Self::close`] after its acknowledgements.
+    /// Applies a request to an existing session, and returns the session's attachment. A request with the final epoch
+    /// changes nothing: handle its acknowledgements, and then call [`Self::close`].
     ///
     /// # Errors
     /// SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH, SHARE_SESSION_LIMIT_REACHED.
@@ -137,9 +139,9 @@ impl<T> ShareSessions<T> {
         behind.chain(partitions.range(..=served)).map(|(partition, _)| *partition).collect()
     }
 
-    /// Removes the results that a response need not have (`CachedSharePartition.maybeUpdateResponseData`). It names a
-    /// partition that has records or an error, is new, or had an error the last time. `describe` returns the partition
-    /// of a result, whether it has records, and whether it has an error.
+    /// Removes the results that the response can omit (`CachedSharePartition.maybeUpdateResponseData`). A partition
+    /// stays if it has records or an error, is new to the session, or had an error in the previous response. `describe`
+    /// returns the partition of a result, whether the result has records, and whether it has an error.
     pub fn select<R>(
         &mut self,
         key: &SessionKey,

@@ -10,8 +10,9 @@ use crate::{AcknowledgeType, Acknowledgement};
 const NOT_ACQUIRED: &str = "The batch cannot be acknowledged. The batch is not in the acquired state.";
 
 impl SharePartition {
-    /// Applies all acknowledgements or none. Returns true if they take effect only with the next write, whose result
-    /// is then the answer to the member. Offsets below the start offset are ignored.
+    /// Applies either all acknowledgements or none. Returns true if they take effect only with the next write to the
+    /// share coordinator. The result of that write is then the answer to the member. Offsets below the start offset are
+    /// ignored.
     ///
     /// # Errors
     /// INVALID_RECORD_STATE if the member does not hold a record; INVALID_REQUEST for offsets after those in flight.
@@ -24,7 +25,8 @@ impl SharePartition {
     ) -> Result<bool, ApiError> {
         let (start, mut checked) = (self.window.start(), Offset::NONE);
         for acknowledgement in acknowledgements.iter().filter(|it| it.offsets.end > self.stored_start.min(start)) {
-            // Records below the start offset are done with for good only once the coordinator has that offset.
+            // Offsets below the start offset can be ignored only once the share coordinator has stored that start
+            // offset. Until then, a new leader could deliver them again.
             let may_return = acknowledgement.offsets.start < start && self.stored_start < start;
             if may_return || acknowledgement.offsets.start < checked {
                 return Err(ApiError::new(ErrorCode::InvalidRecordState, NOT_ACQUIRED));
@@ -67,7 +69,8 @@ impl SharePartition {
         }
         for (_, record) in self.window.overlapping(offsets.clone()) {
             match record.open_lock() {
-                // Kafka hands out the offsets between compacted batches too, so a client may well acknowledge them.
+                // Accept offsets without a record. Kafka also hands out the offsets between compacted batches, so a
+                // client may acknowledge them.
                 None if record.is_void() => {}
                 None => return invalid_state(NOT_ACQUIRED),
                 Some(lock) if *lock.member != *member => {

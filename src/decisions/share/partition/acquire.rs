@@ -9,9 +9,9 @@ use super::record::{Lock, Record, State};
 use super::{Rules, SharePartition, length};
 use crate::LogRead;
 
-/// The most records that one fetch acquires in a partition. A batch is normally acquired whole, but a compressed one
-/// can have millions of records, and each may come to have a state of its own. All states must fit into one record
-/// of the share coordinator.
+/// The maximum number of records that one fetch acquires in a partition. A batch is normally acquired whole, but a
+/// compressed batch can have millions of records, and each record may end up in a different state. All these states
+/// must fit into one record of the share coordinator.
 const MAX_ACQUIRED: i64 = 20_000;
 
 /// What a member asks for.
@@ -57,22 +57,24 @@ struct Candidates {
     are_new: bool,
 }
 
-/// An acquisition while it is put together.
+/// An acquisition that is being built.
 struct Plan<'a> {
     demand: &'a Demand,
     rules: &'a Rules,
     acquisition: Acquisition,
     /// The number of new records that may still enter the window.
     room: i64,
-    /// If the first records are suspected of being poison: their delivery count, and how many may go together.
+    /// Set if the first acquired records are suspected of crashing their consumers (see `isolation`). Holds their
+    /// delivery count, and how many of them may be delivered together.
     isolated: Option<(i16, i64)>,
     /// Offsets without a record to deliver.
     voids: Vec<Range<Offset>>,
 }
 
 impl SharePartition {
-    /// Returns the offsets that a fetch of `max_records` should read, if the log has them. Returns `None` if no record
-    /// is available and the limit on records in flight is reached, and while writes fail.
+    /// Returns the offsets that a fetch of `max_records` should read, if the log has them. Returns `None` while writes
+    /// to the share coordinator fail. Also returns `None` if no record in flight is available, and the limit on records
+    /// in flight is reached.
     pub fn wanted(&self, max_records: i64, rules: &Rules) -> Option<Range<Offset>> {
         if self.is_unwritable {
             return None;
@@ -91,9 +93,9 @@ impl SharePartition {
         wanted
     }
 
-    /// Locks available records of `read` for a member. The read must have started at an offset that [`Self::wanted`]
-    /// returned at some time. Offsets that were compacted or aborted are archived on the way, so an empty result may
-    /// still mean progress.
+    /// Locks available records of `read` for a member. The read must have started at an offset that an earlier call of
+    /// [`Self::wanted`] returned. Compacted and aborted offsets are archived along the way, so even an empty result may
+    /// have advanced the start offset.
     pub fn acquire(&mut self, demand: &Demand, read: &LogRead, now: Timestamp, rules: &Rules) -> Acquisition {
         self.give_up_beyond_limit(rules);
         let room = rules.max_in_flight - self.in_flight();
@@ -131,7 +133,8 @@ impl SharePartition {
         available.chain([Candidates { offsets, deliveries: 0, cohort: 0, are_new: true }])
     }
 
-    /// Available records can be at the delivery limit if it has been lowered.
+    /// Gives up the available records that have reached the delivery limit. Such records exist if the limit was
+    /// lowered.
     fn give_up_beyond_limit(&mut self, rules: &Rules) {
         if self.candidates().any(|candidates| candidates.deliveries >= rules.delivery_limit) {
             self.window.update_all(|_, record| {
@@ -172,8 +175,8 @@ impl Plan<'_> {
         }
     }
 
-    /// Takes as many of `offsets` as the limits allow, and returns true if that is all of them. They are part of
-    /// `candidates`, and of the batch at `position`.
+    /// Acquires as many of `offsets` as the limits allow, and returns true if it acquired all of them. The offsets must
+    /// lie within `candidates`, and within the batch at `position`.
     fn take(&mut self, offsets: Range<Offset>, candidates: &Candidates, position: usize) -> bool {
         let begins_batch = self.acquisition.batches.end <= position;
         if self.acquisition.count == 0 {
@@ -207,7 +210,7 @@ impl Plan<'_> {
         let hard = match self.isolated {
             Some((deliveries, count)) if deliveries == candidates.deliveries => count.min(MAX_ACQUIRED) - taken,
             None if isolation(candidates, self.rules).is_none() => MAX_ACQUIRED - taken,
-            // Suspects never travel with other records.
+            // Records that are suspected of crashing their consumers are never delivered together with other records.
             _ => 0,
         };
         let demanded = self.demand.max_records - taken;
@@ -220,9 +223,13 @@ impl Plan<'_> {
     }
 }
 
-/// Returns how many of these records may be delivered together, if they are suspected of crashing their consumers. From
-/// half the delivery limit on, each attempt has half as many records as the one before, and the last attempt has one.
-/// The other records of a poison record's batch then do not reach the limit with it.
+/// Returns how many of these records may be delivered together, or `None` if they are not suspected of crashing their
+/// consumers.
+///
+/// Records become suspects at half the delivery limit. From then on, each attempt has half as many records as the one
+/// before, and the last attempt has a single record. So a poison record does not take the rest of its batch to the
+/// delivery limit. For example, with a limit of 5, a batch of 100 records is delivered whole three times, then 50
+/// records at a time, and finally one at a time.
 fn isolation(candidates: &Candidates, rules: &Rules) -> Option<i64> {
     let threshold = ((rules.delivery_limit + 1) / 2).max(2);
     let halvings = u32::try_from(candidates.deliveries - threshold).ok()? + 1;

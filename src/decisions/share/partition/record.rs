@@ -30,7 +30,8 @@ pub(super) struct Record {
     pub state: State,
     /// The delivery count.
     pub deliveries: i16,
-    /// The number of records with which this one was first delivered. The search for a poison record halves it.
+    /// The number of records in this record's first delivery. The search for a poison record starts from this number,
+    /// and halves it with each attempt.
     pub cohort: i64,
     pub write: Write,
 }
@@ -40,7 +41,7 @@ pub(super) enum State {
     Available,
     Acquired(Lock),
     Acknowledged,
-    /// On its way to the dead letter queue.
+    /// The record waits to be written to the dead letter queue.
     Archiving(Cause),
     Archived,
 }
@@ -50,8 +51,8 @@ pub(super) enum State {
 pub(super) struct Lock {
     pub member: Arc<str>,
     pub until: Timestamp,
-    /// The state that the member's acknowledgement leads to once it is stored. Until then the lock stays, and does not
-    /// expire, so a refused write has nothing to undo but this field.
+    /// The state that the record gets once the member's acknowledgement is stored. Until then, the lock stays and does
+    /// not expire. So if the write fails, only this field has to be undone.
     pub outcome: Option<Box<State>>,
 }
 
@@ -59,9 +60,9 @@ pub(super) struct Lock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Write {
     Stored,
-    /// The next write carries it.
+    /// The state has changed, and will be in the next write.
     Queued,
-    /// The write in progress carries it.
+    /// The state is in the write that is in progress.
     Sent,
 }
 
@@ -75,7 +76,7 @@ impl State {
         if rules.has_dead_letter_queue { Self::Archiving(cause) } else { Self::Archived }
     }
 
-    /// Returns the state of a record that comes back after its `deliveries`-th delivery.
+    /// Returns the state of a record that is released, or whose lock expires, after `deliveries` deliveries.
     pub fn released(deliveries: i16, rules: &Rules) -> Self {
         if deliveries < rules.delivery_limit { Self::Available } else { Self::given_up(Cause::DeliveryLimit, rules) }
     }
@@ -93,7 +94,8 @@ impl Record {
 
     pub fn set(&mut self, state: State) {
         if state != State::Available {
-            // Ranges that differ only in their cohorts can then be joined.
+            // Only available records need their cohort. Clear it, so that ranges that differ in nothing else can be
+            // joined.
             self.cohort = 0;
         }
         self.state = state;
@@ -115,7 +117,8 @@ impl Record {
         }
     }
 
-    /// Returns the state id and the delivery count to store. A delivery counts there only when it has ended.
+    /// Returns the state id and the delivery count to store. The stored count excludes a delivery that is still in
+    /// progress.
     pub fn stored_form(&self) -> (i8, i16) {
         match self.intended() {
             State::Available => (id::AVAILABLE, self.deliveries),

@@ -7,7 +7,7 @@ use model::Offset;
 
 use super::record::Record;
 
-/// The records in flight. The ranges have no holes, and adjacent ones differ.
+/// The records in flight. The ranges are contiguous, and adjacent ranges have different states.
 #[derive(Clone, Debug)]
 pub(super) struct Window {
     /// The end (exclusive) and state of each range, by its first offset.
@@ -20,7 +20,7 @@ impl Window {
         Self { ranges: BTreeMap::new(), end: start }
     }
 
-    /// Returns the share-partition start offset (SPSO): all records below it are done with.
+    /// Returns the share-partition start offset (SPSO). All records below it are acknowledged or archived.
     pub fn start(&self) -> Offset {
         self.ranges.first_key_value().map_or(self.end, |(first, _)| *first)
     }
@@ -38,14 +38,15 @@ impl Window {
         self.ranges.iter().map(|(first, (end, record))| (*first..*end, record))
     }
 
-    /// Returns the ranges that overlap `offsets`, uncut.
+    /// Returns the ranges that overlap `offsets`. The ranges are returned whole, not trimmed to `offsets`.
     pub fn overlapping(&self, offsets: Range<Offset>) -> impl Iterator<Item = (Range<Offset>, &Record)> {
         let from = self.ranges.range(..=offsets.start).next_back().map_or(offsets.start, |(first, _)| *first);
         let ranges = self.ranges.range(from..offsets.end).map(|(first, (end, record))| (*first..*end, record));
         ranges.filter(move |(range, _)| range.end > offsets.start)
     }
 
-    /// Appends records in one state, up to `end`. Does nothing if the window reaches that far.
+    /// Extends the window to `end`, with records in the state `record`. Does nothing if the window already reaches
+    /// `end`.
     pub fn extend(&mut self, end: Offset, record: Record) {
         if end <= self.end {
             return;
@@ -75,7 +76,7 @@ impl Window {
         self.join(self.start(), self.end);
     }
 
-    /// Moves the start offset past the leading records that are done with.
+    /// Moves the start offset past the leading records that are acknowledged or archived.
     pub fn advance(&mut self) {
         while let Some(first) = self.ranges.first_entry().filter(|first| first.get().1.state.is_done()) {
             first.remove();
@@ -89,7 +90,7 @@ impl Window {
         }
     }
 
-    /// Joins equal neighbours that meet at an offset from `start` to `end`.
+    /// Merges adjacent ranges that have the same state, if their boundary lies between `start` and `end`.
     fn join(&mut self, start: Offset, end: Offset) {
         let mut at = self.ranges.range(..start).next_back().map_or(start, |(first, _)| *first);
         while let Some((next, record)) = self.ranges.get(&at).filter(|(next, _)| *next <= end) {

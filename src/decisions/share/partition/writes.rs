@@ -14,7 +14,8 @@ impl SharePartition {
 
     /// Returns the next write; `None` if nothing has changed, or a write is in progress.
     ///
-    /// The update has the start offset that results from it, so records that are acknowledged in order need no batch.
+    /// The update carries the start offset that will apply once it is stored. So records that are acknowledged in order
+    /// need no state batch: the new start offset covers them.
     pub fn begin_write(&mut self) -> Option<StateUpdate> {
         if self.writing.is_some() || !self.has_unwritten_changes() {
             return None;
@@ -58,8 +59,8 @@ impl SharePartition {
         })
     }
 
-    /// Ends the write in progress. If it was not stored, its acknowledgements are undone, so that their members hold
-    /// the records again, and its other changes go into the next write.
+    /// Ends the write in progress. If the write failed, its acknowledgements are undone, so the members hold those
+    /// records again. Its other changes go into the next write.
     pub fn end_write(&mut self, is_stored: bool) {
         let Some(start_offset) = self.writing.take() else { return };
         self.is_unwritable = !is_stored;
