@@ -18,11 +18,12 @@ pub struct StateBatch {
     pub delivery_count: i16,
 }
 
-/// Returns `batches` from `start` on, in order and without overlaps. Where batches overlap, the higher delivery count
-/// wins, and then the higher state. So the result does not depend on their order, and a write that is late or repeated
-/// cannot bring back an acknowledged record.
+/// Merges `batches` into a sorted list without overlaps, and drops the offsets below `start`. Where batches overlap,
+/// the higher delivery count wins, and then the higher state. So the result does not depend on the order of the
+/// batches, and a late or repeated write cannot bring back an acknowledged record.
 pub(crate) fn combine(batches: impl IntoIterator<Item = StateBatch>, start: Offset) -> Vec<StateBatch> {
-    // Each edge is an offset, the rank of a batch, and +1 if the batch begins there or -1 if it has ended before it.
+    // Sweep over the boundaries of the batches. Each edge has an offset, the batch's rank (delivery count and state),
+    // and +1 if the batch begins at that offset or -1 if it ends just before it.
     let mut edges: Vec<(i128, (i16, i8), i32)> = Vec::new();
     for batch in batches {
         let (first, rank) = (batch.first_offset.max(start), (batch.delivery_count, batch.delivery_state));

@@ -27,7 +27,7 @@ machine::calls! {
     Delete(Addressed<Delete>) -> Result<(), ApiError>;
     /// ReadShareGroupStateSummary.
     Summarize(Addressed<Summarize>) -> Result<Summary, ApiError>;
-    /// What the coordinator stores. The reply comes once all of it is committed.
+    /// Asks what the coordinator stores. The reply is sent once all of that state is committed.
     TakeInventory(TakeInventory) -> Inventory;
 }
 
@@ -98,7 +98,7 @@ pub struct StateUpdate {
     pub state_epoch: i32,
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The start offset. One below the stored start offset, such as -1, leaves that unchanged.
+    /// The start offset. A value below the stored start offset, such as -1, leaves the stored one unchanged.
     pub start_offset: Offset,
     /// The number of offsets from the start offset on that are acknowledged or archived; -1 if unknown (KIP-1226).
     pub delivery_complete_count: i32,
@@ -107,8 +107,8 @@ pub struct StateUpdate {
 }
 
 impl StateUpdate {
-    /// Adds a later update, so that writing the result has the effect of writing both. Returns false, and changes
-    /// nothing, if their epochs differ.
+    /// Merges a later update into this one, so that one write has the effect of both. Returns false, and changes
+    /// nothing, if the epochs of the two updates differ.
     pub fn absorb(&mut self, later: &Self) -> bool {
         if (self.state_epoch, self.leader_epoch) != (later.state_epoch, later.leader_epoch) {
             return false;
@@ -119,8 +119,8 @@ impl StateUpdate {
         true
     }
 
-    /// Returns the start offset and the count of completed deliveries once this update follows the given ones. The
-    /// count is relative to the start offset, so it comes from whichever side has the higher one.
+    /// Applies this update to a start offset and a count of completed deliveries, and returns the new values. A count
+    /// is relative to its start offset, so the count that belongs to the higher start offset wins.
     pub(crate) fn after(&self, start_offset: Offset, count: i32) -> (Offset, i32) {
         match self.start_offset.cmp(&start_offset) {
             Ordering::Less => (start_offset, count),
@@ -130,7 +130,7 @@ impl StateUpdate {
     }
 }
 
-/// How far a share group has come in a partition.
+/// A share group's progress in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Summary {
     /// The state epoch.
@@ -148,8 +148,8 @@ impl Summary {
     pub const ABSENT: Self =
         Self { state_epoch: 0, leader_epoch: LeaderEpoch(0), start_offset: Offset(-1), delivery_complete_count: -1 };
 
-    /// Returns the first offset that counts towards the lag, as if all completed deliveries came first. Returns `None`
-    /// if the lag is not known.
+    /// Returns the offset from which the lag is counted: the start offset plus the number of completed deliveries.
+    /// Returns `None` if the lag is not known.
     pub fn lag_starts_at(&self) -> Option<Offset> {
         let is_known = self.start_offset != Offset(-1) && self.delivery_complete_count != -1;
         is_known.then(|| Offset(self.start_offset.0.saturating_add(self.delivery_complete_count.into())))

@@ -1,5 +1,5 @@
-//! The records that a share group has in flight on a leader, as an Ottla-specific tagged field of DescribeCluster.
-//! Kafka's protocol cannot report them: only leaders know the locks.
+//! Reports the records that a share group has in flight on a leader, in an Ottla-specific tagged field of
+//! DescribeCluster. Kafka's protocol has no way to report them, because only the partition leaders know the locks.
 
 use model::own_tags;
 use sorting::Order as _;

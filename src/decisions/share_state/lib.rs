@@ -1,4 +1,5 @@
-//! The share coordinator: stores which records a share group has been delivered (KIP-932, `ShareCoordinatorShard`).
+//! The share coordinator, which stores the delivery state of each share group's records (KIP-932,
+//! `ShareCoordinatorShard`).
 //!
 //! [`ShareStates`] is the coordinator of one partition of `__share_group_state`. It is a state machine ([`Machine`])
 //! without timers, driven by [`machine::Shard`]. Each [`Request`] concerns one share partition, that is, one topic
@@ -9,8 +10,9 @@
 //! - The partition's leader reads the state once, and then writes its changes. The read records the leader epoch, which
 //!   fences earlier leaders.
 //!
-//! The topic is not compacted. A share partition is stored as a snapshot followed by updates, and the records before
-//! the oldest snapshot that is still needed are deleted: see [`Inventory`] and [`Event::SnapshotCold`].
+//! The topic `__share_group_state` is not compacted. A share partition is stored as a snapshot followed by updates. The
+//! log is pruned by deleting the records before the oldest snapshot that is still needed: see [`Inventory`] and
+//! [`Event::SnapshotCold`].
 
 mod batches;
 mod calls;
@@ -54,7 +56,8 @@ pub enum Event {
     /// Writes a new snapshot of each share partition whose snapshot is old, so that a share partition without traffic
     /// does not keep the log from being pruned. Sent periodically.
     SnapshotCold,
-    /// Changes nothing. It stands for the end of loading and for a timer, neither of which needs any work here.
+    /// Changes nothing. The runtime sends this event when loading ends and when a timer fires, because this coordinator
+    /// has no work to do in either case.
     Nothing,
 }
 
@@ -100,13 +103,14 @@ impl Machine for ShareStates {
 
 fn snapshot_cold(decision: &mut Decision<'_>) {
     let (state, wall) = (decision.state, decision.at.wall);
-    // A cold snapshot keeps the time of creation. If all are cold ones without updates, new ones would only move the
-    // same records.
+    // A cold snapshot, which this function writes, keeps the creation time of the previous one. If every share
+    // partition has a cold snapshot and no updates since, new snapshots would only repeat the same records.
     if state.partitions.values().all(|it| it.created_at != it.written_at && it.updates == 0) {
         return;
     }
     for (key, partition) in &state.partitions {
-        // A time in the future comes from another coordinator's clock, and must not hold back pruning.
+        // Also renew a snapshot whose time is in the future. That time comes from another coordinator's clock, and must
+        // not hold back pruning.
         if !(0..decision.settings.cold_snapshot_interval_ms).contains(&wall.ms_since(partition.written_at)) {
             decision.push(key, Change::Snapshot(partition.next_snapshot(partition.created_at, wall)));
         }

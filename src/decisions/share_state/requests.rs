@@ -1,4 +1,5 @@
-//! Decides the requests about one share partition. The order of the checks is Kafka's, because it selects the error.
+//! Handles the requests about one share partition. The checks run in the same order as in Kafka, because the order
+//! decides which error a client gets.
 
 use machine::EventContext;
 use model::{ApiError, ErrorCode, LeaderEpoch, Offset};
@@ -47,7 +48,8 @@ impl<'a> Decision<'a> {
         let old = self.state.partitions.get(&request.key);
         require(old.is_none_or(|old| old.state_epoch <= state_epoch), ErrorCode::FencedStateEpoch)?;
         require(request.exists, ErrorCode::UnknownTopicOrPartition)?;
-        // The same epoch replaces the state too: Apache Kafka alters offsets without bumping the group epoch.
+        // A request with the same state epoch also replaces the state, because Apache Kafka alters offsets without
+        // bumping the group epoch.
         let snapshot = ShareSnapshotValue {
             snapshot_epoch: old.map_or(0, |old| old.snapshot_epoch.wrapping_add(1)),
             state_epoch,
@@ -82,8 +84,8 @@ impl<'a> Decision<'a> {
         not_negative("leader epoch", update.leader_epoch.0)?;
         not_negative("state epoch", update.state_epoch)?;
         let current = self.as_leader("Write", &request.key, update.leader_epoch)?;
-        // Kafka accepts a higher epoch. That can only come from a deleted group with the same id, whose start offset
-        // would make the new group skip records.
+        // Unlike Kafka, reject a higher state epoch too. Such a write can only come from a deleted group with the same
+        // id, and its start offset would make the new group skip records.
         require(current.state_epoch == update.state_epoch, ErrorCode::FencedStateEpoch)?;
         require(request.exists, ErrorCode::UnknownTopicOrPartition)?;
         let (start_offset, count) = update.after(current.start_offset, current.delivery_complete_count);
@@ -118,7 +120,8 @@ impl<'a> Decision<'a> {
         }))
     }
 
-    /// Returns the state for the leader of this epoch. `verb` names the operation in an error message.
+    /// Returns the state of a share partition, unless the leader with this epoch is fenced. `verb` names the operation
+    /// in an error message.
     fn as_leader(
         &self,
         verb: &str,
@@ -133,7 +136,8 @@ impl<'a> Decision<'a> {
         Ok(current)
     }
 
-    /// Writes an update, or a snapshot that includes it if the last snapshot has enough updates.
+    /// Writes an update. If enough updates have followed the last snapshot, writes a new snapshot that includes the
+    /// update instead.
     fn update(&mut self, key: &SharePartitionKey, current: &SharePartition, value: ShareUpdateValue) {
         let change = match current.updates >= self.settings.updates_per_snapshot {
             true => Change::Snapshot(current.updated(&value).next_snapshot(self.at.wall, self.at.wall)),

@@ -53,7 +53,8 @@ impl State {
             }
             (Change::Snapshot(value), _) => SharePartition::of(value, record.offset),
             (Change::Update(value), Some(old)) => old.updated(value),
-            // The snapshot was pruned, because a later snapshot or a tombstone follows.
+            // The snapshot that this update belongs to was pruned. That is harmless, because a later snapshot or a
+            // tombstone follows in the log.
             (Change::Update(value), None) => {
                 let empty = ShareSnapshotValue { start_offset: Offset(-1), ..Default::default() };
                 SharePartition::of(&empty, record.offset).updated(value)
