@@ -46,7 +46,7 @@ impl<C, T> ForCall<C, T> {
     }
 }
 
-// Deriving these would require them of `C` too.
+// These traits are implemented by hand, because deriving them would require `C` to implement them too.
 impl<C, T: Copy> Copy for ForCall<C, T> {}
 
 impl<C, T: Clone> Clone for ForCall<C, T> {

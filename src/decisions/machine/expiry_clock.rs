@@ -1,16 +1,17 @@
-//! The time by which stored state expires, such as offsets and transactional ids.
+//! The clock that decides when stored state expires, such as committed offsets and transactional ids.
 
 use model::Timestamp;
 
 use crate::EventContext;
 
-/// An hour, on a steady clock that runs a tenth faster to catch up.
+/// How long a forward jump of the wall clock must last before it is believed. This is one real hour even if the steady
+/// clock runs 10 % fast, as it does while it catches up with the wall clock.
 const PROBATION_MS: i64 = 66 * 60_000;
 
-/// Follows the wall clock, but believes a jump ahead only when it has lasted for an hour.
+/// Follows the wall clock, but accepts a forward jump only after it has lasted for an hour.
 ///
-/// So a wrong time that is corrected expires nothing. The steady clock alone would not do: after a machine has slept for
-/// a week, that clock is behind for ten.
+/// So if the system time is set too far ahead and then corrected, nothing expires. Using only the steady clock would
+/// not work: it catches up slowly, so after a machine has slept for a week, the steady clock is behind for ten weeks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ExpiryClock {
     /// How far the wall clock is believed to be ahead of the steady clock.
@@ -19,7 +20,8 @@ pub struct ExpiryClock {
     now: Option<Timestamp>,
 }
 
-/// The least that the wall clock has been ahead since a time of the steady clock.
+/// A lead of the wall clock over the steady clock that is not believed yet. `ms` is the smallest lead that was seen
+/// since the steady time `since`.
 #[derive(Clone, Copy, Debug)]
 struct Lead {
     ms: i64,
@@ -46,7 +48,7 @@ impl ExpiryClock {
         self.now = Some(at.wall.min(at.now.plus_ms(self.believed_ms)));
     }
 
-    /// Returns the time of the last event.
+    /// Returns the time to use for expiry, as of the last event.
     pub fn now(&self) -> Timestamp {
         self.now.unwrap_or(Timestamp(0))
     }
