@@ -36,7 +36,8 @@ impl Delta {
         *self == Self::default()
     }
 
-    /// Compares two images. If `new` was made from `old` by replaying records, that costs what they have changed.
+    /// Compares two images. If `new` was made from `old` by replaying records, the cost is proportional to what those
+    /// records changed, not to the size of the images.
     pub fn between(old: &Image, new: &Image) -> Self {
         let mut topics = BTreeMap::new();
         for id in new.topics_changed_since(old) {

@@ -11,7 +11,7 @@ pub struct Feature {
     pub min: i16,
     /// The highest supported level.
     pub max: i16,
-    /// For each level from 1 on, the lowest `metadata.version` at which a new cluster gets it.
+    /// For each level from 1 on, the lowest `metadata.version` at which that level is the default for a new cluster.
     default_since: &'static [i16],
 }
 

@@ -18,7 +18,8 @@ use crate::{Image, Partition, Record};
 const MAX_CHANGES: usize = 2_000;
 /// The maximum number of partitions listed per change.
 const MAX_LISTED: usize = 20;
-/// Only this many of the latest changes list so many partitions. For all of them, that would take 2 MiB or more.
+/// Only this many of the latest changes list up to `MAX_LISTED` partitions. Full lists for all changes would take 2 MiB
+/// or more.
 const RECENT_CHANGES: usize = 200;
 /// The maximum number of partitions listed per older change.
 const MAX_LISTED_WHEN_OLD: usize = 3;
@@ -70,7 +71,7 @@ pub struct Change {
     pub cause: Cause,
     /// The number of changed partitions; 0 if only a node changed.
     pub partitions: usize,
-    /// The changed partitions. Only the first `MAX_LISTED` are kept, and later `MAX_LISTED_WHEN_OLD`.
+    /// The first `MAX_LISTED` of the changed partitions. Once the change is old, only `MAX_LISTED_WHEN_OLD` are kept.
     pub listed: Vec<ChangedPartition>,
 }
 
@@ -90,7 +91,8 @@ pub struct ChangedPartition {
 /// The leader of a partition, or [`NodeId::NONE`], and its ISR.
 pub type LeaderAndIsr = Arc<(NodeId, Vec<NodeId>)>;
 
-/// The recent values of [`LeaderAndIsr`]. Most partitions have one of a few, so changes share them.
+/// A pool of recent [`LeaderAndIsr`] values. Most partitions have one of a few combinations, so sharing them saves
+/// memory.
 #[derive(Debug, Default)]
 struct Shared(BTreeSet<LeaderAndIsr>);
 
@@ -143,7 +145,8 @@ impl History {
         match record {
             Record::Partition(record) => {
                 let Some(topic) = before.topic_by_id(record.topic_id) else { return };
-                // A mirror raises the leader epoch in this way.
+                // A record for an existing partition creates nothing. Mirrors use such a record to raise the leader
+                // epoch.
                 if topic.partitions.contains_key(&record.partition_id) {
                     return;
                 }

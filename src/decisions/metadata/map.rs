@@ -1,4 +1,5 @@
-//! The map of which an image consists. Comparing it with an earlier clone costs what has changed since.
+//! The map type that an image is built from. Comparing a map with an earlier clone of it takes time proportional to the
+//! changes since the clone, not to the size of the map.
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
@@ -8,17 +9,18 @@ use std::ops::Deref;
 use rpds::{ListSync, RedBlackTreeMapSync};
 use sorting::Collect as _;
 
-/// A smaller map is compared entry by entry.
+/// A map with fewer entries than this does not track its changes, and is compared entry by entry.
 const MIN_TRACKED: usize = 32;
 
 /// A copy-on-write ordered map. Clones share their entries.
 #[derive(Clone)]
 pub struct Map<K: Ord, V> {
     entries: RedBlackTreeMapSync<K, V>,
-    /// The keys of the latest changes, newest first and without a gap. A clone's list is the tail of its successors'.
+    /// The key of every recent change, newest first. The list is shared with clones: the list of an earlier clone is a
+    /// tail of this one, so the keys before that tail are the ones that changed since.
     ///
-    /// The list starts over when it is a quarter as long as the map. One comparison then looks at all entries, which
-    /// makes four for each change.
+    /// The list is cleared when it reaches a quarter of the map's size. The next comparison must then look at all
+    /// entries, which amortizes to four entries for each change.
     touched: ListSync<K>,
 }
 
@@ -39,7 +41,7 @@ impl<K: Ord + Clone, V> Map<K, V> {
         self.entries.remove_mut(key)
     }
 
-    /// Returns a value to change.
+    /// Returns a mutable reference to a value, and records its key as changed.
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -62,7 +64,7 @@ impl<K: Ord + Clone, V> Map<K, V> {
 }
 
 impl<K: Ord, V: PartialEq> Map<K, V> {
-    /// Returns the keys that were added, changed or removed since `old`, which may be any map.
+    /// Returns the keys that were added, changed or removed since `old`. This also works if `old` is an unrelated map.
     pub fn changed_since(&self, old: &Self) -> BTreeSet<K>
     where
         K: Clone,
@@ -70,7 +72,7 @@ impl<K: Ord, V: PartialEq> Map<K, V> {
         self.differences(old).cloned().collect_set()
     }
 
-    /// May return a key several times.
+    /// Returns the keys whose entries differ from those in `old`. A key may be returned several times.
     fn differences<'a>(&'a self, old: &'a Self) -> impl Iterator<Item = &'a K> {
         let candidates: Box<dyn Iterator<Item = &K>> = match self.changes_since(old) {
             Some(count) => Box::new(self.touched.iter().take(count)),
@@ -82,7 +84,8 @@ impl<K: Ord, V: PartialEq> Map<K, V> {
         })
     }
 
-    /// Returns the number of changes since this map was cloned from `old`; `None` if the list does not tell.
+    /// Returns the number of changes since this map was cloned from `old`, or `None` if `touched` does not reach back
+    /// to `old`.
     fn changes_since(&self, old: &Self) -> Option<usize> {
         if self.entries.ptr_eq(&old.entries) {
             return Some(0);
@@ -93,7 +96,7 @@ impl<K: Ord, V: PartialEq> Map<K, V> {
     }
 }
 
-/// All that only reads.
+/// Gives access to all read-only methods of the underlying map.
 impl<K: Ord, V> Deref for Map<K, V> {
     type Target = RedBlackTreeMapSync<K, V>;
 

@@ -188,7 +188,8 @@ impl Partition {
         self.replicas.iter().copied().filter(is_new).collect()
     }
 
-    /// Returns the number of the other replicas, to which a leader limits `min.insync.replicas`.
+    /// Returns the number of replicas, without the newcomers of a reassignment. A leader caps `min.insync.replicas` at
+    /// this number.
     pub fn established_replicas(&self) -> usize {
         self.replicas.len() - self.newcomers().len()
     }
