@@ -1,7 +1,7 @@
-//! The record that says which store is the cluster's.
+//! The *claim*: a record in `__remote_log_metadata` that says which remote store belongs to this cluster.
 //!
-//! Apache Kafka stops reading at a record type that it does not know, but skips the records of partitions that it does
-//! not host. So a claim is a `RemotePartitionDeleteMetadataRecord` for a topic that does not exist.
+//! Apache Kafka stops reading at a record of an unknown type, but it skips the records of partitions that it does not
+//! host. So a claim is encoded as a `RemotePartitionDeleteMetadataRecord` for a topic that does not exist.
 
 use bytes::{Bytes, BytesMut};
 use model::{NodeId, PartitionIndex, Timestamp, Uuid};
@@ -13,7 +13,8 @@ use crate::records::{RemotePartitionDeleteMetadataRecord, TopicIdPartitionEntry}
 const FRAME: [u8; 3] = [FRAME_VERSION as u8, PARTITION_DELETE as u8, 0];
 const NAME: &str = "__ottla_store";
 
-/// Says that the cluster's store is the one with the mark of this id. The first claim counts.
+/// States that the cluster's store is the one that is marked with this id. If there are several claims, the first one
+/// counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreClaim(pub Uuid);
 

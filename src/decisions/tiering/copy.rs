@@ -1,4 +1,4 @@
-//! Which segment the leader copies next (`RLMCopyTask`).
+//! Decides which segments the leader uploads next (`RLMCopyTask`).
 
 use model::{Offset, Timestamp};
 
@@ -15,13 +15,13 @@ pub struct SealedSegment {
     pub max_timestamp: Timestamp,
 }
 
-/// How long copies are put off. A segment is due when either limit is reached; 0 is reached at once, and a negative
-/// limit never.
+/// How long uploads are delayed. A segment is due for upload when either limit is reached. A limit of 0 is reached at
+/// once, and a negative limit is never reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CopyLag {
-    /// The age of the segment's newest record.
+    /// The limit on the age of the segment's newest record.
     pub ms: i64,
-    /// The bytes that follow the segment in the log.
+    /// The limit on the number of bytes that follow the segment in the log.
     pub bytes: i64,
 }
 
@@ -37,7 +37,8 @@ pub struct LocalSegments {
 }
 
 impl LocalSegments {
-    /// Returns the sealed segments with records from `first_missing` on, which the store lacks.
+    /// Returns the sealed segments that have records at or after `first_missing`, the first offset that the store
+    /// lacks.
     pub fn uncopied(&self, first_missing: Offset) -> &[SealedSegment] {
         &self.sealed[self.sealed.partition_point(|it| it.next_offset <= first_missing)..]
     }
@@ -49,7 +50,8 @@ impl LocalSegments {
         let is_due = |segment: &&SealedSegment| {
             following -= segment.size;
             let age = now.ms_since(segment.max_timestamp);
-            // A timestamp in the future must not keep a segment on the disk.
+            // A segment with a timestamp in the future is due at once. Otherwise it could stay on the disk
+            // indefinitely.
             let by_time = lag.ms >= 0 && (age < 0 || age >= lag.ms);
             let by_size = u64::try_from(lag.bytes).is_ok_and(|limit| following >= limit);
             segment.next_offset <= self.last_stable_offset && (by_time || by_size)
@@ -57,7 +59,7 @@ impl LocalSegments {
         &uncopied[..uncopied.iter().take_while(is_due).count()]
     }
 
-    /// Returns the size of the segments of which the store has no record.
+    /// Returns the total size of the segments that have no records in the store, including the active segment.
     pub fn only_local_size(&self, first_missing: Offset) -> u64 {
         let only_local = self.sealed.iter().filter(|it| it.base_offset >= first_missing);
         self.active_size + only_local.map(|it| it.size).sum::<u64>()

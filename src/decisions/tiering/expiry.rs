@@ -1,10 +1,10 @@
-//! Which remote segments the leader deletes (`RLMExpirationTask`).
+//! Decides which remote segments the leader deletes (`RLMExpirationTask`).
 //!
-//! It takes two steps, so that no reader is sent to a segment that is gone: the leader first raises the log start
-//! offset to [`retained_start`], and then deletes what is [`deletable`] in the log as it is then.
+//! Deletion takes two steps, so that no reader is sent to a segment that is gone. The leader first raises the log start
+//! offset to [`retained_start`]. It then looks at the log again, and deletes the segments that are [`deletable`].
 //!
-//! The segments of a [`lost_history`] may be the only copy of acknowledged records, so they too stay until retention is
-//! due for them.
+//! After an unclean election, the store may have segments whose records are not in the log (see [`lost_history`]). They
+//! may be the only copy of acknowledged records, so they are also kept until their retention ends.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use crate::lineage::{Lineage, LiveSegment};
 use crate::segment::{SegmentMetadata, SegmentState};
 use crate::segments::RemoteSegments;
 
-/// The leader's log. It must be read before the [`RemoteSegments`] that it is compared with, so that they include the
-/// copy of every segment that has left the disk.
+/// The state of the leader's log. Read it before the [`RemoteSegments`] that it is compared with. That order ensures
+/// that the remote segments include every segment that has already been deleted from the disk.
 #[derive(Clone, Debug)]
 pub struct LeaderLog {
     /// Its leader epochs.
@@ -27,11 +27,11 @@ pub struct LeaderLog {
     pub start: Offset,
     /// The first offset on the disk; not below `start`.
     pub local_start: Offset,
-    /// True if all replicas are in the ISR, so that no election can bring back another lineage.
+    /// True if all replicas are in the ISR. No election can then bring back a log with different leader epochs.
     pub is_fully_replicated: bool,
 }
 
-/// The limits for both tiers together. A negative limit is none.
+/// The retention limits for both tiers together. A negative value means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
     /// `retention.ms`.
@@ -41,15 +41,16 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Returns true if a segment is too old, or if the `newer_bytes` that would remain are enough.
+    /// Returns true if a segment is too old, or if the `newer_bytes` that would remain without it still reach
+    /// `retention.bytes`.
     fn is_due(self, segment: &SegmentMetadata, newer_bytes: u64, now: Timestamp) -> bool {
         let by_time = self.ms >= 0 && now.ms_since(segment.max_timestamp) > self.ms;
         by_time || u64::try_from(self.bytes).is_ok_and(|limit| newer_bytes >= limit)
     }
 }
 
-/// Returns the log start offset after retention. It also passes segments that an earlier leader deleted without this
-/// replica learning of it. `only_local_size` is the size of the segments that were not copied.
+/// Returns the log start offset after retention. The result also moves past segments that an earlier leader deleted
+/// without this replica noticing. `only_local_size` is the size of the segments that were not uploaded.
 pub fn retained_start(
     segments: &RemoteSegments,
     log: &LeaderLog,
@@ -62,12 +63,13 @@ pub fn retained_start(
     }
     let live: Vec<LiveSegment> = segments.live_from(&log.lineage, log.start).collect();
     let first_stored = live.first().map_or(log.local_start, |first| first.first_offset.min(log.local_start));
-    // Offsets of which the metadata has never heard are not expired: the metadata may be restored.
+    // Skip only offsets that were deleted on purpose. If the metadata has no record of some offsets, it may have been
+    // lost, and may yet be restored.
     let mut start = first_stored.min(segments.deleted_end()).max(log.start);
     let mut remaining = only_local_size + live.iter().map(used_size).sum::<u64>();
     for segment in &live {
         if segment.first_offset > start.max(log.local_start) {
-            // The records before it are only on the disk, and their age is not known here.
+            // The records before this segment are only on the disk. Their age is not known here, so do not expire them.
             break;
         }
         remaining -= used_size(segment);
@@ -85,8 +87,8 @@ pub fn first_lost(segments: &RemoteSegments, log: &LeaderLog) -> Option<Offset> 
     Some(segments.first_missing(&log.lineage, log.start)).filter(|offset| *offset < log.local_start)
 }
 
-/// Returns the finished segments of earlier leaders of which the log has no record, by their end offsets. An unclean
-/// election or the loss of the only disk leaves them behind.
+/// Returns the finished segments of earlier leaders that share no record with the log, ordered by end offset. Such
+/// segments are left behind by an unclean election, or by the loss of the only replica's disk.
 pub fn lost_history<'a>(
     segments: &'a RemoteSegments,
     log: &LeaderLog,
@@ -111,7 +113,8 @@ pub fn deletable(
     let mut deletable = Vec::from_iter(segments.all().filter(|segment| is_deletable(segment, segments, log)).cloned());
     let mut lost = lost_history(segments, log).rev().peekable();
     if log.is_fully_replicated && lost.peek().is_some() {
-        // A lost history counts as older than the log, so it never costs the log a record.
+        // Treat the lost segments as older than the whole log. Their size then never causes retention to delete a
+        // record of the log.
         let live = segments.live_from(&log.lineage, log.start);
         let mut newer_bytes = only_local_size + live.map(|segment| used_size(&segment)).sum::<u64>();
         for segment in lost {
@@ -155,13 +158,13 @@ fn is_deletable(segment: &SegmentMetadata, segments: &RemoteSegments, log: &Lead
     if has_other_records && !(log.is_fully_replicated && newest_epoch < Some(log.leader_epoch)) {
         return false;
     }
-    // Its uploader may finish it at any moment, and replicas would rely on it until they read of its deletion. So it
-    // stays until other segments have its records.
+    // The upload is unfinished, but its broker may finish it at any moment. Replicas would then rely on the segment
+    // until they learn of its deletion. So keep it until other segments have its records.
     last_shared.is_none_or(|last| segments.covers(&log.lineage, segment.start_offset.max(log.start), last))
 }
 
-/// Returns true if the segment has offsets of the log whose epochs the log does not know, as after the loss of its
-/// `leader-epoch-checkpoint`.
+/// Returns true if the segment covers offsets for which the log knows no leader epoch, so that the two cannot be
+/// compared. This happens, for example, after the log has lost its `leader-epoch-checkpoint`.
 fn is_of_unknown_lineage(segment: &SegmentMetadata, log: &LeaderLog) -> bool {
     let first = segment.start_offset.max(log.start);
     first <= segment.end_offset
@@ -169,7 +172,8 @@ fn is_of_unknown_lineage(segment: &SegmentMetadata, log: &LeaderLog) -> bool {
         && log.lineage.last_shared(segment).is_none()
 }
 
-/// Estimates the bytes between the first and the last offset, so that records in two segments count once.
+/// Estimates the size of the part of a segment from `first_offset` to `last_offset`. Records that are in two
+/// overlapping segments are then counted only once.
 fn used_size(segment: &LiveSegment) -> u64 {
     let count = |first: Offset, last: Offset| (last.0 - first.0) as u128 + 1;
     let whole = count(segment.metadata.start_offset, segment.metadata.end_offset);

@@ -1,4 +1,5 @@
-//! An index of the finished segments by their offsets. The cost of a search does not depend on their lengths.
+//! An index of the finished segments by their offsets. A search stays cheap even if the segments differ widely in
+//! length.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,8 @@ use crate::segment::SegmentMetadata;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Finished {
     starts: BTreeSet<(Offset, Uuid)>,
-    /// The same, grouped by [`length_class`]. So one long segment does not widen the search among short ones.
+    /// The same entries as `starts`, grouped by [`length_class`]. A search looks back in each group only as far as that
+    /// group's length, so one long segment does not widen the search among the short ones.
     classes: BTreeMap<u64, BTreeSet<(Offset, Uuid)>>,
 }
 
@@ -33,7 +35,7 @@ impl Finished {
         }
     }
 
-    /// Returns all segments that have `offset`, and a few that end before it.
+    /// Returns all segments that contain `offset`. The result may also include a few that end before it.
     pub fn around(&self, offset: Offset) -> impl Iterator<Item = Uuid> {
         self.classes.iter().flat_map(move |(length, class)| {
             let lowest = Offset(offset.0.saturating_sub_unsigned(length - 1));

@@ -1,10 +1,12 @@
-//! Which records of a remote segment belong to a log.
+//! Decides which records of a remote segment belong to a log.
 //!
-//! One leader wrote all records of an epoch, so an epoch and an offset name one record in the whole cluster. After an
-//! unclean election the store may hold other records at the same offsets, under other epochs.
+//! A single leader wrote all records of an epoch, so an epoch and an offset together identify one record in the whole
+//! cluster. After an unclean election, the store may hold different records at the same offsets, under different
+//! epochs.
 //!
-//! Two logs that have the same record have the same history before it. They may still disagree on where its epochs
-//! begin: a replica that copied a compacted log knows each epoch only from the first record that compaction left.
+//! Two logs that have the same record also have the same history before that record. They may still disagree on where
+//! the earlier epochs begin: a replica that copied a compacted log knows each epoch only from the first record that
+//! survived compaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,10 +29,10 @@ pub struct Lineage {
 pub struct LiveSegment {
     /// The segment.
     pub metadata: Arc<SegmentMetadata>,
-    /// The first offset that the log shares with it.
+    /// The first offset that the log shares with the segment.
     pub first_offset: Offset,
-    /// The last one. If an unclean election has replaced the segment's later records, this is below its end offset,
-    /// and a reader must stop here.
+    /// The last offset that the log shares with the segment. A reader must stop here. It is below the segment's end
+    /// offset if an unclean election has replaced the segment's later records.
     pub last_offset: Offset,
 }
 
@@ -58,7 +60,8 @@ impl Lineage {
         within.map(|(epoch, (from, _))| (*epoch, first.max(*from))).collect()
     }
 
-    /// Returns the last offset of the segment that is in the log's history. So are all its offsets before that one.
+    /// Returns the segment's last offset that belongs to the log's history. All earlier offsets of the segment then
+    /// belong to that history too.
     pub(crate) fn last_shared(&self, segment: &SegmentMetadata) -> Option<Offset> {
         let later = segment.later_epoch.map(|epoch| (epoch, segment.end_offset, segment.end_offset));
         let shared = segment.epoch_ranges().chain(later).filter_map(|(epoch, first, last)| {

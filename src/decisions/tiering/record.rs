@@ -49,7 +49,8 @@ pub struct SegmentUpdate {
 /// A record that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// A later release may have written it, so the reader cannot know what it would miss.
+    /// The type or the version is unknown. A later release may have written the record, so the reader cannot know what
+    /// it would miss by skipping it.
     #[error("the record type {key} in version {version} is unknown")]
     Unknown {
         /// The record type.
@@ -57,10 +58,10 @@ pub enum RecordError {
         /// Its version.
         version: u32,
     },
-    /// No broker writes such bytes.
+    /// The bytes cannot be decoded. No broker writes such a record.
     #[error("the record is malformed: {0}")]
     Malformed(#[from] DecodeError),
-    /// No broker writes such a value.
+    /// A field has a value that no broker writes.
     #[error("the record has an invalid {0}")]
     Invalid(&'static str),
 }
@@ -132,8 +133,9 @@ impl Record {
     }
 }
 
-/// Returns the bytes that choose the partition of [`METADATA_TOPIC`] for a partition's records, in the way that a key
-/// does (`RemoteLogMetadataTopicPartitioner`). They are Java's `Objects.hash` of the id's halves and the index.
+/// Returns the bytes that select the partition of [`METADATA_TOPIC`] for a partition's records
+/// (`RemoteLogMetadataTopicPartitioner`). They are used like a record key. Their value is Java's `Objects.hash` of the
+/// two halves of the topic id and the partition index.
 pub fn partitioning_key(topic: TopicId, partition: PartitionIndex) -> [u8; 4] {
     let (high, low) = topic.0.as_u64_pair();
     let fold = |half: u64| (half ^ (half >> 32)) as u32;
@@ -149,7 +151,7 @@ fn encode_id(id: &SegmentId) -> RemoteLogSegmentIdEntry {
 
 fn decode_id(entry: RemoteLogSegmentIdEntry) -> Result<SegmentId, RecordError> {
     let TopicIdPartitionEntry { name, id: topic_id, partition, .. } = entry.topic_id_partition;
-    // The name becomes a part of the objects' paths.
+    // Validate the name, because it becomes a part of the objects' paths in the store.
     TopicName::check(&name).map_err(|_| RecordError::Invalid("topic name"))?;
     Ok(SegmentId { partition: TopicPartition::new(name, partition), topic_id, id: entry.id })
 }

@@ -22,8 +22,8 @@ impl fmt::Display for SegmentId {
     }
 }
 
-/// The life of a remote segment (`RemoteLogSegmentState`). It passes the states in this order; an upload that is given
-/// up skips `CopyFinished`.
+/// The state of a remote segment (`RemoteLogSegmentState`). A segment goes through the states in this order, except
+/// that an abandoned upload skips `CopyFinished`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SegmentState {
     /// Some of its objects may exist.
@@ -71,8 +71,8 @@ pub struct SegmentMetadata {
     pub event_timestamp: Timestamp,
     /// Its leader epochs in rising order, each with its first offset in this segment.
     pub leader_epochs: Vec<(LeaderEpoch, Offset)>,
-    /// The epoch of the last committed record of the uploader's log, if that is later than the segment's own. A log that
-    /// has this epoch has the whole segment in its history. Apache Kafka does not write it.
+    /// The leader epoch of the uploader's last committed record, if that epoch is later than the segment's own epochs.
+    /// Any log that has this epoch has the whole segment in its history. Apache Kafka does not write this field.
     pub later_epoch: Option<LeaderEpoch>,
     /// The size of its `.log` file in bytes, before any compression by the store.
     pub size: u64,

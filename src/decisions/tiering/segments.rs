@@ -11,12 +11,13 @@ use crate::lineage::{Lineage, LiveSegment};
 use crate::record::Record;
 use crate::segment::{SegmentMetadata, SegmentState};
 
-/// What a broker found when it looked for a segment in its own store. The uploader may have had another one.
+/// What a broker found when it looked for a segment in its own store. The broker that uploaded the segment may have
+/// been configured with a different store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sighting {
     /// The store has the segment.
     Present,
-    /// The store lacked it at this time.
+    /// The store did not have the segment at this time.
     Absent(Timestamp),
 }
 
@@ -27,7 +28,7 @@ pub struct RemoteSegments {
     by_end: BTreeMap<(Offset, Uuid), Arc<SegmentMetadata>>,
     ends: BTreeMap<Uuid, Offset>,
     pub(crate) finished: Finished,
-    /// Known only to this broker, and not recorded.
+    /// The results of this broker's own lookups in the store. They are not written to `__remote_log_metadata`.
     sightings: BTreeMap<Uuid, Sighting>,
     /// The offset after the highest finished segment whose deletion has begun.
     deleted_end: Offset,
@@ -36,7 +37,7 @@ pub struct RemoteSegments {
 }
 
 impl RemoteSegments {
-    /// Replays a record. As in Kafka, one that does not fit the segment's state has no effect.
+    /// Replays a record. As in Kafka, a record with an invalid state transition is ignored.
     pub fn apply(&mut self, record: Record) {
         match record {
             Record::Segment(segment) => {
@@ -88,7 +89,8 @@ impl RemoteSegments {
         self.sightings.clear();
     }
 
-    /// Returns when this broker last missed the segment in its store, unless it has found it since.
+    /// Returns the last time at which this broker failed to find the segment in its store, unless it has found the
+    /// segment since.
     pub fn absent_at(&self, segment: &SegmentMetadata) -> Option<Timestamp> {
         match self.sightings.get(&segment.id.id)? {
             Sighting::Present => None,
@@ -100,8 +102,8 @@ impl RemoteSegments {
         self.sightings.get(&segment.id.id) == Some(&Sighting::Present)
     }
 
-    /// Returns true if an unfinished upload was given up less than `wait_ms` ago. The store may still carry out one of
-    /// its requests, so it is too early for the last deletion.
+    /// Returns true if an unfinished upload was abandoned less than `wait_ms` ago. The store may still carry out a
+    /// request of that upload and create an object, so it is too early for the final deletion.
     pub fn is_settling(&self, segment: &SegmentMetadata, wait_ms: u64, now: Timestamp) -> bool {
         self.abandoned.contains(&segment.id.id) && now.ms_since(segment.event_timestamp).unsigned_abs() < wait_ms
     }
@@ -131,21 +133,22 @@ impl RemoteSegments {
         self.all().filter(|it| it.state != SegmentState::CopyStarted).map(|it| it.size).sum()
     }
 
-    /// Returns the finished segments that have the record of `epoch` at `offset`. This serves a follower that has no
-    /// lineage yet. The records after `offset` may be of another lineage.
+    /// Returns the finished segments that have a record of `epoch` at `offset`. This is for a follower that knows no
+    /// leader epochs yet. The records after `offset` in these segments may belong to a different history.
     pub fn holding(&self, epoch: LeaderEpoch, offset: Offset) -> impl Iterator<Item = &Arc<SegmentMetadata>> {
         self.finished_around(offset).filter(move |it| it.epoch_at(offset) == Some(epoch))
     }
 
-    /// Returns the segment from which to read the log's record at `offset`. Of several, it is the one that reaches
-    /// furthest. One that was missed in the store comes last.
+    /// Returns the segment from which to read the log's record at `offset`. If several segments have the record,
+    /// returns the one that reaches furthest. A segment that this broker failed to find in the store is chosen only as
+    /// a last resort.
     pub fn find(&self, lineage: &Lineage, offset: Offset) -> Option<LiveSegment> {
         self.live_around(lineage, offset).max_by_key(|it| (Reverse(self.absent_at(&it.metadata)), it.last_offset))
     }
 
-    /// Returns the segments in which a reader finds the log from `offset` on, in order. The `first_offset` of each is
-    /// where the reader enters it. That follows the `last_offset` of the one before, unless the store lacks the offsets
-    /// between them.
+    /// Returns the segments that a reader goes through to read the log from `offset` on, in order. The `first_offset`
+    /// of each is where the reader enters it. That offset directly follows the previous segment's `last_offset`, unless
+    /// the store lacks the offsets in between.
     pub fn live_from<'a>(&'a self, lineage: &'a Lineage, offset: Offset) -> impl Iterator<Item = LiveSegment> + 'a {
         let mut next = offset;
         std::iter::from_fn(move || {
@@ -157,24 +160,25 @@ impl RemoteSegments {
         })
     }
 
-    /// Returns the offset up to which the log needs no more copies (`highestOffsetInRemoteStorage`): the store has
-    /// every record from `local_start` to there. If it lacks the first, this is the last copied offset below it.
-    /// `local_start` must not be below the log start offset.
+    /// Returns the offset up to which the log needs no more uploads (`highestOffsetInRemoteStorage`): the store has
+    /// every record from `local_start` to that offset. If the store lacks the record at `local_start`, the result is
+    /// the last uploaded offset below it. `local_start` must not be below the log start offset.
     ///
-    /// Only segments that end in the log count. A follower can start only behind such a segment, so a replica must keep
-    /// the records after the last one in case it becomes the leader.
+    /// A segment counts only if its last record belongs to the log. A follower can start only at the end of such a
+    /// segment. So a replica must keep all records after the last such segment, in case it becomes the leader.
     pub fn highest_offset(&self, lineage: &Lineage, local_start: Offset) -> Option<Offset> {
         let first_missing = self.whole_end(lineage, local_start, |segment| self.absent_at(segment).is_none());
         if first_missing > local_start || self.find(lineage, local_start.plus(-1)).is_some() {
             return Some(first_missing.plus(-1));
         }
-        // The epochs below the log start offset are forgotten.
+        // The log has forgotten the epochs below its start offset, so take the last finished segment without comparing
+        // epochs.
         let below = self.by_end.range(..(local_start, Uuid::ZERO)).rev();
         below.map(|(_, it)| it).find(|it| it.state == SegmentState::CopyFinished).map(|it| it.end_offset)
     }
 
-    /// Returns the offset below which local segments may be deleted. It is as [`Self::highest_offset`], but counts only
-    /// the segments that this broker has seen in its own store.
+    /// Returns the offset below which local segments may be deleted. Unlike [`Self::highest_offset`], this counts only
+    /// the remote segments that this broker has seen in its own store.
     pub fn seen_end(&self, lineage: &Lineage, local_start: Offset) -> Offset {
         self.whole_end(lineage, local_start, |segment| self.is_seen(segment))
     }
@@ -190,7 +194,8 @@ impl RemoteSegments {
         Some(self.live_above(lineage, offset).next()?.first_offset)
     }
 
-    /// Returns true if finished segments that were not missed in the store have all these offsets of the log.
+    /// Returns true if finished segments have all records of the log from `first` to `last`. Segments that this broker
+    /// failed to find in the store do not count.
     pub(crate) fn covers(&self, lineage: &Lineage, mut first: Offset, last: Offset) -> bool {
         while first <= last {
             match self.find(lineage, first) {
@@ -209,7 +214,8 @@ impl RemoteSegments {
         offset
     }
 
-    /// Returns the end of the unbroken run from `offset` on of segments that end in the log and that count.
+    /// Follows contiguous segments from `offset` on, and returns the first offset after them. Uses only segments whose
+    /// last record belongs to the log, and for which `counts` returns true.
     fn whole_end(&self, lineage: &Lineage, mut offset: Offset, counts: impl Fn(&SegmentMetadata) -> bool) -> Offset {
         loop {
             let whole = self.live_around(lineage, offset).filter(|it| is_whole(it) && counts(&it.metadata));
