@@ -13,8 +13,8 @@
 //! sensor that was idle for a whole quota window has no usage to remember, and is evicted when room is needed. (Kafka
 //! keeps idle sensors for an hour, for metrics.)
 //!
-//! [`MAX_SENSORS`] is a soft limit: beyond it, only users with fewer than 1,000 sensors get new ones. The clients
-//! without a sensor share one, so together they get the quota of one client.
+//! [`MAX_SENSORS`] is a soft limit: beyond it, only users with fewer than 1,000 sensors get new ones. All clients that
+//! get no sensor of their own share one overflow sensor, so together they get the quota of a single client.
 
 mod client_quotas;
 mod entity;

@@ -27,7 +27,7 @@ pub(crate) struct Sensors<S> {
     /// The sensor count that triggers the next sweep for idle sensors.
     sweep_at: usize,
     swept: Option<Timestamp>,
-    /// The sensor that all clients share for which there is no room.
+    /// The sensor that is shared by all clients that got none of their own, because the limit was reached.
     overflow: Option<S>,
     /// The number of instances that share the limits equally.
     shards: usize,
