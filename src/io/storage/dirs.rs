@@ -120,7 +120,7 @@ pub fn read_clean_shutdown(dir: &Path) -> io::Result<Option<CleanShutdown>> {
     let text = match host::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        // Its name says that the logs are flushed.
+        // The content is unreadable, but the file's existence already shows that the logs are flushed.
         Err(error) if host::fs::is_unreadable(&error) => String::new(),
         Err(error) => return Err(error),
     };

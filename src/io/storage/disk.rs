@@ -1,4 +1,5 @@
-//! What the logs of one log directory share: turns at its disk, and hints that let idle logs go unvisited.
+//! The state that the logs of one log directory share: *turns*, which are permits to use the disk, and hints, which let
+//! the periodic tasks skip idle logs.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -18,11 +19,12 @@ pub const STALL_MS: i64 = 5_000;
 /// The disk of a log directory.
 #[derive(Debug)]
 pub struct Disk {
-    /// A task takes one of these before it changes a log.
+    /// A task takes one of these turns before it changes a log.
     pub writes: Arc<Turns>,
-    /// A task takes one of these to sync for a leader, so that the appends to other logs do not queue behind syncs.
+    /// A task takes one of these turns to sync a leader's log. They are separate from `writes`, so that appends to
+    /// other logs do not queue behind syncs.
     pub syncs: Arc<Turns>,
-    /// A task takes one of these before a read that may miss the page cache.
+    /// A task takes one of these turns before a read that may miss the page cache.
     pub reads: Arc<Turns>,
     /// The appended records that should go to the disk now.
     pub write_back: WriteBack,
@@ -80,7 +82,7 @@ impl Disk {
         self.writes.longest_ms().max(self.syncs.longest_ms())
     }
 
-    /// Returns true while a write has lasted for longer than usual. The disk's other logs may be written as ever.
+    /// Returns true while a write is taking longer than usual. Writes to the disk's other logs may still be fast.
     pub fn is_slow(&self) -> bool {
         self.longest_write_ms() >= SLOW_MS
     }
@@ -95,8 +97,8 @@ impl Disk {
         self.has_damage.take()
     }
 
-    /// Has the periodic tasks visit all logs. Call it after any change of a log's segments or state, and after a log
-    /// has joined the directory.
+    /// Makes the periodic tasks visit all logs. Call this after any change to a log's segments or state, and after a
+    /// log was added to the directory.
     pub(crate) fn note_change(&self) {
         [&self.has_chores, &self.has_unflushed, &self.has_new_high_watermarks].into_iter().for_each(Hint::set);
     }

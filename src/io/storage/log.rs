@@ -6,7 +6,8 @@
 //! `sendfile`. [`Log::close`] flushes everything.
 //!
 //! Segments are named after their base offset. Appends, rolls, truncations and deletions share one lock. Readers use
-//! the indexes and never wait for a write. They see the log through `view.rs`; its start moves only in `change.rs`.
+//! the indexes and never wait for a write. `view.rs` has what readers see of the log, and only `change.rs` moves the
+//! log start offset.
 
 mod append;
 mod change;
@@ -218,7 +219,8 @@ impl Log {
         self.head_file.confirmed_start().min(self.start_offset())
     }
 
-    /// Returns true if [`Log::store_head`] and [`Log::confirm_start`] are due. Does not wait for the disk.
+    /// Returns true if the log's head has to be stored, with [`Log::store_head`] and then [`Log::confirm_start`]. Does
+    /// not wait for the disk.
     pub(crate) fn has_unstored_head(&self) -> bool {
         !self.head_file.has(&self.head())
     }
@@ -233,14 +235,15 @@ impl Log {
         self.view.head()
     }
 
-    /// Returns the offset that the log has once committed or synced, if it is shorter now. That lasts across restarts,
-    /// until it has reached the offset again, or until [`Log::give_up`].
+    /// If this replica has lost its newest records, returns the offset up to which the log was once committed or
+    /// synced. Such a log is called *short*. It stays short across restarts, until it reaches that offset again or
+    /// [`Log::give_up`] is called.
     pub fn lost_end(&self) -> Option<Offset> {
         self.view.lost_end()
     }
 
-    /// Says whether this replica leads, and so whether its retention moves the start. A leader goes on from its own end,
-    /// so it gives up what it has lost.
+    /// Records whether this replica is the leader. Only a leader's retention moves the log start offset. A short log
+    /// that becomes the leader appends at its current end, so it gives up the records that it has lost.
     pub fn set_leading(&self, is_leading: bool, now: Timestamp) {
         self.is_leading.store(is_leading, Ordering::Release);
         if is_leading && let Some(had) = self.lost_end() {

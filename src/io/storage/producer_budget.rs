@@ -1,4 +1,5 @@
-//! Counts the producers that the logs of a directory hold, and bounds those that a log gets back when it is read again.
+//! Counts the producers in the logs of a directory, and limits how many a log loads when its producer state is rebuilt
+//! from disk.
 
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::Relaxed};
 
@@ -10,7 +11,7 @@ pub struct ProducerBudget {
     held: AtomicUsize,
     /// The budget of the whole broker.
     of_broker: AtomicUsize,
-    /// While the directory holds more, a log that is read again forgets its idle producers.
+    /// While the directory has more producers than this, a log that rebuilds its producer state drops the idle ones.
     relaxed_upto: AtomicUsize,
     idle_ms: AtomicI64,
 }
@@ -35,19 +36,21 @@ impl ProducerBudget {
         self.idle_ms.store(idle_ms, Relaxed);
     }
 
-    /// Notes that a log which held `before` producers holds `after`.
+    /// Notes that the number of producers in one log has changed from `before` to `after`.
     pub(crate) fn recount(&self, before: usize, after: usize) {
         self.held.fetch_add(after.wrapping_sub(before), Relaxed);
     }
 
-    /// Bounds a state during a replay. Call it after each batch.
+    /// Limits the number of producers in a state during a replay. Call this after each batch.
     ///
-    /// A running log may exceed the budget a little. A producer goes only after twice as many newer ones.
+    /// The limit is twice the broker's budget, because a running log may exceed the budget a little. So a producer is
+    /// dropped only once that many newer producers follow it.
     pub(crate) fn bound(&self, replayed: &mut Producers) {
         replayed.keep_latest(self.of_broker.load(Relaxed).saturating_mul(2));
     }
 
-    /// Makes a state that was read again fit in. It replaces one with `replaced` producers.
+    /// Drops the idle producers from a state that was rebuilt from disk, if the directory would otherwise have too
+    /// many. `replaced` is the number of producers in the state that `loaded` replaces.
     pub(crate) fn fit(&self, loaded: &mut Producers, replaced: usize) {
         let returned = loaded.held().saturating_sub(replaced);
         if returned > 0 && self.held() + returned > self.relaxed_upto.load(Relaxed) {

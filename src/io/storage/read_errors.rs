@@ -19,7 +19,8 @@ pub(crate) struct ReadErrors {
 }
 
 impl ReadErrors {
-    /// Counts a segment. It counts again after each repair, so repairs that do not last come to an end.
+    /// Counts a segment with a read error. A segment counts again after each repair, so if repairs do not last, the
+    /// disk eventually counts as failed.
     pub(crate) fn count(&self, error: &io::Error) {
         let mut times = self.times.lock();
         times.retain(|at| at.elapsed_ms() < PERIOD_MINUTES * 60_000);
@@ -32,7 +33,7 @@ impl ReadErrors {
         });
     }
 
-    /// Fails, as a disk does, once the errors are widespread.
+    /// Returns an I/O error once there have been too many read errors, so that the caller treats the disk as failed.
     pub(crate) fn check(&self) -> io::Result<()> {
         match self.failure.get() {
             Some(reason) => Err(io::Error::other(reason.clone())),

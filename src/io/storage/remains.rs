@@ -1,4 +1,4 @@
-//! Reads what the logs of a stopped broker remember, so that lost metadata can be rebuilt around them.
+//! Reads the state of a stopped broker's logs, so that lost cluster metadata can be rebuilt to match them.
 
 use std::io;
 use std::path::Path;
@@ -11,14 +11,14 @@ use crate::log::inspect::{self, Checkpointed, parse_file_name};
 use crate::log::read_topic_id;
 use crate::manager::names::{self, DirKind};
 
-/// What one log remembers.
+/// The state that was found in one log.
 #[derive(Debug)]
 pub struct Remains {
     /// The partition.
     pub at: TopicPartition,
     /// `None` if `partition.metadata` is missing or damaged.
     pub topic_id: Option<TopicId>,
-    /// The local records. The high watermark is the stored one, which may lie beyond them.
+    /// A summary of the local records. Its high watermark is the checkpointed one, which may lie beyond those records.
     pub summary: LogSummary,
     /// The highest leader epoch, with or without records; -1 if there is none.
     pub leader_epoch: LeaderEpoch,

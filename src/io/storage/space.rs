@@ -1,7 +1,24 @@
-//! The space on the file systems of a node. Whoever appends or copies records asks its [`Volume`] first.
+//! Tracks the free space on a node's file systems. Code that appends or copies records asks its [`Volume`] for room
+//! first.
 //!
-//! `rule` decides, `watch` measures twice a second and keeps the reserve file, and `report` tells the operator. Between
-//! two measurements, a volume counts what the node writes.
+//! A completely full disk would take all its logs offline, and the node could not even record the deletions that free
+//! space. So the node stops its writers in stages before that happens, starting with those that can wait or that cause
+//! the growth. Each stage is a [`Level`]. A *reserve file* holds some space back, which the node gives up if a write
+//! still finds the disk full.
+//!
+//! For example, broker 1 has a disk of 100 GiB, so `ottla.disk.min.free.bytes` is 1 GiB by default. The levels are half
+//! of that apart. The topic `clicks` grows fast, and `orders` grows slowly.
+//!
+//! 1. At 2.5 GiB free, the level is `Low`. Repairs, moves and mirrors wait, and retention runs every five seconds.
+//! 2. At 2 GiB, the level is `Tight`. The producers of `clicks` are refused, and those of `orders` continue.
+//! 3. If the free space still falls to 1 GiB, the level is `Full`, and the producers of `orders` are refused too.
+//!    Offset commits and the metadata log are still written.
+//! 4. The operator shortens the retention of `clicks`. Each of these levels ends only 256 MiB above its threshold, so
+//!    that producers do not stop and start all the time: `orders` is accepted again above 1.25 GiB, and `clicks` above
+//!    2.25 GiB.
+//!
+//! `rule` has the thresholds, `watch` measures twice a second and refills the reserve file, and `report` informs the
+//! operator. Between two measurements, a volume subtracts the bytes that the node writes.
 
 mod claims;
 mod crowded;
@@ -57,9 +74,9 @@ pub struct SpaceConfig {
 #[derive(Debug)]
 pub struct Volume {
     pub(crate) inodes: inodes::Inodes,
-    /// One for each directory.
+    /// The reserve files, one for each directory.
     reserves: Vec<Arc<Reserve>>,
-    /// All bytes that were charged.
+    /// The total number of bytes that were counted as written.
     written: AtomicU64,
     /// The level is `Ample` while `written` is below this.
     ample_until: AtomicU64,
@@ -73,9 +90,9 @@ pub struct Volume {
 /// The last measurement of a [`Volume`].
 #[derive(Clone, Debug, Default)]
 pub struct Status {
-    /// Who may write.
+    /// The level and the fastest-growing topics, which together decide who may write.
     pub shortage: Shortage,
-    /// The time until producers are refused; `None` if that is not in sight.
+    /// The time until producers are refused; `None` if that is too far off to predict.
     pub full_in: Option<Duration>,
     /// The topics that have grown most, the fastest first.
     pub growing: Vec<GrowingTopic>,
@@ -86,7 +103,7 @@ pub struct Status {
     capacity: u64,
     lacks_inodes: bool,
     log_bytes: u64,
-    /// It includes what compactions have borrowed.
+    /// The free bytes, minus what the reserve files lack. Space that compactions have borrowed counts as free.
     balance: i64,
     thresholds: Thresholds,
     /// `Volume::written` before the measurement.
@@ -146,14 +163,15 @@ impl Volume {
             return true;
         }
         let status = self.status.load();
-        // In a flood, any topic may have become the fastest. All wait for the next measurement.
+        // If more than one step was written since the last measurement, any topic may have become the fastest-growing
+        // one. Treat all topics as such until the next measurement.
         let is_flood = writer == Writer::Client && self.written_after(&status) > status.thresholds.step;
         let is_fastest = is_flood || status.shortage.fastest.contains(topic);
         self.level().admits(writer, TopicKind::of(topic, is_fastest))
     }
 
-    /// Asks whether work that has written `done` bytes has room for `left` more. Nothing is set aside for it, so long
-    /// work asks again before each write.
+    /// Checks that work which has written `done` bytes has room for `left` more. No space is reserved, so long-running
+    /// work must ask again before each write.
     pub fn check_room(&self, work: Work, done: u64, left: u64) -> Result<(), NoRoom> {
         let status = self.status.load();
         let needed = status.thresholds.needed_for(work, signed(done), signed(left));
@@ -163,7 +181,8 @@ impl Volume {
             return Ok(());
         }
         let dir = self.dirs().next().map(PathBuf::from).unwrap_or_default();
-        // Work that gives up removes what it has written, and begins anew.
+        // Report the total size, because work that gives up removes what it has written, and later starts from the
+        // beginning.
         Err(NoRoom { dir, work, size: done.saturating_add(left), lacking: (needed - balance).max(0).unsigned_abs() })
     }
 
@@ -191,7 +210,7 @@ impl Volume {
         (status.thresholds.end_of(Level::Low) - self.balance_after(&status)).max(0).unsigned_abs()
     }
 
-    /// Returns the bytes that should be freed, so that the disk is not short again at once.
+    /// Returns the bytes that should be freed, with a margin so that the disk does not run low again at once.
     pub fn wanted_bytes(&self) -> u64 {
         match self.lacking_bytes() {
             0 => 0,
@@ -211,7 +230,7 @@ impl Volume {
             self.written.fetch_update(Relaxed, Relaxed, |written| Some(written.saturating_sub(bytes).max(measured)));
     }
 
-    /// Returns the size at which a segment ends for want of space.
+    /// Returns the size at which a segment is rolled because of limited disk space.
     pub(crate) fn max_segment_bytes(&self) -> u64 {
         self.max_segment_bytes.load(Relaxed)
     }

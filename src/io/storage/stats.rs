@@ -12,9 +12,9 @@ const KEPT_FLUSHES: usize = 256;
 pub struct Flushes {
     /// Their number.
     pub count: u64,
-    /// The time that all have taken.
+    /// The total duration of all flushes.
     pub total: Duration,
-    /// The times of the latest.
+    /// The durations of the latest flushes, newest first.
     pub latest: VecDeque<Duration>,
 }
 
@@ -27,15 +27,15 @@ impl Flushes {
     }
 }
 
-/// The last work of the cleaner.
+/// Statistics of the cleaner's most recent work.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LastCleaning {
-    /// When it looked for a log to compact.
+    /// When the cleaner last looked for a log to compact.
     pub looked_at: Option<Instant>,
     /// The highest dirty ratio then, from 0 to 1.
     pub max_dirty_ratio: f64,
     /// The time that the last compaction took.
     pub took_ms: u64,
-    /// How much of the memory for its offset map it has filled, from 0 to 1.
+    /// The fill level of the last compaction's offset map, from 0 to 1.
     pub map_utilization: f64,
 }

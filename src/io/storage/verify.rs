@@ -40,7 +40,7 @@ pub struct LogDirCheck {
 
 /// What the files of its log directory say about a log.
 struct Known {
-    /// A crash may have left the derived files behind the batches from this offset on.
+    /// From this offset on, the indexes and leader epochs may lag behind the batches after a crash.
     flushed: Offset,
     was_compacted: bool,
     /// True if the first leader epoch must begin in a local segment: the log is neither tiered nor being trimmed.

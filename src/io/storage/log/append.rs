@@ -32,7 +32,7 @@ pub struct LogAppendInfo {
     pub append_time: Timestamp,
     /// True if the producer had sent the batch before: nothing was appended, and the offsets are those of the original.
     pub duplicate: bool,
-    /// On a leader, the producer if the log did not know it before.
+    /// On a leader, the producer's id if this append has added the producer to the log's producer state.
     pub new_producer: Option<ProducerId>,
 }
 
@@ -89,7 +89,8 @@ impl Log {
                 }
                 Err(error) => return Err(error.into()),
             };
-            // In the first epoch, no other broker can have lost an earlier batch.
+            // In leader epoch 0 there was no earlier leader, so no other broker can have lost this producer's earlier
+            // batches.
             if validated.origin == AppendOrigin::Client && epoch.0 > 0 {
                 let admitted = producers.admit(info, epoch, now);
                 self.producers.recount(&producers);
@@ -168,10 +169,11 @@ impl Log {
         Ok(appended)
     }
 
-    /// As [`Log::append_as_follower`], for batches from a log that starts at `source_start`.
+    /// Like [`Log::append_as_follower`], for batches from a log whose log start offset is `source_start`.
     ///
-    /// A start may cut a batch in two, which is fetched whole. If this log is empty, or has only what the source has
-    /// deleted, it starts over with that batch.
+    /// That offset may lie inside a batch. The source still sends the whole batch, which may then begin below this
+    /// log's end offset. In that case this log starts over with the batch, provided that it is empty or has only
+    /// records that the source has deleted.
     pub fn append_fetched(
         &self,
         bytes: &[u8],
@@ -193,7 +195,8 @@ impl Log {
         self.reset(beginning, now)?;
         self.sync_if_needed()?;
         let rest = &bytes[first.len()..];
-        // The next fetch meets a gap or an invalid batch again, and has it judged.
+        // Only a disk error is returned here. If the rest has a gap or an invalid batch, the next fetch meets it again
+        // and handles it.
         if Batch::first(rest).is_ok_and(|next| next.base_offset() == first.next_offset())
             && let Err(error @ AppendError::Storage(StorageError::Io(_))) = self.append_as_follower(rest, epoch, now)
         {
@@ -250,7 +253,7 @@ impl Log {
             if !host::fs::is_out_of_space(&error) {
                 return Err(StorageError::Io(error).into());
             }
-            // The log goes on, so it must not claim the epochs of fetched batches that it does not have.
+            // The log stays online, so forget the epochs of the fetched batches that were not written.
             if epoch_start.is_none() {
                 self.epochs.forget_from(first.base);
             }
@@ -321,7 +324,7 @@ fn place_all_replicated(
     let (mut placed, mut at, mut is_after_gap) = (Vec::new(), 0, false);
     for batch in Batches::new(bytes) {
         match batch.map_err(AppendError::from).and_then(|batch| place_replicated(&batch, at, end, epoch)) {
-            // Either of the two epochs may be the damaged one.
+            // The epoch has decreased. Either this batch or the previous one may be damaged, so append neither.
             Ok(one) if one.info.leader_epoch < last_epoch && one.info.leader_epoch != LeaderEpoch::NONE => {
                 return Err(BatchError::Records("the leader epoch is below that of the batch before").into());
             }
@@ -337,7 +340,8 @@ fn place_all_replicated(
             Err(_) => break,
         }
     }
-    // The next read then begins in the gap, and the leader checks it (`gaps.rs`).
+    // Leave out a last batch that follows a gap, because no later batch confirms its base offset. The next fetch then
+    // begins in the gap, and the leader checks the gap (`gaps.rs`).
     if is_after_gap && placed.len() > 1 {
         placed.pop();
     }
@@ -356,7 +360,7 @@ fn place_replicated(batch: &Batch<'_>, at: usize, end: Offset, epoch: LeaderEpoc
     if base.0 < 0 || base.0.checked_add(i64::from(i32::MAX)).is_none() {
         return Err(BatchError::Records("the base offset is out of range").into());
     }
-    // Such a batch would move the log end offset backwards, and recovery would cut the log off there.
+    // A negative delta would move the log end offset backwards, and recovery would cut the log off at this batch.
     if batch.last_offset_delta() < 0 {
         return Err(BatchError::Records("the last offset is below the base offset").into());
     }

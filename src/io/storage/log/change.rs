@@ -1,6 +1,7 @@
-//! The one way in which a log's start moves and records leave it: [`Log::apply`].
+//! Moves a log's start offset and removes records from the log. All such changes go through [`Log::apply`].
 //!
-//! Each change is worked out while the log is as it was, shown to readers in one step, and then carried out on the files.
+//! Each change has three steps. It is computed without modifying the log, then published to readers atomically, and
+//! then carried out on the files.
 //!
 //! | change | after a crash on the way, the log |
 //! |---|---|
@@ -26,7 +27,7 @@ use super::view::{self, Shape};
 use super::{Log, ReadError, StorageError, Writer, head_file, snapshots};
 
 pub(super) enum Change {
-    /// Raises the log start offset, at most to the high watermark. No segment goes yet.
+    /// Raises the log start offset, at most to the high watermark. No segment is deleted yet.
     Advance(Offset),
     /// Removes the segments that end at or below this offset. They are below the stored start, or in the tier.
     DropSegments(Offset, Timestamp),
@@ -51,7 +52,8 @@ impl Log {
         Ok(self.apply(&mut writer, Change::Advance(offset))?)
     }
 
-    /// Takes over the high watermark and the start of the log that this one copies, as far as it has got.
+    /// Adopts the high watermark and the log start offset of the log that this one replicates. The start is ignored
+    /// while it is above this log's high watermark.
     pub fn follow(&self, start: Offset, high_watermark: Offset) -> Result<(), StorageError> {
         self.set_high_watermark(high_watermark);
         match self.increment_log_start_offset(start) {
@@ -81,8 +83,9 @@ impl Log {
         self.apply(&mut self.writer.lock(), Change::Reset(beginning.into(), now))
     }
 
-    /// Notes that the partition goes on without these committed records, so that the log is not short any more. An empty
-    /// range only does the latter. Does not wait for the disk.
+    /// Records that the partition continues without the committed records at `offsets`. The log then stops being short,
+    /// which means that it no longer waits to get lost records back. An empty range records no loss, and only ends that
+    /// state. Does not wait for the disk.
     pub fn give_up(&self, offsets: Range<Offset>, now: Timestamp) {
         if !offsets.is_empty() {
             let last = offsets.end.plus(-1);
@@ -98,7 +101,7 @@ impl Log {
         self.disk.has_new_starts.set();
     }
 
-    /// Takes over what the log that this one replaces knows of its past.
+    /// Takes over the head of the log that this one replaces, except for its start offset, and stores the result.
     pub(super) fn inherit_head(&self, replaced: Head) -> Result<(), StorageError> {
         self.view.publish(|shape| shape.head = Head { start: shape.head.start, ..replaced });
         self.store_head()
@@ -142,13 +145,15 @@ impl Log {
         if count == 0 {
             return Ok(());
         }
-        // The next segment's name may be all that tells where the log ends. Without it, offsets would begin again at 0.
-        // Its snapshot is all that will tell the earlier producers.
+        // Sync the first remaining segment's snapshot and the directory. That segment's name may be the only record of
+        // where the log ends: without it, offsets would begin at 0 again after a power cut. Its snapshot will be the
+        // only record of the earlier producers.
         if below >= self.recovery_point() && self.has_unflushed_segments() {
             snapshots::sync(&self.partition_dir, self.view.segments()[count].base)?;
             self.partition_dir.open("", host::fs::sync_dir)?;
         }
-        // Should the checkpoints be lost, only the head tells that the log starts in the tier.
+        // The log will start in remote storage. If the checkpoints get lost, only the head file can tell that, so make
+        // sure that it exists.
         if below > self.start_offset() && !host::fs::exists(self.partition_dir.path(head_file::HEAD_FILE)) {
             let stored = self.head_file.lock();
             self.write_head(&stored, None)?;
@@ -176,7 +181,7 @@ impl Log {
         self.compaction.abort();
     }
 
-    /// Makes the head survive a crash. Appends go on meanwhile.
+    /// Writes and syncs the head file if the head has changed. Appends continue meanwhile.
     pub(crate) fn store_head(&self) -> Result<(), StorageError> {
         self.check_online()?;
         let Err(error) = self.write_head_if_changed() else { return Ok(()) };
@@ -185,7 +190,8 @@ impl Log {
         Err(self.fail(error))
     }
 
-    /// Gives the only copy of a log a head file, so that the loss of its first segments shows even after a crash.
+    /// Writes a head file for a log that has no other replica, unless the file exists. With that file, the loss of the
+    /// first segments is noticed even after a crash.
     pub(super) fn store_first_head(&self) {
         if self.config.load().is_replicated {
             return;
@@ -195,7 +201,7 @@ impl Log {
             return;
         }
         let head = self.view.head();
-        // No record depends on this, and the next roll tries again.
+        // Ignore an error: no record depends on this file, and the next roll tries again.
         if self.write_head(&head, None).is_ok() {
             self.head_file.note(&mut stored, head);
         }
@@ -204,7 +210,8 @@ impl Log {
     pub(super) fn write_head_if_changed(&self) -> io::Result<()> {
         let mut stored = self.head_file.lock();
         let head = self.view.head();
-        // A reset that has failed must keep its intent.
+        // If a reset has failed and taken the log offline, the head file describes that reset. Do not overwrite it, so
+        // that the next startup can finish the reset.
         if head == *stored || self.is_offline() {
             return Ok(());
         }

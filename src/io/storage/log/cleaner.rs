@@ -5,14 +5,15 @@
 //! returns [`CleanStep::Done`] or an error. A compaction has three stages:
 //!
 //! 1. `Map` checks and reads the dirty segments, and stores the last offset of each key in the offset map.
-//! 2. `CheckMarkers` checks the later segments in which the transactions of those end.
+//! 2. `CheckMarkers` checks the later segments that have the markers of the mapped transactions.
 //! 3. `Copy` rewrites all segments up to the last mapped offset, drops the superseded records, merges small
 //!    segments, and swaps the new segments in.
 //!
-//! Where space is short, `Copy` first reads each group without writing (a [`Trial`]). It leaves out one that would lose
-//! nothing, or that does not fit. A compaction that is not due yet also leaves out one that frees little, unless its
-//! offset map is full. After either of the last two, the compaction is *partial*: superseded records remain, so it leaves
-//! all tombstones and markers as they are, and the cleaner checkpoint too.
+//! If disk space is low, `Copy` first reads each group of segments without writing (a [`Trial`]). It then leaves the
+//! group as it is in three cases: the group would lose no record; its copy does not fit on the disk; or the compaction
+//! is not due yet, the group would free little space, and the offset map is not full. In the last two cases superseded
+//! records remain, and the compaction is *partial*. From then on it keeps all tombstones and markers as they are, and
+//! it does not advance the cleaner checkpoint.
 //!
 //! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. No data is lost.
 
@@ -55,7 +56,8 @@ use segment_reader::SegmentReader;
 pub(super) use state::CompactionState;
 use transactions::Transactions;
 
-/// An early compaction copies at most this many bytes for each one that it frees, unless its offset map is full.
+/// A compaction that runs early to free space copies at most this many bytes per byte freed, unless its offset map is
+/// full.
 const MAX_COPIED_PER_FREED: u64 = 10;
 
 /// Limits of one compaction (`CleanerConfig`).
@@ -131,7 +133,8 @@ pub struct CleanerStats {
     pub records_read: u64,
     /// Records written to the compacted segments.
     pub records_kept: u64,
-    /// Batches past their delete horizon that another replica has not compacted yet.
+    /// The number of batches that are past their delete horizon, but were kept because another replica has not
+    /// compacted that far yet.
     pub kept_for_others: u64,
     /// The fill level of the offset map, from 0 to 1.
     pub map_utilization: f64,
@@ -192,7 +195,7 @@ struct SegmentGroup {
     trial: Option<Trial>,
 }
 
-/// A reading of a group that only measures what its copy would be.
+/// A dry run over a group of segments, which only measures how large the compacted copy would be.
 struct Trial {
     /// The state at the start of the group.
     transactions: Transactions,
@@ -240,7 +243,7 @@ impl Cleaning {
         let left = dirty.iter().cloned().zip(ends).collect();
         let mut map = OffsetMap::new(cleaner_config.map_bytes, cleaner_config.load_factor, max_keys, secret);
         if dirty.is_empty() {
-            // The clean segments are rewritten all the same.
+            // Nothing is dirty, but the clean segments must still be rewritten.
             map.set_latest(range.first_uncleanable.plus(-1));
         }
         Some(Cleaning {
@@ -280,22 +283,24 @@ impl Cleaning {
         })
     }
 
-    /// Sets the offset up to which all other replicas are compacted. A tombstone or a marker stays until they have
-    /// removed the records that it is for: those may still be served, or copied in a repair.
+    /// Sets the offset up to which all other replicas are compacted. A tombstone or marker is kept until those replicas
+    /// have removed the records that it deletes or aborts. Until then, they may still serve these records, or supply
+    /// them for a repair.
     pub fn set_compacted_elsewhere(&mut self, offset: Offset) {
         self.compacted_elsewhere = offset;
     }
 
-    /// Lets only the batches that start in these sorted ranges lose their tombstones or their marker.
+    /// Restricts the removal of tombstones and markers to the batches that start in these sorted ranges.
     pub fn set_removed_elsewhere(&mut self, ranges: Vec<Range<Offset>>) {
         self.removed_elsewhere = Some(ranges);
     }
 
-    /// Marks a compaction that only a lack of space has started. It copies only the groups that free a fair share.
+    /// Marks the compaction as early: it is not due yet, and runs only because disk space is low. An early compaction
+    /// copies only the groups that free enough space to be worth copying.
     ///
-    /// If the offset map is full, all groups are copied. A pass that left one out would keep the cleaner checkpoint, so
-    /// the next pass would map the same keys again, and no pass would reach the later ones. That copying is no extra
-    /// work, because the compaction that is due later would have needed the same pass.
+    /// If the offset map is full, those groups are copied too. A pass that left a group out would not advance the
+    /// cleaner checkpoint, so the next pass would map the same keys again, and no pass would reach the later keys. The
+    /// copying is no extra work, because the regular compaction would have needed the same pass.
     pub fn set_early(&mut self) {
         self.is_early = true;
     }
@@ -327,7 +332,8 @@ impl Cleaning {
         }
     }
 
-    /// Ends the `Map` stage. Any `.txnindex` that calls a mapped record aborted has to be checked.
+    /// Ends the `Map` stage. Finds the last abort marker of a mapped transaction, because every `.txnindex` that lists
+    /// a mapped record as aborted has to be checked.
     fn end_mapping(&mut self) -> Result<CleanStep, CleanError> {
         let mut last_abort = Offset::NONE;
         if self.checks.upto < self.range.first_uncleanable {
@@ -401,7 +407,7 @@ impl Cleaning {
 
     /// Groups the segments to be merged, and starts the `Copy` stage. Called once the offset map is built.
     fn group_segments(&mut self) -> Result<CleanStep, CleanError> {
-        // No repair fills a hole below the log start offset.
+        // Delete the segments below the log start offset first. They may have holes, which no repair will fill.
         self.log.delete_before_start(self.now)?;
         let config = self.log.config();
         let end = self.map.latest().plus(1);
@@ -440,7 +446,8 @@ impl Cleaning {
                 let freed = current.size().saturating_sub(trial.kept_bytes);
                 let frees_little = trial.kept_bytes > freed * MAX_COPIED_PER_FREED;
                 if !trial.has_changes {
-                    // Recovery takes all below the cleaner checkpoint for synced.
+                    // The group stays as it is, but must still be synced: recovery assumes that everything below the
+                    // cleaner checkpoint is on disk.
                     self.log.secure_sealed()?;
                 } else if self.is_early && frees_little && !self.is_map_full {
                     self.is_partial = true;
@@ -507,7 +514,8 @@ impl Cleaning {
             }
             let epoch = batch.leader_epoch();
             let has_other_epoch = epoch.0 != -1 && log.epoch_at(batch.base_offset()).is_some_and(|it| it != epoch);
-            // That is no damage in files that were restored into a new topic. Only a check can tell.
+            // An epoch that differs from the cache may be damage, but is normal in files that were restored into a new
+            // topic. Only a full check of the segment can tell which.
             if has_other_epoch && group.checked != Some(segment.base) {
                 let mut checks = Checks::starting_at(segment.base);
                 while checks.upto == segment.base {
@@ -610,7 +618,7 @@ impl SegmentGroup {
         if has_room_for_both {
             volume.charge(kept);
         } else {
-            // Otherwise a long compaction would fill the disk with what it has replaced.
+            // Remove the replaced files at once. Otherwise they would fill the disk during a long compaction.
             log.remove_due_files(Timestamp(i64::MAX))?;
             volume.credit(replaced.saturating_sub(kept));
         }

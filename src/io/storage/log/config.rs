@@ -43,7 +43,8 @@ pub struct LogConfig {
     pub producer_expiration_ms: i64,
     /// True if the partition has other replicas, from which this one can be repaired.
     pub is_replicated: bool,
-    /// True for a mirror's copy, whose retention deletes nothing that its source still has.
+    /// True if a mirror copies this partition from another cluster. Retention then deletes nothing that the source
+    /// still has.
     pub is_mirrored: bool,
     /// Set if the log is tiered (`UnifiedLog.remoteLogEnabled`).
     pub tier: Option<TierConfig>,

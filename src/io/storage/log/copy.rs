@@ -66,7 +66,8 @@ impl Log {
     /// Does one copy step. If this future log diverges from `current`, truncates it. Otherwise copies up to
     /// `max_bytes`, or one batch if that is larger. Also copies the high watermark and the log start offset.
     pub fn copy_from(&self, current: &Self, max_bytes: usize, now: Timestamp) -> Result<CopyStep, CopyError> {
-        // Before the comparison, which does not vouch for what is replaced and committed after it.
+        // Read the high watermark before comparing the logs. The comparison says nothing about records that are
+        // replaced and committed afterwards.
         let (committed, has_mirrored_tail) = (Log::high_watermark(current), current.repair().has_mirrored_tail());
         let copied = self.size();
         let room = self.disk.volume.claim_room(self.dir(), copied, current.size().saturating_sub(copied));
@@ -80,14 +81,15 @@ impl Log {
             FutureLogStep::UpToDate => CopyStep::CaughtUp,
             FutureLogStep::Truncate(offset) => {
                 self.truncate_to(offset, now).map_err(CopyError::Future)?;
-                // What is left may diverge too, so it must not count as committed or deleted yet.
+                // The remaining records may diverge too, so do not copy the high watermark and the log start offset
+                // yet.
                 return Ok(CopyStep::Copied(0));
             }
             FutureLogStep::StartAt(offset) => {
                 self.reset(Beginning::after(current.producers_below(offset)), now).map_err(CopyError::Future)?;
                 CopyStep::Copied(0)
             }
-            // The log start offset is copied all the same: DeleteRecords waits for it.
+            // Even without room for records, copy the log start offset below: DeleteRecords waits for it.
             FutureLogStep::Copy(_) if room.is_err() => CopyStep::NotReady,
             FutureLogStep::Copy(from) => {
                 let limit = max_bytes.min(usize::try_from(self.config().segment_bytes).unwrap_or(max_bytes));
@@ -125,7 +127,7 @@ impl Log {
         }
     }
 
-    /// Returns the offset from which the uncommitted batches of this future log are not those of `current`.
+    /// Returns the offset from which the uncommitted batches of this future log differ from those of `current`.
     fn first_difference(&self, current: &Self) -> Result<Option<Offset>, CopyError> {
         const READ_BYTES: usize = 256 << 10;
         let mut from = Log::high_watermark(self).max(current.start_offset());

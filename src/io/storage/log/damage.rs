@@ -1,12 +1,32 @@
-//! What a log knows of its own damage.
+//! Tracks the damage in a log, and repairs it.
+//!
+//! A disk can corrupt or lose bytes in the middle of a log. Cutting the log off there would discard all later records,
+//! and passing over the bytes would hide the loss from consumers. Instead, the log keeps its good batches, remembers
+//! which offsets are missing, and gets those from another replica. A segment goes through these states:
 //!
 //! ```text
 //! sound --a read or a check fails--> suspect --Mending--> sound, or with holes --Filling--> sound
 //! ```
 //!
-//! A [`Mending`] needs no other replica. It rewrites a suspect segment without its damaged bytes, and begins a new one
-//! after each stretch that it leaves out. So a [`Hole`] is always the gap between a segment's last batch and the next
-//! segment, and the next startup finds it again. No read passes over a hole. A [`Filling`] closes it.
+//! A *suspect* segment is waiting to be examined. A [`Mending`] examines it, and needs no other replica. The mending
+//! copies the segment without its damaged bytes, and begins a new segment after each range of offsets that it leaves
+//! out. So a [`Hole`], a range of missing offsets, always lies between a segment's last batch and the next segment,
+//! where the next startup finds it again. No read passes over a hole. A [`Filling`] closes the hole with batches from
+//! elsewhere.
+//!
+//! For example, brokers 1, 2 and 3 have a segment with offsets 1000 to 1999. On broker 2, a bit flips in the records of
+//! the batch with offsets 1400 to 1449.
+//!
+//! 1. The scrubber on broker 2 finds the wrong checksum, and marks segment 1000 as suspect.
+//! 2. A mending replaces the segment with two: segment 1000 with offsets 1000 to 1399, and segment 1450 with offsets
+//!    1450 to 1999. The old file is kept as an `*.aside` file.
+//! 3. Offsets 1400 to 1449 are now a hole. Broker 2 can read the records on both sides, but a read from offset 1400
+//!    fails instead of jumping to 1450.
+//! 4. Broker 2 fetches the missing batch from broker 1. A filling writes the batch as segment 1400, and the log is
+//!    sound again.
+//!
+//! If the bit had flipped in the batch's leader epoch, which the checksum does not cover, the mending would have
+//! restored that field, and there would be no hole.
 //!
 //! | step | modules |
 //! |---|---|
@@ -62,7 +82,7 @@ use super::{Log, StorageError, Writer};
 pub struct Hole {
     /// The offsets.
     pub offsets: Range<Offset>,
-    /// How far the search for another copy has got.
+    /// The progress of the search for these records on other replicas.
     pub search: Search,
 }
 
@@ -72,7 +92,7 @@ pub enum Search {
     /// The leader has not answered yet.
     #[default]
     New,
-    /// The leader lacks them too, and some other replica has not answered, or is being repaired.
+    /// The leader lacks the records too, and another replica has not answered yet or is being repaired.
     Waiting,
     /// No replica has them.
     Lost,
@@ -85,16 +105,17 @@ pub(super) struct Condition {
     pub(super) missing_from: Option<Offset>,
     pub(super) search: Search,
     pub(super) is_suspect: bool,
-    /// True if the disk has returned wrong bytes, which the page cache may still hide.
+    /// True if the disk has returned wrong bytes. The page cache may still have the right ones, so the segment must be
+    /// rewritten even if it looks sound on the next read.
     pub(super) must_be_rewritten: bool,
-    /// True if it is suspect because the disk has refused a read.
+    /// True if the segment is suspect because the disk has refused a read.
     pub(super) had_read_error: bool,
 }
 
 /// The part of a log's state that concerns damage, besides the [`Condition`] of each segment.
 #[derive(Debug)]
 pub(super) struct Damage {
-    /// False until a segment is suspect or has a hole, so that sound logs are not searched.
+    /// False until a segment is suspect or has a hole. This saves looking through the segments of a sound log.
     may_exist: AtomicBool,
     gaps: Mutex<GapFile>,
     /// Held while `gaps` are written.
@@ -165,17 +186,17 @@ impl Repair<'_> {
         self.first_suspect().is_some()
     }
 
-    /// Returns the `.log` file of the first such segment.
+    /// Returns the `.log` file of the first suspect segment.
     pub fn first_suspect_path(&self) -> Option<std::path::PathBuf> {
         self.first_suspect().map(|segment| segment.path(super::files::LOG))
     }
 
-    /// Returns the base offset of the first such segment.
+    /// Returns the base offset of the first suspect segment.
     pub fn first_suspect_base(&self) -> Option<Offset> {
         self.first_suspect().map(|segment| segment.base)
     }
 
-    /// Returns the number of such segments.
+    /// Returns the number of suspect segments.
     pub fn suspect_count(&self) -> usize {
         self.log.view.segments().iter().filter(|segment| segment.condition.lock().is_suspect).count()
     }
@@ -185,7 +206,7 @@ impl Repair<'_> {
         self.log.view.segments().iter().any(|segment| segment.condition.lock().had_read_error)
     }
 
-    /// Returns true if the disk has refused a read of this log. It may give those records later.
+    /// Returns true if the disk has refused a read of this log. A later read of those records may still succeed.
     pub fn has_had_read_errors(&self) -> bool {
         self.log.partition_dir.had_read_error.load(SeqCst) || !self.unreadable_files().is_empty()
     }
@@ -223,8 +244,8 @@ impl Repair<'_> {
         condition.search = if condition.missing_from.is_some() { search } else { Search::New };
     }
 
-    /// Takes the offsets from `from` to the first segment for a hole. A tiered log cannot tell by itself that they are
-    /// not in remote storage.
+    /// Turns the offsets between `from` and the first local segment into a hole. The caller has found that remote
+    /// storage lacks these offsets, which a tiered log cannot tell by itself.
     pub fn report_missing_head(&self, from: Offset, now: Timestamp) -> Result<(), StorageError> {
         let mut writer = self.log.writer.lock();
         self.log.check(&writer)?;
@@ -234,7 +255,7 @@ impl Repair<'_> {
         Ok(())
     }
 
-    /// Has a segment examined, and stops the cleaner meanwhile.
+    /// Marks a segment as suspect, so that it will be examined, and aborts a running compaction.
     pub(super) fn suspect(&self, segment: &Segment) {
         if !std::mem::replace(&mut segment.condition.lock().is_suspect, true) {
             self.log.compaction.abort();
@@ -242,7 +263,7 @@ impl Repair<'_> {
         self.announce_damage();
     }
 
-    /// Suspects the segment if `error` says that it is corrupt.
+    /// Marks the segment as suspect if `error` is a corruption error. Returns `error` unchanged.
     pub(super) fn blame(&self, segment: &Segment, error: io::Error) -> io::Error {
         if super::error::is_corruption(&error) {
             self.suspect(segment);
@@ -250,13 +271,15 @@ impl Repair<'_> {
         error
     }
 
-    /// Makes the conditions of the segments count, after a change of one.
+    /// Signals that the log may have damage. Call this after changing a segment's condition, or the change may go
+    /// unnoticed.
     pub(super) fn announce_damage(&self) {
         self.log.damage.may_exist.store(true, SeqCst);
         self.log.disk.has_damage.set();
     }
 
-    /// Lets the cleaner and the error log start afresh, after damage was repaired or deleted.
+    /// Lets the cleaner try this log again, and lets new corruption be logged again. Called after damage was repaired
+    /// or deleted.
     pub(super) fn note_repair(&self) {
         self.log.compaction.set_uncleanable(None);
         self.log.damage.is_reported.store(false, SeqCst);
@@ -277,7 +300,8 @@ impl Repair<'_> {
         let at = self.log.view.segments().partition_point(|segment| segment.base < offset);
         self.log.view.splice(at..at, std::slice::from_ref(&empty));
         if at == 0 {
-            // It was counted from the old local start. The store lacks what a repair puts below that.
+            // The highest remote offset was worked out from the old first segment on. Forget it, because remote storage
+            // lacks the records that a repair puts below that segment.
             *self.log.highest_remote.lock() = None;
         }
         if neighbour.missing_from() == Some(offset) {

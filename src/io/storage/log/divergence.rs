@@ -1,25 +1,27 @@
-//! Finds records of another replica that compaction has made impossible to compare with this log.
+//! Finds the records of a follower that cannot be compared with this log, because compaction has left a gap there.
 //!
-//! A follower must never keep a record that its leader's history lacks, and never drop a committed one that it has.
-//! Leader epochs tell the two apart only if each log knows where its epochs begin. A log that is copied or recovered
-//! learns that from its batches, so a gap must not hide it.
+//! A follower must never keep a record that is not in its leader's history, and never drop a committed record that is.
+//! Leader epochs tell these two kinds of record apart, but only if each log knows where its epochs begin. A log that is
+//! copied or recovered learns that from its batches, so no gap may hide the beginning of an epoch.
 //!
 //! **The cleaner leaves no such gap.** It keeps the offsets and the epoch of each epoch's first batch
-//! (`cleaner/record_filter.rs`). So every copy has the epochs of the leaders that wrote them. Uncommitted records, and those
-//! that an unclean election has lost, show as an ordinary divergence, also to a follower on Apache Kafka.
+//! (`cleaner/record_filter.rs`). So every replica has the same epochs as the leaders that wrote the records.
+//! Uncommitted records, and records lost in an unclean election, then show up as an ordinary divergence, even to a
+//! follower on Apache Kafka.
 //!
-//! **The cleaners of Kafka, and of Ottla up to 0.4.0, do leave such gaps,** and a leader cannot tell them from others. So it
-//! orders no truncation, but tells a follower that ends in a gap before a later epoch (`CompactedTail`). That follower is
-//! not in sync, because a gap lies below a committed batch, so it may drop the records above its high watermark. It keeps
-//! the others (`replicas/fetchers/truncation.rs`). They are wrong only if such a gap hides an unclean election.
+//! **The cleaners of Kafka, and of Ottla up to 0.4.0, do leave such gaps,** and a leader cannot tell them from harmless
+//! gaps. So the leader orders no truncation. If a follower's log ends in a gap before a later epoch, the leader only
+//! reports that to the follower (`CompactedTail`). Such a follower is out of sync, because every gap lies below a
+//! committed batch. It may therefore drop its records above its high watermark. It keeps those below
+//! (`replicas/fetchers/truncation.rs`), which are wrong only if the gap hides an unclean election.
 
 use model::{LeaderEpoch, Offset};
 
 use super::{Log, ReadError, StorageError};
 
 impl Log {
-    /// Takes the last `epoch` and the `end` offset of a replica whose leader epochs agree with this log's. If that
-    /// replica ends in a gap after the last batch that this log has of the epoch, returns where the gap begins.
+    /// Checks another replica whose leader epochs agree with this log's, given its last `epoch` and its `end` offset.
+    /// If `end` lies in a gap after this log's last batch of that epoch, returns the offset at which the gap begins.
     ///
     /// # Errors
     /// The read failed.
@@ -33,16 +35,18 @@ impl Log {
             _ => Ok(end),
         });
         match proven.and_then(|proven| if proven < end { self.confirm_gap(proven, epoch_end) } else { Ok(end) }) {
-            // The start may have moved meanwhile.
+            // The log start offset may have moved meanwhile.
             Ok(_) if end <= self.local_start_offset() => Ok(None),
             Ok(proven) => Ok((proven < end).then_some(proven)),
-            // Neither is a gap. The read of the records reports them, if they concern it.
+            // Neither error shows a gap. If the error affects the other replica, its read of the records will report
+            // it.
             Err(ReadError::OutOfRange { .. } | ReadError::Storage(StorageError::Corrupt(_))) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// Returns `from` if intact batches enclose a gap from there, and otherwise `upto`. Damage can look like a gap.
+    /// Returns `from` if a gap really begins there, with intact batches on both sides, and otherwise `upto`. The check
+    /// is needed because damage can look like a gap.
     fn confirm_gap(&self, from: Offset, upto: Offset) -> Result<Offset, ReadError> {
         self.read_checked(from.plus(-1).max(self.local_start_offset())..self.end_offset(), 0)?;
         let after = self.read_checked(from..self.end_offset(), 0)?;

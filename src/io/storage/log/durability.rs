@@ -1,4 +1,4 @@
-//! How much of a log is synced, and what the checkpoints of its log directory may say of it.
+//! Tracks how much of a log is synced, and limits the offsets that the checkpoints of its log directory may have.
 
 use std::io;
 use std::sync::Arc;
@@ -44,7 +44,8 @@ impl Durability {
         self.flushing.lock()
     }
 
-    /// Notes that the records below `upto` are synced, and the segments that this many rolls have sealed.
+    /// Records a finished flush. It has synced the records below `upto`, and the segments that were sealed by `rolls`
+    /// rolls.
     pub(super) fn note_flush(&self, upto: Offset, rolls: u64) {
         self.recovery_point.fetch_max(upto.0, Ordering::AcqRel);
         self.unsynced_rolls.fetch_sub(rolls, Ordering::AcqRel);
@@ -54,7 +55,8 @@ impl Durability {
         self.unsynced_rolls.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// The number of rolls that no finished flush has covered. While there is one, a sealed segment has unsynced files.
+    /// The number of rolls that no finished flush has covered. While it is above 0, a sealed segment has unsynced
+    /// files.
     pub(super) fn unsynced_rolls(&self) -> u64 {
         self.unsynced_rolls.load(Ordering::Acquire)
     }
@@ -68,7 +70,7 @@ impl Durability {
         Offset(self.high_watermark_cap.load(Ordering::SeqCst))
     }
 
-    /// Returns false for the metadata log, and for a deleted one.
+    /// Returns false for the metadata log, and for a log that was deleted.
     pub(super) fn has_checkpoints(&self) -> bool {
         self.checkpoints.read().is_some()
     }

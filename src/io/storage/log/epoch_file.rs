@@ -1,7 +1,8 @@
 //! Decides when `leader-epoch-checkpoint` is written.
 //!
-//! Replacing the file costs several times as much as an append, and after a failover thousands of logs have a new epoch
-//! at once. Recovery reads the epochs above the recovery point from the batches, so a new one may wait.
+//! Replacing the file costs several times as much as an append, and after a failover thousands of logs get a new epoch
+//! at once. So writing a new epoch may be delayed. That is safe because recovery reads the epochs above the recovery
+//! point from the batches.
 
 use std::io;
 
@@ -15,11 +16,11 @@ use super::{Log, StorageError, Writer, files};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum EpochFile {
     Current,
-    /// It lacks only the newest epoch, which has no record.
+    /// The file lacks only the newest epoch, which has no record yet.
     LacksEmpty,
-    /// It lacks only the newest epochs. It is written before the high watermarks are.
+    /// The file lacks only the newest epochs. It is written before the next checkpoint of the high watermarks.
     LacksNewest,
-    /// It is written before the next append.
+    /// The file must be written before the next append.
     Outdated,
 }
 
@@ -45,7 +46,7 @@ impl LeaderEpochs {
         self.cache.write()
     }
 
-    /// Removes the epochs that start at or above `end`. The file follows before the next append.
+    /// Removes the epochs that start at or above `end`. The file is rewritten before the next append.
     pub(super) fn forget_from(&self, end: Offset) {
         if self.write().truncate_from_end(end) {
             *self.file.lock() = EpochFile::Outdated;
@@ -55,7 +56,7 @@ impl LeaderEpochs {
     /// Notes in memory that `epoch` starts at `start`.
     pub(super) fn add(&self, epoch: LeaderEpoch, start: Offset) {
         let mut epochs = self.write();
-        // The first entry also says where the log starts.
+        // Only an epoch that follows earlier ones may be written late. The first entry also tells where the log starts.
         let follows = epochs.earliest().is_some_and(|(_, first)| first < start) && epochs.latest_epoch() < Some(epoch);
         if epochs.assign(epoch, start) {
             let mut file = self.file.lock();
@@ -65,7 +66,7 @@ impl LeaderEpochs {
 }
 
 impl Log {
-    /// Prepares for a batch of `epoch` at `start`.
+    /// Records that a batch of `epoch` is about to be appended at `start`, and writes the file if that cannot wait.
     pub(super) fn assign_epoch(
         &self,
         writer: &mut Writer,
@@ -97,7 +98,7 @@ impl Log {
         *self.epochs.file.lock() == EpochFile::LacksNewest
     }
 
-    /// Writes the epochs that appends have left for later.
+    /// Writes the epochs whose write was delayed during appends.
     pub(crate) fn store_epochs(&self) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -115,7 +116,8 @@ impl Log {
         writer.unsynced.epochs = true;
         *self.epochs.file.lock() = EpochFile::Current;
         let text = self.epochs.read().to_checkpoint();
-        // A log that has just left the tier may be tiered again after a crash, and could not rebuild a torn file.
+        // Sync the content if the log starts below its first segment, even if it has just stopped being tiered. After a
+        // crash it may be tiered again, and could not rebuild a torn file from its local segments.
         if self.durability.has_checkpoints() && self.stored_start_offset() < self.first_segment_base() {
             return host::fs::write_whole(self.partition_dir.path(files::EPOCHS), text.as_bytes());
         }

@@ -25,7 +25,7 @@ pub enum StorageError {
     /// Part of the log is corrupt. The rest of the log, and all other logs, stay usable.
     #[error("the log is corrupt: {0}")]
     Corrupt(String),
-    /// The disk has no room. The log is as it was, and the call may be repeated.
+    /// The disk has no room. The log is unchanged, and the call may be repeated.
     #[error(transparent)]
     Full(io::Error),
     /// The log was closed or deleted.

@@ -45,7 +45,7 @@ pub fn parse(name: &str) -> Option<(Offset, &str)> {
 pub(super) struct PartitionDir {
     /// Locked for writing during a rename.
     path: RwLock<PathBuf>,
-    /// A copy for those who must not wait for a rename.
+    /// A copy of `path`, for callers that must not wait for a rename.
     last_known: Mutex<PathBuf>,
     pub(super) disk: Arc<Disk>,
     /// True once the disk has refused to read a file of a segment.
@@ -154,8 +154,9 @@ pub fn read_topic_id(dir: &Path) -> Result<Option<TopicId>, OpenError> {
     Ok((!id.is_zero()).then_some(id))
 }
 
-/// Rewrites a `partition.metadata` that differs from that of topic `id` in at most eight bytes, and returns true then.
-/// Topic ids are random, so that of an earlier topic of the same name is never so close.
+/// Rewrites `partition.metadata` if it differs in at most eight bytes from the right content for topic `id`. Returns
+/// true if it was rewritten. Topic ids are random, so the id of an earlier topic with the same name is never that
+/// similar.
 pub(crate) fn mend_topic_id(dir: &Path, id: TopicId) -> io::Result<bool> {
     let found = host::fs::read(dir.join(METADATA))?;
     let expected = topic_id_text(id);

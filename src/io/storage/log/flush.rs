@@ -140,7 +140,8 @@ impl Log {
         Ok(())
     }
 
-    /// Updates the list of the segments that have a `.txnindex`, before recovery stops rebuilding theirs.
+    /// Updates the stored list of the segments that have a `.txnindex`. This must happen before the recovery point
+    /// passes those segments, because recovery then no longer rebuilds their indexes.
     pub(super) fn list_segments(&self, writer: &mut Writer) -> io::Result<()> {
         let list = SegmentList::of_open(&self.view.segments());
         if self.durability.has_checkpoints() && list.with_aborted != writer.listed_with_aborted {
@@ -150,16 +151,17 @@ impl Log {
         Ok(())
     }
 
-    /// Only from now on is a replica's high watermark of 0 stored. So the next start can tell an empty partition from a
-    /// log that was made in place of a lost one.
+    /// Notes that this replica has been in sync. A high watermark of 0 is checkpointed only from then on. So the next
+    /// startup can tell an empty partition from an empty log that was created in place of a lost one.
     pub(crate) fn note_has_been_in_sync(&self) {
         if !self.damage.has_been_in_sync.swap(true, Ordering::AcqRel) {
             self.disk().has_new_high_watermarks.set();
         }
     }
 
-    /// Returns the offset to write in the checkpoint file `name`, or `None` if the log gets no entry there. The log start
-    /// offset is written even if the first segment implies it, because a power cut can bring earlier ones back.
+    /// Returns the offset to write in the checkpoint file `name`, or `None` if the log gets no entry there. The log
+    /// start offset is written even if the first segment implies it, because a power cut can bring deleted segments
+    /// back.
     pub(crate) fn checkpoint_entry(&self, name: &str) -> Option<Offset> {
         match name {
             checkpoints::RECOVERY_POINT => Some(self.recovery_checkpoint()),

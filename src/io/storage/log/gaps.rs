@@ -1,7 +1,7 @@
-//! Tells a gap that compaction has left from one that a damaged base offset feigns.
+//! Tells a real offset gap, which compaction has left, from a false one, which a damaged base offset has caused.
 //!
-//! No checksum covers the base offset of a batch. But where the offsets were consecutive, a batch that has moved leaves
-//! a gap on one side, and overlaps its neighbour on the other.
+//! No checksum covers the base offset of a batch. But if the offsets were consecutive, a batch with a wrong base offset
+//! leaves a gap on one side, and overlaps its neighbour on the other side.
 
 use std::io;
 
@@ -14,10 +14,10 @@ use super::scan::BatchHeaders;
 use super::segment::{Segment, Tail};
 
 impl Segment {
-    /// Checks the batches around `offset`, which no batch below the position `limit` contains.
+    /// Checks the batches on both sides of a gap at `offset`. Only the batches below the position `limit` are read.
     ///
     /// # Errors
-    /// `InvalidData` if two of them overlap.
+    /// `InvalidData` if two of these batches overlap.
     pub(super) fn check_gap(&self, file: &File, offset: Offset, limit: u64) -> io::Result<()> {
         let Some(before) = self.find(file, offset.plus(-1), limit)? else { return Ok(()) };
         let mut headers = self.headers(file, before.position, limit);
@@ -37,7 +37,8 @@ impl Segment {
         Ok(Tail { next_offset: end, end: limit })
     }
 
-    /// Returns true if the `batch` at `position` does not begin at `expected`, but the next one begins as if it did.
+    /// Returns true if the `batch` at `position` has a wrong base offset: it does not begin at `expected`, but the next
+    /// batch begins where it would if `batch` did.
     pub(super) fn is_misplaced(&self, batch: &Batch<'_>, position: u64, expected: Offset) -> io::Result<bool> {
         if batch.base_offset() == expected {
             return Ok(false);

@@ -1,5 +1,5 @@
-//! Stores the [`Head`] of a log, and a reset that has begun. A log has no such file until its head first changes, it
-//! leaves records to the tier, or it rolls as the only copy.
+//! Stores the [`Head`] of a log, and any reset that is in progress. The file is created when the head first changes,
+//! when the log first deletes local segments that are in remote storage, or when a log without other replicas rolls.
 //!
 //! ```text
 //! start 300 trimmed
@@ -24,12 +24,12 @@ use super::own_file;
 
 pub(super) const HEAD_FILE: &str = "ottla-head.deleted";
 
-/// What a start after a crash would find.
+/// The head as it is on disk, which a startup after a crash would find.
 #[derive(Debug)]
 pub(super) struct HeadFile {
     /// Locked while the file is written, and throughout a reset.
     stored: Mutex<Head>,
-    /// The start that both this file and `log-start-offset-checkpoint` have.
+    /// The log start offset that is stored both in this file and in `log-start-offset-checkpoint`.
     confirmed_start: AtomicI64,
 }
 
@@ -64,7 +64,8 @@ impl HeadFile {
     }
 }
 
-/// Replaces the file durably. With a `reset`, the next start discards all segments and begins the log with that.
+/// Replaces the file durably. If `reset` is given, the next startup discards all segments and starts the log over with
+/// that beginning.
 pub(super) fn write(dir: &PartitionDir, head: &Head, reset: Option<&Beginning>) -> io::Result<()> {
     let bytes = own_file::framed(&encode(head, reset));
     dir.open(HEAD_FILE, |path| host::fs::write_atomically(path, &bytes))

@@ -107,7 +107,7 @@ impl<E: Entry> Index<E> {
     }
 
     /// Writes the new entries, and keeps the newest ones cached, since most reads are near the end of the log. Readers
-    /// do not wait for the disk meanwhile. The caller is the only one who changes the index.
+    /// do not wait for the disk meanwhile. No other thread may change the index during the call.
     pub(super) fn write_entries(index: &RwLock<Self>, path: &Path) -> io::Result<()> {
         let (position, bytes) = index.read().unwritten();
         write_at(path, position, &bytes)?;

@@ -1,7 +1,7 @@
 //! Compares and replaces the uncommitted batches that a mirror has copied from a compacted log.
 //!
-//! Two leaders may copy the same offsets, one before and one after the source compacts them. Both logs then have the
-//! source's leader epochs, so only the bytes show that they differ.
+//! Two successive leaders may copy the same offsets, one before and one after the source compacts them. Both logs then
+//! have the source's leader epochs, so only a comparison of the bytes shows that the logs differ.
 
 use bytes::{Buf, Bytes};
 use model::batch::{Batch, Batches};
@@ -10,7 +10,8 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use super::{AppendError, Log, ReadError, StorageError};
 
 impl Log {
-    /// Stores [`Repair::has_mirrored_tail`], because a replica that is down may outlive its mirror.
+    /// Stores [`Repair::has_mirrored_tail`] on disk, because the mirror may have ended by the time that a stopped
+    /// replica comes back.
     ///
     /// # Errors
     /// The disk failed.
@@ -23,8 +24,8 @@ impl Log {
         self.repair().change_gaps(|gaps| gaps.has_mirrored_tail = is_mirrored).map_err(|error| self.fail(error))
     }
 
-    /// Takes the batches of another log from the offset `from` on. Returns the offset up to which this log has exactly
-    /// those, and the remaining bytes. Damage here counts as a difference.
+    /// Compares this log with `other`, the batches of another log from the offset `from` on. Returns the offset up to
+    /// which both logs are identical, and the remaining bytes of `other`. Damage in this log counts as a difference.
     ///
     /// # Errors
     /// The disk failed.
@@ -48,8 +49,8 @@ impl Log {
         Ok((from, other))
     }
 
-    /// Replaces all batches from the offset `from` on by those of the leader of `epoch`. Syncs them, or a power cut
-    /// could bring the old ones back below a high watermark that has moved on.
+    /// Replaces all batches from the offset `from` on with `bytes`, which come from the leader of `epoch`. Syncs the
+    /// new batches. Otherwise a power cut could bring the old batches back after the high watermark has passed them.
     ///
     /// # Errors
     /// Those of [`Log::truncate_to`] and [`Log::append_as_follower`].
@@ -66,7 +67,8 @@ impl Log {
             self.append_as_follower(batch?.bytes(), epoch, now)?;
         }
         self.flush(self.end_offset())?;
-        // Either may have been in a gap, or within the first replaced batch.
+        // Restore the log start offset and the high watermark. The truncation may have lowered either, if it lay in a
+        // gap or inside the first replaced batch.
         Ok(self.follow(start, high_watermark)?)
     }
 }

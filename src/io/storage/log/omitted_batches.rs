@@ -1,6 +1,6 @@
-//! Recognizes the retry of a batch that a producer snapshot of Apache Kafka has omitted. Such a snapshot has only each
-//! producer's last batch. If an earlier one were refused as out of order, its producer would store it again, in a new
-//! epoch.
+//! Recognizes the retry of a batch that is missing from a producer snapshot of Apache Kafka. Such a snapshot has only
+//! each producer's last batch. If the retry of an earlier batch were rejected as out of order, the producer would bump
+//! its epoch and send the batch again, which would duplicate it.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -33,7 +33,8 @@ impl Log {
     }
 }
 
-/// Searches the last `budget` bytes that `segment` has below an offset, and takes them from the budget.
+/// Searches `segment` for the original of `retry`, in the last `budget` bytes before the offset `below`. Subtracts the
+/// size of that range from `budget`.
 fn search(segment: &Segment, retry: &BatchInfo, below: Offset, budget: &mut u64) -> io::Result<Option<BatchMetadata>> {
     let file = segment.file_uncached()?;
     let size = segment.size();

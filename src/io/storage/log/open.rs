@@ -1,6 +1,7 @@
 //! Opens or creates a log, ready for appends (`UnifiedLog.create`, `LogLoader`).
 //!
-//! Once an interrupted swap or reset is finished, `survey` reads the files, `plan` decides, and `apply` changes them.
+//! First, any interrupted swap or reset is finished. Then `survey` reads the files, `plan` decides what to change, and
+//! `apply` changes the files.
 
 mod apply;
 mod derived;
@@ -54,7 +55,8 @@ pub struct OpenOptions {
     pub config: LogConfig,
     /// True after a clean shutdown: no recovery is needed.
     pub clean: bool,
-    /// True if another broker has all committed records. Only then may recovery give up an end that it cannot read.
+    /// True if another broker has all committed records. Only then may recovery drop unreadable bytes at the end of the
+    /// log.
     pub is_in_sync_elsewhere: bool,
     /// From `recovery-point-offset-checkpoint`, else 0. Ignored after a clean shutdown.
     pub recovery_point: Offset,
@@ -78,7 +80,8 @@ impl OpenOptions {
         Self { dir: dir.into(), config, ..Self::default() }
     }
 
-    /// Such a log was moved here by hand, or restored from a backup. Compaction may have left any of its gaps.
+    /// Returns true for a compacted log that has no stored recovery point. Such a log was moved here by hand, or
+    /// restored from a backup. Any of its gaps may come from compaction.
     fn is_compacted_without_checkpoint(&self) -> bool {
         let Some((checkpoints, partition)) = &self.checkpoints else { return false };
         self.config.compact && !checkpoints.has_recovery_point(partition)
@@ -100,7 +103,7 @@ struct Opening<'a> {
     log: LoadedLog,
 }
 
-/// What is in memory of a log that is being opened.
+/// The in-memory state of a log that is being opened.
 #[derive(Default)]
 struct LoadedLog {
     stored_head: Option<Head>,
@@ -178,7 +181,8 @@ impl Log {
         let load =
             || Opening { options: &options, dir: &partition_dir, now, log: LoadedLog::default() }.load(head.clone());
         let loaded = match load() {
-            // The survey looks for bad sectors above the checkpoints only once it has met one.
+            // The survey looks for bad sectors above the checkpoints only after a read error. One has now occurred, so
+            // try again.
             Err(OpenError::Corrupt(_)) if partition_dir.had_read_error.load(Ordering::SeqCst) => load()?,
             loaded => loaded?,
         };
@@ -186,15 +190,17 @@ impl Log {
         let checkpointed_start = options.log_start;
         let log = Self::assemble(options, partition_dir, topic_id, loaded, now)?;
         if log.lost_end().is_some() && !log.config().is_replicated {
-            // The directory may be from a backup, and no leader would tell it of later deletions.
+            // Apply the checkpointed log start offset. The directory may come from a backup, and there is no other
+            // replica to tell this log about later deletions.
             log.follow(checkpointed_start.min(log.high_watermark()), log.high_watermark())?;
         }
         if may_have_gaps {
-            // The first stored recovery point must lie beyond the gaps, or the next start takes them for lost records.
+            // The first stored recovery point must lie beyond the gaps. Otherwise the next startup would mistake them
+            // for lost records.
             log.flush_sealed()?;
         }
-        // A process that was killed may have left the sync of its last append undone. From here on those records count
-        // as replicated, and a retry of them is acknowledged.
+        // A killed process may not have synced its last append, even if `flush.messages` demanded it. Sync now, because
+        // from here on those records count as replicated, and a retry of them is acknowledged.
         log.sync_if_needed()?;
         Ok(log)
     }
@@ -225,8 +231,9 @@ impl Log {
         Ok(Self::assemble(options, partition_dir, topic_id, loaded, now)?)
     }
 
-    /// Writes `partition.metadata` if the log was opened without it, as after a crash during its creation
-    /// (`assignTopicId`). A log without an id would pass for that of a later topic of the same name.
+    /// Writes `partition.metadata` if the log was opened without that file, for example after a crash during the log's
+    /// creation (`assignTopicId`). A log without an id could be mistaken for the log of a later topic with the same
+    /// name.
     pub(crate) fn assign_topic_id(&self, id: TopicId) -> Result<(), StorageError> {
         if self.topic_id.get().is_none() {
             files::write_topic_id(&self.dir(), id).map_err(StorageError::Io)?;
@@ -293,7 +300,7 @@ impl Log {
         }
         if let Some(had) = log.lost_end() {
             tracing::warn!(dir = %log.dir().display(), end = %log.end_offset(), %had, "the log is shorter than it was");
-            // The next checkpoints will not show it.
+            // Store the loss in the head file, because the next checkpoints will overwrite the evidence.
             log.write_head_if_changed()?;
         }
         log.list_segments(&mut writer)?;

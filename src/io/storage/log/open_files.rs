@@ -1,9 +1,10 @@
-//! Keeps segment files open between uses, but no more than the process may have, so that a broker can have more
+//! Keeps segment files open between uses, within the process's limit on open files. So a broker can have more
 //! partitions than file descriptors.
 //!
-//! A third of the limit is for this cache. Responses hold files until they are sent, and may fill up to one half, at
-//! the cache's expense. The rest is for sockets, and for files that are open for a moment. If sockets take more, the
-//! cache gives way, and listeners leave what is [reserved](host::limits::Reserved).
+//! This cache may use a third of the limit. Responses keep files open until they are sent. All open files together may
+//! use half of the limit, and the cache shrinks to make room for the responses. The rest is for sockets, and for files
+//! that are open only briefly. If sockets take more, the cache shrinks further, and the listeners leave the
+//! [reserved](host::limits::Reserved) descriptors free.
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,7 +15,7 @@ use host::fs::File;
 use host::sync::Mutex;
 use host::system::PerProcess;
 
-/// How many cached files are closed to make room for one that fails to open.
+/// If a file fails to open, up to this many cached files are closed, with a retry after each.
 const RETRIES: usize = 32;
 
 /// The limit on open files when the first log was used. A node has raised it by then.
@@ -28,7 +29,8 @@ pub fn are_files_scarce() -> bool {
     File::open_count() > limit / 2 || File::has_reached_reserve(limit)
 }
 
-/// A file that is opened on demand, and may be closed at any time. Those who hold it are not affected.
+/// A file that is opened on demand, and that the cache may close at any time. Callers that still hold the file can go
+/// on using it.
 #[derive(Debug, Default)]
 pub(super) struct CachedFile(Arc<Slot>);
 
@@ -105,7 +107,7 @@ fn enqueue(queue: &mut VecDeque<Weak<Slot>>, new: &Arc<Slot>, capacity: usize) -
 }
 
 fn evict(queue: &mut VecDeque<Weak<Slot>>) -> Option<Arc<File>> {
-    /// A slot is passed over if it is in use. This bounds the search when all are.
+    /// The search passes over slots that were used recently. After this many, it evicts even such a slot.
     const PASSED_OVER: usize = 16;
     for passed in 0..2 * PASSED_OVER {
         let slot = queue.pop_front()?.upgrade()?;

@@ -22,7 +22,7 @@ pub(super) struct Output {
     work: Work,
     /// The bytes in all segments so far.
     written: u64,
-    /// The same bytes, if they are a compaction's.
+    /// For a compaction, the disk space that these bytes have borrowed.
     loan: Option<Loan>,
     index_interval_bytes: u64,
     /// The maximum size of a segment, in bytes.
@@ -92,7 +92,8 @@ impl Output {
         let len = self.waiting.len() as u64;
         let volume = &self.partition_dir.disk.volume;
         if let Some(loan) = &mut self.loan {
-            // Producers go on meanwhile. A copy that has nothing to add must give way to them too.
+            // Producers keep filling the disk meanwhile. Ask for at least one byte, so that a compaction with nothing
+            // to add is still abandoned when they need its space.
             let asked = if self.written > 0 { len.max(1) } else { len };
             volume.check_room(self.work, self.written, asked)?;
             loan.grow(len);

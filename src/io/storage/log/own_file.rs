@@ -1,7 +1,9 @@
-//! The frame of the files that Apache Kafka does not have: a line with a version and a checksum, then the content.
+//! The common format of a log's files that Apache Kafka does not have: a line with a version and a checksum, and then
+//! the content.
 //!
-//! Their names end with `.deleted`, so Kafka and releases that do not know them remove them when they start. Those would
-//! not keep them up to date. A log can be opened without any of them.
+//! The names of these files end with `.deleted`, so Kafka and older releases of Ottla remove them when they start. That
+//! is intended, because those programs would not keep the files up to date. A log can be opened without any of these
+//! files.
 
 use std::io;
 
@@ -20,7 +22,8 @@ pub(super) fn framed(content: &[u8]) -> Vec<u8> {
     [first_line(content).as_bytes(), content].concat()
 }
 
-/// Reads and parses a file. One that is damaged, unreadable or of another version is logged, and counts as missing.
+/// Reads and parses a file. If the file is damaged, unreadable or of another version, logs a warning and treats it as
+/// missing.
 pub(super) fn read<T>(dir: &PartitionDir, name: &str, parse: fn(&[u8]) -> Option<T>) -> io::Result<Option<T>> {
     let path = dir.path(name);
     let bytes = match host::fs::read(&path) {

@@ -1,5 +1,6 @@
-//! The boundaries between a segment's batches that are known without reading it: some from its appends, and those at
-//! which reads have ended. The offset index cannot serve, because it lacks the first offset of its batches.
+//! Remembers boundaries between a segment's batches, so that reads can be planned without reading the file. Some
+//! boundaries come from appends, and others are *bookmarks*: the places at which reads have ended. The offset index
+//! cannot serve this purpose, because it lacks the first offset of its batches.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -10,15 +11,17 @@ use model::Offset;
 
 use super::segment::Segment;
 
-/// Each appended boundary lies less than this many bytes after one that is kept.
+/// Of the appended boundaries, one is kept about every this many bytes. So each boundary lies less than this far after
+/// a kept one.
 pub(super) const SPACING: u64 = 64 << 10;
 /// The number of newest boundaries that are all kept. The high watermark is usually among them.
 const NEWEST: usize = 32;
-/// The number of different offsets at which readers of one segment can go on.
+/// The maximum number of bookmarks per segment. Readers at the same offset share one bookmark.
 const BOOKMARKS: usize = 16;
 /// Spaced boundaries are counted and forgotten in blocks of this many.
 const BLOCK: usize = 16;
-/// The blocks of all segments: 4 MiB, for the last 16 GiB or more that were appended.
+/// The maximum number of blocks in all segments together. They take 4 MiB, and cover at least the last 16 GiB that were
+/// appended.
 const MAX_BLOCKS: usize = 16 << 10;
 
 /// The owner of each block, oldest first.
@@ -36,7 +39,7 @@ pub(super) struct Boundary {
 pub(super) struct Positions {
     spaced: VecDeque<Boundary>,
     newest: VecDeque<Boundary>,
-    /// The ends of reads, each with the number of readers that have yet to go on from there.
+    /// The ends of reads, each with the number of readers that have not continued from there yet.
     bookmarks: VecDeque<(Boundary, u32)>,
     /// Changes with each truncation.
     version: u64,
@@ -83,13 +86,13 @@ impl Positions {
         }
     }
 
-    /// Frees what only the end of a log needs.
+    /// Frees the memory that only the active segment needs.
     pub(super) fn seal(&mut self) {
         self.newest = VecDeque::new();
         self.spaced.shrink_to_fit();
     }
 
-    /// Forgets all, and refuses the bookmarks of the reads in progress.
+    /// Forgets all boundaries. Reads that are in progress can no longer leave a bookmark.
     pub(super) fn clear(&mut self) {
         *self = Self { version: self.version + 1, ..Self::default() };
     }
@@ -104,8 +107,8 @@ impl Positions {
         self.newest.iter().rfind(|boundary| boundary.offset == offset).map(|boundary| boundary.position)
     }
 
-    /// Returns the last boundary at or before `position`. With `may_fall_short`, it may be one that is up to
-    /// [`SPACING`] bytes before that.
+    /// Returns the last boundary at or before `position`. If `may_fall_short` is true, the result may instead be up to
+    /// [`SPACING`] bytes before that boundary.
     pub(super) fn floor(&self, position: u64, may_fall_short: bool) -> Option<Boundary> {
         let floor = |boundaries: &VecDeque<Boundary>| {
             boundaries
@@ -115,7 +118,7 @@ impl Positions {
         floor(&self.newest).or_else(|| floor(&self.spaced).filter(|_| may_fall_short))
     }
 
-    /// Lets one more reader go on at `end`.
+    /// Leaves a bookmark at `end` for one more reader, unless the positions were cleared since `version` was taken.
     pub(super) fn leave_bookmark(&mut self, end: Boundary, version: u64) {
         if version != self.version {
             return;
@@ -130,7 +133,8 @@ impl Positions {
         self.bookmarks.push_back((end, 1));
     }
 
-    /// Returns the position at which a read has ended before `offset`, once for each such read.
+    /// Returns the position of `offset` if a read has ended there. Each bookmark that a read has left can be taken
+    /// once.
     pub(super) fn take_bookmark(&mut self, offset: Offset) -> Option<u64> {
         let at = self.bookmarks.iter().position(|(boundary, _)| boundary.offset == offset)?;
         let (Boundary { position, .. }, ref mut readers) = *self.bookmarks.get_mut(at)?;

@@ -16,7 +16,8 @@ use super::segment::Segment;
 /// each segment that is replayed from its base offset. Corruption must not prevent the log from opening, so corrupt
 /// batches are skipped. If a batch cannot be parsed at all, the rest of its segment is skipped too.
 ///
-/// Returns the base offset of the first segment with a hole or with skipped batches; the latter becomes suspect.
+/// Returns the base offset of the first segment that has a hole or skipped batches. A segment with skipped batches is
+/// marked as suspect.
 pub(super) fn advance(
     producers: &mut Producers,
     segments: &[Arc<Segment>],
@@ -65,11 +66,12 @@ fn replay(producers: &mut Producers, segment: &Segment, upto: Offset) -> io::Res
     Ok(is_whole && unreadable.is_none())
 }
 
-/// Ends the transactions that compaction has removed whole. A snapshot from before their markers has them as open, and
-/// the replay no longer finds those markers.
+/// Ends the transactions that compaction has removed completely. A snapshot from before a transaction's marker lists
+/// the transaction as open, and the replay cannot find the removed marker.
 ///
-/// The cleaner passes only transactions that have ended, and removes a marker only after all batches that it is for. So a
-/// transaction is over if it began below `cleaned_below`, and has no batch left. Then no record depends on its outcome.
+/// The cleaner passes only transactions that have ended, and removes a marker only after all batches of its
+/// transaction. So a transaction is over if it began below `cleaned_below` and has no batch left. Whether it committed
+/// or aborted then affects no record.
 pub(super) fn end_compacted_transactions(
     producers: &mut Producers,
     segments: &[Arc<Segment>],
@@ -86,7 +88,7 @@ pub(super) fn end_compacted_transactions(
     Ok(())
 }
 
-/// Returns false if `offsets` are free of damage, and of transactional data of the producer.
+/// Returns true if the producer `id` has transactional data in `offsets`, or if damage there could hide such data.
 fn may_have_batch(segments: &[Arc<Segment>], id: ProducerId, offsets: Range<Offset>) -> io::Result<bool> {
     for (at, segment) in segments.iter().enumerate() {
         let is_earlier = segments.get(at + 1).is_some_and(|next| next.base <= offsets.start);

@@ -46,7 +46,8 @@ impl ProducerState {
         }
     }
 
-    /// Locks the state for a query, or for a change that opens and ends no transaction, and keeps the producers.
+    /// Locks the state for a query or a minor change. The change must not open or end a transaction, and must not add
+    /// or remove a producer.
     pub(super) fn lock(&self) -> MutexGuard<'_, Producers> {
         self.state.lock()
     }
@@ -60,8 +61,9 @@ impl ProducerState {
         result
     }
 
-    /// Replaces the state while `publish` replaces the records, and returns their high watermark. Meanwhile the last
-    /// stable offset passes no transaction of either state.
+    /// Replaces the state, and calls `publish` under the same lock. `publish` replaces the records, and returns the new
+    /// high watermark. During the switch, the last stable offset passes no open transaction of the old or the new
+    /// state.
     pub(super) fn replace_during(&self, mut new: Producers, publish: impl FnOnce() -> Offset) {
         self.budget.fit(&mut new, self.held());
         self.change(|producers| {
@@ -88,14 +90,16 @@ impl Log {
         self.producers.lock().active().collect()
     }
 
-    /// Returns what a replica that begins at `offset` should know of the producers.
+    /// Returns the producer state for a replica whose log begins at `offset`.
     pub fn producers_below(&self, offset: Offset) -> Producers {
         self.producers.lock().below(offset)
     }
 
-    /// As [`Log::producers_below`], for another broker; `None` if this replica cannot be sure.
+    /// Like [`Log::producers_below`], for sending to another broker. Returns `None` if the state may be incomplete, or
+    /// includes an uncommitted batch.
     ///
-    /// An uncommitted batch may be in no other log. Whoever learned of it would drop its retry as a duplicate.
+    /// An uncommitted batch may be in no other log. A broker that learned of it would drop the batch's retry as a
+    /// duplicate, and the records would be lost.
     pub fn sure_producers_below(&self, offset: Offset) -> Option<Producers> {
         let committed = self.high_watermark();
         let is_complete = self.repair().producers_invalid_from().is_none_or(|from| from >= offset);
@@ -138,8 +142,9 @@ impl Log {
         self.producers.lock().knows(id)
     }
 
-    /// Notes the time, by which later calls tell who is idle. If `forgets` is true, also removes the producers that have
-    /// been idle for `idle_ms`, and returns their number. Does nothing while the disk is slow.
+    /// Records the current time, so that later calls can tell which producers are idle. If `forgets` is true, also
+    /// removes the producers that have been idle for `idle_ms`, and returns their number. Does nothing while the disk
+    /// is slow.
     pub fn age_producers(&self, idle_ms: i64, forgets: bool) -> usize {
         if self.producers.held() == 0 || self.disk.is_slow() {
             return 0;

@@ -132,7 +132,7 @@ impl Boundary {
     }
 }
 
-/// The segment that a read was at when it failed.
+/// The segment that was being read when a read failed.
 pub(super) type Culprit = Cell<Option<Arc<Segment>>>;
 
 impl Log {
@@ -171,7 +171,7 @@ impl Log {
         slice
     }
 
-    /// Returns true if the active segment has got all records from `offset` on within the last second.
+    /// Returns true if all records from `offset` on were appended to the active segment within the last second.
     pub fn is_fresh(&self, offset: Offset, now: Timestamp) -> bool {
         self.readers.is_fresh(offset, now) && offset >= self.view.end().base
     }
@@ -200,7 +200,8 @@ impl Log {
         }
     }
 
-    /// Leaves in `culprit` the base offset of the segment that an error is about, unless its damage is known.
+    /// Finds the slice for a read. After an error, `culprit` has the base offset of the segment that caused it, unless
+    /// that segment's damage is already known.
     fn plan(
         &self,
         Range { start: from, end: upto }: Range<Offset>,
@@ -325,7 +326,8 @@ impl Log {
         self.retry_or_suspect(|culprit| self.find_aborted(from, upto, culprit))
     }
 
-    /// As [`Log::retry_if_corrupt`]. If the corruption lasts, the segment that `read` has named last is examined.
+    /// Like [`Log::retry_if_corrupt`]. If the corruption persists, marks as suspect the segment that `read` last stored
+    /// in its argument.
     pub(super) fn retry_or_suspect<T>(&self, read: impl Fn(&Culprit) -> Result<T, ReadError>) -> Result<T, ReadError> {
         let culprit = Cell::new(None);
         self.retry_if_corrupt(|| read(&culprit)).inspect_err(|error| {
@@ -387,13 +389,14 @@ pub(super) fn whole_batches(
     match cut_at(max, segment.headers(file, entry.position, limit)) {
         // Retry, in case only the index is corrupt.
         Err(error) if is_corruption(&error) => without_index(limit),
-        // No checksum covers this batch's base offset, and the index does not confirm it.
+        // The index does not confirm this batch's base offset, and no checksum covers it. So find the end without the
+        // index.
         Ok(Cut::Before(next)) if next.last_offset != entry.last_offset => without_index(next.position),
         cut => Ok(cut?.boundary()),
     }
 }
 
-/// The end of a slice, by the header that it is known from.
+/// The end of a slice, given by the header of the batch before or after it.
 enum Cut {
     After(BatchHeader),
     Before(BatchHeader),

@@ -1,7 +1,10 @@
-//! Plans the read of someone who goes on where a read has ended, from [`Positions`](super::positions::Positions).
+//! Plans a read that continues where an earlier read has ended, using the bookmarks in
+//! [`Positions`](super::positions::Positions).
 //!
-//! A bookmark serves once. A reader who gets damage asks for the same offset again, and that read looks at the file.
-//! No reader notices a wrong base offset, so those eight bytes are compared, unless they were just written.
+//! Each bookmark is used only once. So if a client receives damaged bytes and asks for the same offset again, the
+//! second read takes the ordinary path, which looks at the file. The checksum does not cover the base offset, so no
+//! client would notice damage there. We therefore compare the first batch's base offset with the expected one, unless
+//! the batch was just written.
 
 use std::cell::OnceCell;
 use std::ops::Range;
@@ -72,7 +75,8 @@ impl Log {
         Ok(slice)
     }
 
-    /// Returns `None` if there is no bookmark, or anything else than a healthy segment with batches that fit.
+    /// Plans a read from a bookmark. Returns `None` if there is no bookmark, if the segment is not sound, or in any
+    /// other unusual case, such as a first batch that does not fit.
     fn plan_from_bookmark(&self, segment: &Arc<Segment>, offsets: Range<Offset>, size: ReadSize) -> Option<Slice> {
         let Range { start: from, end: upto } = offsets;
         let position = segment.positions.lock().take_bookmark(from)?;

@@ -39,7 +39,8 @@ impl Readers {
         (0..FRESH_MS).contains(&now.ms_since(Timestamp(self.fresh_at.load(Relaxed))))
     }
 
-    /// Keeps the file of a sealed segment open, and closes the oldest such file unless it is that of the `active` one.
+    /// Keeps the file of a sealed segment open. If too many are open, closes the oldest, unless it belongs to the
+    /// segment with the base offset `active`.
     pub(super) fn keep_open(&self, segment: &Arc<Segment>, active: Offset) {
         let mut recent = self.recently_read.lock();
         recent.push(segment.clone());

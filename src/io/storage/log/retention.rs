@@ -10,7 +10,8 @@ use super::change::Change;
 use super::segment::Segment;
 use super::{Log, LogConfig, Search, StorageError, TierConfig, Writer};
 
-/// The number of segments whose files tell the age of a damaged one before them. A repair makes some of them new.
+/// The age of a damaged segment is estimated from the modification times of this many later segments. Several are
+/// needed, because a repair rewrites some of them and so makes them look new.
 const AGE_WITNESSES: usize = 8;
 
 impl Log {
@@ -21,12 +22,13 @@ impl Log {
     /// A tiered log applies `local.retention.bytes` and `local.retention.ms` instead, only to segments that are in
     /// remote storage, and keeps its log start offset.
     ///
-    /// Only a leader's retention moves the start. A follower deletes what lies below the start that it was told, so a
-    /// wrong clock or setting there costs no record.
+    /// Only a leader's retention moves the log start offset. A follower deletes only what lies below the start offset
+    /// that its leader has sent, so a wrong clock or setting on a follower loses no record.
     pub fn enforce_retention(&self, now: Timestamp) -> Result<usize, StorageError> {
         if self.is_tiered() {
             self.extend_first_epoch()?;
-            // The leader epochs and the producer snapshots must be on disk before the segments that they come from go.
+            // Sync the leader epochs and the producer snapshots before deleting the segments from which they could be
+            // rebuilt.
             self.flush_sealed()?;
         }
         let is_urgent = self.is_retention_urgent.swap(false, Ordering::AcqRel);
@@ -50,14 +52,15 @@ impl Log {
         }
     }
 
-    /// Has retention run soon, and move the start into a segment if only a part of it has expired. A follower that is
-    /// short of space has smaller segments, and can delete those. Does not wait for the disk.
+    /// Requests that retention runs soon, and that it moves the log start offset into the first segment if only a part
+    /// of that segment has expired. This helps a follower that is low on space: its segments are smaller, so it can
+    /// delete whole segments below the new start. Does not wait for the disk.
     pub fn ask_for_retention(&self) {
         self.is_retention_urgent.store(true, Ordering::Release);
         self.disk.has_urgent_retention.set();
     }
 
-    /// Notes where the source of a mirror's copy starts.
+    /// Records the log start offset of the source partition that a mirror copies into this log.
     pub fn set_source_start(&self, start: Offset) {
         self.source_start.store(start.0, Ordering::Release);
     }
@@ -74,7 +77,8 @@ impl Log {
         self.is_retention_urgent.load(Ordering::Acquire)
     }
 
-    /// The indexes propose the new start, and the batch there must confirm it.
+    /// Moves the log start offset past the expired part of the first segment. The new start is looked up in the
+    /// indexes, and is used only if the batch at that position confirms the index entry.
     fn expire_within_first_segment(&self, config: &LogConfig, now: Timestamp) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -127,9 +131,10 @@ impl Log {
         segments.iter().zip(ends).take_while(|(_, end)| *end <= upto).map(|(segment, _)| segment.size()).sum()
     }
 
-    /// Returns by how much the log exceeds a limit. A negative limit is none.
+    /// Returns the number of bytes by which the log exceeds `retention_bytes`. A negative value means no limit.
     fn bytes_above(&self, retention_bytes: i64) -> u64 {
-        // The other replicas may be below the limit, and would follow this one's start offset.
+        // A compacted log that cannot be compacted right now may be larger than its other replicas. Do not apply the
+        // size limit then, because those replicas would follow this log's start offset and delete records needlessly.
         let is_bloated = self.config.load().compact && self.compaction().is_blocked();
         match u64::try_from(retention_bytes) {
             Ok(max_bytes) if !is_bloated => self.size().saturating_sub(max_bytes),
@@ -137,7 +142,7 @@ impl Log {
         }
     }
 
-    /// Raises the start over the segments that have expired.
+    /// Raises the log start offset past the segments that have expired.
     fn expire(&self, config: &LogConfig, now: Timestamp) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -163,7 +168,8 @@ impl Log {
         };
         let copied = self.highest_remote_offset().plus(1).min(self.recovery_point());
         let deleted = self.delete_below(&mut writer, expired.min(copied), now)?;
-        // Only a sealed segment is copied, so the records of an idle partition would stay on the disk.
+        // Roll if the whole log has expired. Only sealed segments are uploaded, so the records of an idle partition
+        // would otherwise stay on the disk.
         if expired == self.end_offset() && self.segment_count() == 1 {
             self.roll_at(&mut writer, expired, now)?;
         }
@@ -173,7 +179,8 @@ impl Log {
     /// Deletes the segments below `offset` that are in remote storage, whatever the local retention, and removes their
     /// files at once. Returns their number.
     pub fn delete_uploaded(&self, offset: Offset, now: Timestamp) -> Result<usize, StorageError> {
-        // The leader epochs and the producer snapshots must be on disk before the segments that they come from go.
+        // Sync the leader epochs and the producer snapshots before deleting the segments from which they could be
+        // rebuilt.
         self.extend_first_epoch()?;
         self.flush_sealed()?;
         let mut writer = self.writer.lock();
@@ -185,7 +192,8 @@ impl Log {
         Ok(deleted)
     }
 
-    /// Returns the end of the oldest committed segments that exceed a limit, if any does. A negative limit is none.
+    /// Returns the end offset of the oldest committed segments that exceed the size or time limit, or `None` if no
+    /// segment does. A negative value means no limit.
     fn expired_below(&self, retention_bytes: i64, retention_ms: i64, now: Timestamp) -> io::Result<Option<Offset>> {
         let mut surplus = self.bytes_above(retention_bytes);
         let segments = self.view.segments();
@@ -217,8 +225,9 @@ impl Log {
         Ok(now.ms_since(segment.retention_timestamp()?) > retention_ms && self.confirms_age(segment)?)
     }
 
-    /// Returns the time from which a damaged segment expires, if anything tells it. Its records were written before any
-    /// later segment was. The clock may have been behind then, so the next records must have expired too.
+    /// Returns the timestamp by which a damaged segment expires, or `None` if it cannot be estimated. The segment's
+    /// records were written before any later segment, so the modification times of later segments are an upper bound.
+    /// The clock may have been behind at that time, so the records of the next segment must have expired too.
     fn time_of_damaged(&self, segment: &Segment) -> Option<Timestamp> {
         let segments = self.view.segments_from(segment.base);
         let later = segments.get(1..)?;
@@ -236,7 +245,7 @@ impl Log {
         if self.view.segments().get(1).is_none_or(|second| self.start_offset() < second.base) {
             return Ok(0);
         }
-        // Otherwise the next startup would take the segments for lost.
+        // Store the new start first. Otherwise the next startup would conclude that the deleted segments were lost.
         self.store_head()?;
         let mut writer = self.writer.lock();
         let stored_start = self.head_file.lock().start;

@@ -26,7 +26,8 @@ impl Log {
 
     /// Returns the bytes that the file system has allocated ahead of the log's files.
     ///
-    /// A sealed segment can keep such blocks for minutes. It gets no new ones, so it is left out once it has none.
+    /// A sealed segment can keep such blocks for minutes. It never gets new ones, so it is not checked again once it
+    /// has none.
     pub(crate) fn allocated_ahead(&self) -> u64 {
         let segments = self.view.segments();
         let mut total = 0;
@@ -82,7 +83,8 @@ impl Log {
         // Roll if `last` is too far from the base offset: the indexes store relative offsets in 31 bits.
         let offset_overflows = last.0 - active.base.0 > i64::from(i32::MAX);
         let is_index_full = size > 0 && active.is_index_full(config.segment_index_bytes);
-        // One new record would keep a trimmed segment on the disk.
+        // If space is low, roll an active segment whose records are all below the log start offset. A single new record
+        // would keep that segment on the disk.
         let volume = &self.disk.volume;
         let lacks_space = size > volume.max_segment_bytes() || (volume.is_low_on_space() && self.is_active_trimmed());
         if size + bytes > config.segment_bytes || is_old || is_index_full || offset_overflows || lacks_space {

@@ -1,4 +1,5 @@
-//! Recent producer states in memory, so that a truncation replays the last few batches and not the whole segment.
+//! Keeps recent producer states in memory, as *savepoints*. A truncation then replays only the last few batches, and
+//! not the whole segment.
 
 use std::ops::RangeInclusive;
 
@@ -9,10 +10,11 @@ use replication::producers::Producers;
 /// The appended bytes between two savepoints, unless segments are small or the state is large.
 const SPACING: u64 = 4 << 20;
 
-/// Savepoints are at least this many times their own size apart, which bounds what they cost an append.
+/// The appended bytes between two savepoints are at least this many times the size of a savepoint. This bounds the cost
+/// that savepoints add to appends.
 const SPACING_BY_SIZE: u64 = 32;
 
-/// A larger state is not worth its memory.
+/// No savepoint is taken of a state with more producers than this, because it would use too much memory.
 const MAX_PRODUCERS: usize = 10_000;
 
 /// At most two snapshots. The older one is at or below the high watermark.

@@ -109,7 +109,8 @@ impl<'f> BatchHeaders<'f> {
             transaction_of: (header[22] & TRANSACTIONAL != 0)
                 .then(|| ProducerId(i64::from_be_bytes(part(&header, 43)))),
             is_control: header[22] & CONTROL != 0,
-            // The length decides, not the count of records: a damaged length also breaks the next header, and is noticed.
+            // Decide by the length, not by the record count. Damage to the length is noticed, because it also breaks
+            // the next header.
             is_empty: total_len == HEADER_LENGTH as u64,
         };
         self.position = parsed.end();

@@ -25,13 +25,13 @@ pub struct SealedSegment {
     pub max_timestamp: Timestamp,
 }
 
-/// All that remote storage keeps of a segment. It stays readable after the log has deleted the segment.
+/// Everything that remote storage keeps of a segment. The data stays readable after the log has deleted the segment.
 #[derive(Clone, Debug)]
 pub struct SegmentData {
     /// The segment. If no record has a timestamp, `max_timestamp` is the file's modification time.
     pub segment: SealedSegment,
-    /// The `.log` file, of which the first `segment.size` bytes count. A truncation can change them, so a copy is valid
-    /// only if the replica has led the partition until the last byte was read.
+    /// The `.log` file, of which only the first `segment.size` bytes count. A truncation can change those bytes, so an
+    /// upload is valid only if this replica was the leader until the last byte was read.
     pub file: Arc<File>,
     /// The `.index` file.
     pub offset_index: Bytes,
@@ -79,7 +79,7 @@ impl Log {
     /// Returns the parts of the sealed segment with this base offset; `None` if there is none. Blocks on the disk.
     pub fn segment_data(&self, base: Offset, now: Timestamp) -> Result<Option<SegmentData>, StorageError> {
         self.extend_first_epoch()?;
-        // With the lock, no truncation is half done when they are counted.
+        // Take the writer lock, so that no truncation is half done while the truncation count is read.
         let (truncations, found, mut leader_epochs) = {
             let writer = self.writer.lock();
             self.check(&writer)?;
@@ -108,7 +108,7 @@ impl Log {
             }))
         };
         let data = read();
-        // An error that comes from a truncation or a deletion meanwhile is no failure of the disk.
+        // If the log was truncated or deleted meanwhile, a read error must not count as a disk failure.
         self.check(&self.writer.lock())?;
         if self.truncations() != truncations {
             return Ok(None);

@@ -41,13 +41,13 @@ pub(super) struct Segment {
     has_txns: AtomicBool,
     /// Counts the changes to the files.
     changes: AtomicU64,
-    /// The count at the start of the last sync of all files that has ended. The active segment stays dirty after a
-    /// flush, which syncs its records but not its indexes.
+    /// The value of `changes` at the start of the last completed sync of all files. The active segment stays dirty
+    /// after a flush, which syncs its records but not its indexes.
     synced_changes: AtomicU64,
     pub(super) created: Timestamp,
     /// The largest timestamp of the first batch, read on first use; `UNKNOWN` until then.
     first_timestamp: AtomicI64,
-    /// False once the sealed segment has been seen without blocks that are allocated ahead.
+    /// False once the sealed segment is known to have no blocks that the file system allocated beyond its end.
     pub(super) may_have_blocks_ahead: AtomicBool,
     pub(super) condition: Arc<Mutex<Condition>>,
     pub(super) positions: Mutex<Positions>,
@@ -206,7 +206,8 @@ impl Segment {
         self.file.get().map_or_else(|| self.files.open(LOG, File::open_read), Ok)
     }
 
-    /// Lets a `file` from [`Segment::open`] read past the page cache, unless a deleted segment shares it with readers.
+    /// Makes a `file` from [`Segment::open`] bypass the page cache. Does nothing if the file is shared with other
+    /// readers, as the file of a deleted segment is.
     pub(super) fn bypass_cache(file: &Arc<File>) {
         if Arc::strong_count(file) == 1 {
             file.bypass_cache();
@@ -527,8 +528,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes the batches after `tail`, with their index entries. Returns false if it has met damage, which must not
-    /// leave a truncation half done.
+    /// Removes the batches after `tail`, with their index entries. Returns false if it finds damage. Damage is not an
+    /// error here, because an error would leave the truncation half done.
     pub(super) fn truncate(&self, Tail { next_offset: end, end: size }: Tail) -> io::Result<bool> {
         let file = self.file()?;
         let offsets = self.offsets.write().truncate(&self.path(INDEX), |entry| entry.last_offset < end);
@@ -567,7 +568,8 @@ impl Segment {
     }
 }
 
-/// A missing file must not fail the flush that precedes its repair.
+/// Syncs a file, unless it is missing. The log is flushed before a missing file is repaired, and that flush must not
+/// fail.
 fn sync_unless_missing(file: io::Result<Arc<File>>) -> io::Result<()> {
     unless_corrupt(file)?.map_or(Ok(()), |file| file.sync_data())
 }

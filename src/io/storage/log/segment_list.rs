@@ -1,7 +1,8 @@
-//! A list of a log's segments. It spares a clean start from reading the sealed ones, and shows any start which
-//! `.txnindex` is missing: a segment without aborted transactions has none either.
+//! A stored list of a log's segments, which has two uses. After a clean shutdown, the startup need not read the sealed
+//! segments. And any startup can tell that a `.txnindex` was lost: without the list, such a segment looks like one that
+//! has no aborted transactions.
 //!
-//! The list is not synced, and may be outdated after a crash. It then only causes indexes to be rebuilt.
+//! The list is not synced, so it may be outdated after a crash. An outdated list only causes indexes to be rebuilt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -24,11 +25,12 @@ pub(super) struct SegmentList {
     pub(super) with_aborted: BTreeSet<Offset>,
     /// The sealed segments that were sound when the log was closed, by base offset.
     pub(super) sealed: BTreeMap<Offset, Listed>,
-    /// True if the gap file has explained the gaps between them.
+    /// True if the log had a gap file, which explains the gaps between these segments.
     pub(super) has_gap_file: bool,
 }
 
-/// What a start would read from the files of a sealed segment. The last entry of an empty index means nothing.
+/// The values that a startup would otherwise read from the files of a sealed segment. If an index is empty, its last
+/// entry here is a placeholder.
 #[derive(Clone, Copy)]
 pub(super) struct Listed {
     pub(super) next_base: Offset,
@@ -68,7 +70,7 @@ impl SegmentList {
         Ok(own_file::read(dir, SEGMENT_LIST, Self::decode)?.unwrap_or_default())
     }
 
-    /// Replaces the file. If there is nothing to list, or no room, the log does without.
+    /// Replaces the file. If there is nothing to list, or the disk has no room, removes the file instead.
     pub(super) fn write(&self, dir: &PartitionDir) -> io::Result<()> {
         let path = dir.path(SEGMENT_LIST);
         if !self.with_aborted.is_empty() || !self.sealed.is_empty() {

@@ -9,7 +9,8 @@ use super::files::SWAP;
 use super::segment::Segment;
 use super::{Log, StorageError};
 
-/// Gives the synced segments `new` their final names. `delete_old` renames those that they replace.
+/// Gives the synced segments `new` their final names. The callback `delete_old` must mark the replaced segments as
+/// deleted.
 ///
 /// After a crash, the next start either keeps the old segments or completes the swap (`LogLoader`). To guarantee this,
 /// all files of the new segments are renamed to `.swap`, last segment first, before any old segment is deleted.

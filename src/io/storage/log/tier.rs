@@ -1,8 +1,9 @@
-//! The local part of a tiered log (KIP-405): where it starts, how far it is copied, and how a replica begins in the
-//! middle of it.
+//! The local part of a tiered log (KIP-405): where that part starts, how far the log is uploaded, and how a new replica
+//! starts in the middle of the log.
 //!
-//! The log start offset, the leader epochs and the producer state cover both tiers. Only segments are missing below the
-//! local log start offset. The epochs of those offsets cannot be rebuilt from local files, so a tiered log syncs them.
+//! The log start offset, the leader epochs and the producer state cover both tiers. Only the segments are missing below
+//! the local log start offset. The epochs of those offsets cannot be rebuilt from local files, so a tiered log syncs
+//! its epoch file.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -35,7 +36,7 @@ impl Log {
     /// The last offset that is known to be in remote storage; -1 if none is.
     pub fn highest_remote_offset(&self) -> Offset {
         let Some((epoch, offset)) = *self.highest_remote.lock() else { return Offset::NONE };
-        // After a truncation, the copy may hold other records than this log has at the same offsets.
+        // After a truncation, the remote segment may hold different records than this log has at the same offsets.
         let is_own = offset < self.start_offset() || self.epoch_at(offset) == Some(epoch);
         if is_own && self.is_tiered() { offset } else { Offset::NONE }
     }
@@ -49,9 +50,9 @@ impl Log {
         }
     }
 
-    /// Lets the first leader epoch begin at the log start offset, if the disk shows that no record lies between them, as
-    /// in a replica that copied a compacted log. A copy needs an epoch for each offset, and once the first segment has
-    /// left the disk, only the epochs tell where the log starts.
+    /// Extends the first leader epoch back to the log start offset, if the local segments show that no record lies in
+    /// between. That happens in a replica that has copied a compacted log. An upload needs an epoch for each offset.
+    /// And once the first segment is deleted locally, only the epochs tell where the log starts.
     pub(super) fn extend_first_epoch(&self) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -85,8 +86,8 @@ impl Log {
         let _ = self.apply(&mut writer, Change::Advance(self.local_start_offset()));
     }
 
-    /// Returns what a copy of this log needs in order to begin at the same local segment; `None` if nothing is only in
-    /// remote storage.
+    /// Returns the state with which a copy of this log can start at the same first local segment. Returns `None` if no
+    /// records are only in remote storage.
     pub(super) fn beginning_behind_tier(&self, now: Timestamp) -> Result<Option<Beginning>, StorageError> {
         let (start, base, epochs) = {
             let _writer = self.writer.lock();
@@ -123,7 +124,7 @@ impl Log {
             return Err(StorageError::Corrupt(format!("the segment at offset {damaged} lacks batches")));
         }
         let snapshot = producers.to_snapshot();
-        // Keep it, so that the next segment's snapshot is not rebuilt from the start too.
+        // Store the snapshot, so that the next segment's snapshot need not be rebuilt from the start too.
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let (current, _) = self.view.segment_with(base);

@@ -26,7 +26,8 @@ impl Log {
     /// older timestamps without decompressing them.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<TimestampAndOffset, ReadError> {
         let found = self.retry_or_suspect(|culprit| self.find_timestamp(timestamp, culprit))?;
-        // The record before this one is missing, and may have been the answer.
+        // Fail if a hole ends just before the result, because one of the missing records may have been the right
+        // answer.
         let offset = found.map_or(self.end_offset(), |(_, offset, _)| offset);
         match self.repair().holes().iter().find(|hole| hole.offsets.end == offset) {
             Some(hole) => Err(corrupt(format!("the offsets from {} on are missing", hole.offsets.start)).into()),
@@ -77,7 +78,8 @@ impl Log {
             segments.push((segment.max_timestamp_so_far(), segment));
         }
         segments.order_by_key(|(largest, _)| Reverse(rank(largest.timestamp, largest.offset)));
-        // The first of these segments normally has the answer. The others matter if its timestamp is an empty batch's.
+        // The first of these segments normally has the answer. The others are needed only if its largest timestamp
+        // belongs to an empty batch.
         let mut best: TimestampAndOffset = None;
         for (largest, segment) in segments {
             let best_rank = best.map(|(timestamp, offset, _)| rank(timestamp, offset));

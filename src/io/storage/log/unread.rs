@@ -1,4 +1,5 @@
-//! What lies ahead of a consumer: whether it has a record to read, and how near retention is to deleting it.
+//! Looks at the part of a log that a consumer has not read: whether it has a record for the consumer, and how soon
+//! retention will delete that record.
 
 use std::ops::Range;
 
@@ -6,10 +7,10 @@ use model::{Offset, Timestamp};
 
 use super::{Log, ReadError};
 
-/// The bytes whose batch headers one search reads.
+/// One search reads the batch headers of about this many bytes.
 const SEARCHED_BYTES: usize = 64 << 10;
 
-/// The end of a search for a record.
+/// The result of a search for a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unread {
     /// Every consumer gets the batch with this offset.
@@ -48,7 +49,8 @@ impl Log {
             return 0;
         }
         if offset < self.local_start_offset() {
-            // The remote segments are not known here. Once retention has begun, a record's place in the log tells.
+            // The sizes and ages of remote segments are not known here. Once retention has moved the log start offset,
+            // estimate from where the offset lies between the log's start and end.
             let start = self.start_offset();
             let end = self.end_offset();
             return if start.0 > 0 { percent(end.0 - offset.0, end.0 - start.0) } else { 0 };

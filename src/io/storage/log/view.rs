@@ -1,4 +1,5 @@
-//! What readers see of a log: its head, its segments and its end. They change together, and without waiting for a disk.
+//! What readers see of a log: its head, its segments and its end. The three change atomically, and no change waits for
+//! a disk.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -68,7 +69,7 @@ impl View {
         change(&mut shape);
         debug_assert!(shape.segments.is_sorted_by(|a, b| a.base < b.base), "the segments should be in order");
         self.high_watermark.fetch_min(shape.end.end.0, Ordering::SeqCst);
-        // Records leave the disk only when they are committed.
+        // Only committed records are deleted from the disk, so the high watermark is at least the local start offset.
         self.high_watermark.fetch_max(shape.local_start().0, Ordering::SeqCst);
         self.local_start.store(shape.local_start().0, Ordering::Release);
         self.start.store(shape.head.start.0, Ordering::Release);
@@ -105,7 +106,8 @@ impl View {
         self.high_watermark.fetch_max(offset, Ordering::SeqCst) < offset
     }
 
-    /// Tells those who read from an earlier shape that its bytes are about to change.
+    /// Counts a truncation. A read that began with an earlier shape can tell from the count that its bytes may have
+    /// changed.
     pub(super) fn count_truncation(&self) {
         self.truncations.fetch_add(1, Ordering::AcqRel);
     }

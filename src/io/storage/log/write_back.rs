@@ -1,5 +1,6 @@
-//! Sends the records of busy partitions to the disk as they come. Left to itself, the kernel gathers gigabytes, and
-//! then stops all writers while it catches up; so does the sync of a whole segment after a roll.
+//! Starts writing the records of busy partitions to the disk soon after they are appended. Otherwise the kernel
+//! collects gigabytes of dirty pages, and then stalls all writers while it catches up. Syncing a whole segment after a
+//! roll stalls them too.
 //!
 //! This is only advice to the kernel. No acknowledgement, recovery point or read depends on it.
 
@@ -14,15 +15,17 @@ use tokio::sync::Notify;
 
 use super::segment::Segment;
 
-/// The most parts that wait for a disk. Further ones are left to the kernel.
+/// The maximum number of queued parts. Writing any further parts is left to the kernel.
 const MAX_DUE: usize = 4096;
-/// The most parts in one call of [`WriteBack::start_due`], so that its caller can stop.
+/// The maximum number of parts that one call of [`WriteBack::start_due`] handles, so that its caller gets a chance to
+/// stop.
 const AT_ONCE: usize = 16;
 
-/// The parts of one log directory's segments that are complete, and not yet on their way to the disk.
+/// A queue of the *parts* of one log directory's segments that are completely filled, but not yet being written to the
+/// disk. A part is a byte range of `ottla.log.write.back.bytes`.
 #[derive(Debug, Default)]
 pub struct WriteBack {
-    /// 0 while nobody starts the parts.
+    /// The size of a part. It is 0 while no task takes parts from the queue.
     part_bytes: AtomicU64,
     due: Mutex<VecDeque<(Weak<Segment>, Range<u64>)>>,
     has_due: Notify,
@@ -62,7 +65,7 @@ impl WriteBack {
     /// The disk has failed or is full.
     pub fn start_due(&self) -> io::Result<()> {
         for (segment, bytes) in std::iter::from_fn(|| self.due.lock().pop_front()).take(AT_ONCE) {
-            // A segment whose file was closed is not busy.
+            // Skip a segment whose file was closed, because such a segment is not busy.
             if let Some(file) = segment.upgrade().and_then(|segment| segment.file_if_open()) {
                 file.start_write_back(bytes)?;
             }

@@ -1,5 +1,5 @@
-//! Keeps the creation, deletion and move of logs apart (`logCreationOrDeletionLock`). Each waits for a disk, so it
-//! excludes only the changes of the same partition.
+//! Serializes the creation, deletion and move of logs (`logCreationOrDeletionLock`). Each such change waits for a disk,
+//! so it blocks only the other changes of the same partition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use model::TopicPartition;
 
 #[derive(Debug, Default)]
 pub(super) struct Changes {
-    /// Read by each change.
+    /// Each change holds this lock for reading.
     all: RwLock<()>,
     /// The locks of the partitions that are being changed.
     partitions: Mutex<BTreeMap<TopicPartition, Arc<Mutex<()>>>>,
@@ -26,7 +26,7 @@ impl Changes {
         Change { changes: self, _all: self.all.read() }
     }
 
-    /// Waits for all changes, and keeps new ones out.
+    /// Waits for all running changes to end, and blocks new changes until the guard is dropped.
     pub(super) fn exclude_all(&self) -> RwLockWriteGuard<'_, ()> {
         self.all.write()
     }

@@ -73,12 +73,13 @@ const BACKOFF: Duration = Duration::from_secs(15);
 const MIN_COORDINATOR_SEGMENT: u64 = 1 << 20;
 
 impl LogManager {
-    /// Rolls the active segment of each coordinator's log in which it has outgrown all the others together.
+    /// Rolls the active segment of a coordinator's log once that segment is larger than all sealed segments together.
     ///
-    /// A new coordinator replays its whole log, and the active segment is never compacted. This keeps the log within a
-    /// small multiple of the live state. While a log cannot be compacted, each roll waits for twice as much as the last.
+    /// A new coordinator replays its whole log, and the active segment is never compacted. Rolling early keeps the log
+    /// within a small multiple of the live state. While a log cannot be compacted, each new segment grows twice as
+    /// large as the previous one before it is rolled.
     ///
-    /// `max.compaction.lag.ms` rolls it too, even without an append.
+    /// The segment is also rolled when it exceeds `max.compaction.lag.ms`, even if nothing is appended.
     pub fn roll_coordinator_logs(&self, now: Timestamp) {
         for (at, hosted) in self.compacted_unless(|log| log.compaction().is_blocked()) {
             if !at.topic.is_internal() {
@@ -145,7 +146,7 @@ impl LogManager {
         filthiest
     }
 
-    /// Returns the last work of the cleaner.
+    /// Returns statistics of the cleaner's most recent work.
     pub fn last_cleaning(&self) -> LastCleaning {
         *self.last_cleaning.lock()
     }
@@ -157,7 +158,8 @@ impl LogManager {
         uncleanable.iter().filter(|(_, hosted)| Arc::ptr_eq(&hosted.dir, dir)).count()
     }
 
-    /// Returns the logs whose compaction waits, except those that report a trouble of their own. Blocks on the disk.
+    /// Returns the logs whose compaction is delayed, except those for which the cause is already reported as a trouble.
+    /// Blocks on the disk.
     pub fn delayed_compactions(&self, now: Timestamp) -> Vec<(TopicPartition, CompactionDelay)> {
         let mut delayed = Vec::new();
         for (at, Hosted { log, .. }) in self.compacted_unless(|log| log.compaction().is_blocked()) {
@@ -231,7 +233,8 @@ impl LogManager {
     }
 
     /// Deletes the segments below the log start offset from each compacted log. Also applies the retention limits to
-    /// logs with `cleanup.policy=compact,delete`. Only `retention.bytes` waits for a log that cannot be compacted.
+    /// logs with `cleanup.policy=compact,delete`. While such a log cannot be compacted, only `retention.bytes` is
+    /// suspended.
     pub fn delete_from_compacted(&self, now: Timestamp) {
         for (at, hosted) in self.compacted_unless(|log| log.compaction().is_being_copied()) {
             if let Err(error) = hosted.log.enforce_retention(now) {
@@ -243,7 +246,8 @@ impl LogManager {
     /// Returns the compacted logs that the cleaner may work on now.
     fn compacted_unless(&self, is_blocked: fn(&Log) -> bool) -> Vec<(TopicPartition, Hosted)> {
         let may_compact = |log: &Log| log.config().compact && !is_blocked(log) && !log.is_offline();
-        // A stalled directory is left out only so that the cleaner stays free for the others.
+        // Skip a stalled directory, so that the cleaner stays free for the other directories. If all are stalled, skip
+        // none.
         let works = |dir: &LogDir| dir.is_online() && !dir.disk().is_stalled();
         let is_any_working = self.dirs().any(|dir| works(dir));
         let is_usable = |dir: &LogDir| if is_any_working { works(dir) } else { dir.is_online() };
@@ -255,8 +259,8 @@ impl LogManager {
 
 /// Returns true if the topic's configs ask for a compaction of `range`.
 ///
-/// With `max.compaction.lag.ms`, a log of `__consumer_offsets` is compacted once after each start even if it is clean. So
-/// an operator can have all batches of earlier releases corrected (`cleaner/rewrite.rs`).
+/// If `max.compaction.lag.ms` is set, a log of `__consumer_offsets` is compacted once after each startup, even if it is
+/// clean. This lets an operator have the offset commits of earlier releases corrected (`cleaner/rewrite.rs`).
 fn is_due_by_configs(at: &TopicPartition, log: &Log, range: CleanableRange) -> bool {
     let config = log.config();
     let is_offsets = at.topic.as_str() == InternalTopic::Offsets.name();

@@ -7,15 +7,16 @@ use model::TopicPartition;
 use crate::log::{Cleaning, Log};
 use crate::space::NoRoom;
 
-/// The pause after a compaction that has freed space. It doubles after each one that has freed little.
+/// The pause after a compaction that has freed enough space. The pause doubles after each compaction that has freed
+/// little.
 const MIN_PAUSE_MS: u64 = 2_000;
 const MAX_PAUSE_MS: u64 = 600_000;
 
-/// The compactions of a log that may begin.
+/// Which compactions of a log may begin.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Allowed {
     Any,
-    /// Only one that the topic's configs ask for.
+    /// Only a compaction that is due by the topic's configs, not an early one to free space.
     Due,
     Nothing,
 }
@@ -43,7 +44,7 @@ impl Pause {
         self.refused = refused;
     }
 
-    /// Returns false once the disk has the space whose lack has led to the pause.
+    /// Returns true while the disk still lacks the space that caused the pause.
     pub(super) fn has_cause(&self, log: &Log) -> bool {
         let volume = &log.disk().volume;
         match &self.refused {

@@ -1,5 +1,5 @@
-//! Periodic work: retention, flushes, checkpoints, removal of deleted files, and checks for failed disks. It is
-//! done for each log directory by itself, so that a stalled one delays no other.
+//! Periodic work: retention, flushes, checkpoints, removal of deleted files, and checks for failed disks. Each log
+//! directory is maintained separately, so that a stalled directory does not delay the others.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ impl Schedule {
         }
     }
 
-    /// Also returns true if the clock was set back.
+    /// Returns true if a task is due, or if the clock was set back.
     fn has_due_task(&self, now: Timestamp) -> bool {
         let times =
             [self.retention, self.flush, self.recovery_point, self.log_start, self.high_watermark, self.producers];
@@ -115,7 +115,8 @@ impl LogManager {
             self.for_each_log(dir, |log, _| log.roll_to_free_space(min_bytes, now));
         }
         if is_urgent {
-            // No append may come that would roll them. Each roll has the cleaner read the whole log.
+            // Roll the compacted logs now, because no append may come to roll them. Require a minimum size, because
+            // each roll makes the cleaner read the whole log.
             self.for_logs(
                 dir,
                 |log| log.config().compact,
@@ -149,7 +150,8 @@ impl LogManager {
                 Ok(())
             });
         }
-        // Whatever fills the disk would take the block of each replaced checkpoint, until the reserve is gone.
+        // Skip checkpoints if the disk is exhausted. Whatever is filling the disk would take the block that each
+        // replaced checkpoint frees, until the reserve is used up.
         let may_checkpoint = level < Level::Exhausted;
         for (is_due, name) in [
             (due(&mut schedule.recovery_point, config.recovery_point_ms), checkpoints::RECOVERY_POINT),
@@ -162,7 +164,7 @@ impl LogManager {
         if due(&mut schedule.high_watermark, config.high_watermark_ms) && may_checkpoint && dir.is_online() {
             self.checkpoint_high_watermarks(dir);
         }
-        // Readers keep deleted files open, so nothing depends on the delay.
+        // If space is low, remove deleted files at once. That is safe, because readers keep these files open.
         let removed_until = if is_low_on_space { Timestamp(i64::MAX) } else { now };
         if has_chores || dir.disk().has_chores.is_set() {
             self.remove_deleted_segments(dir, removed_until);
@@ -170,7 +172,8 @@ impl LogManager {
         self.remove_deleted_logs(directory, removed_until);
     }
 
-    /// Makes the heads of a directory's logs survive a crash, if any has changed. Blocks on the disk.
+    /// Stores the heads of a directory's logs that have changed, and then the checkpoint of the log start offsets.
+    /// Blocks on the disk.
     pub fn store_starts(&self, dir: &Arc<LogDir>) {
         if !dir.disk().has_new_starts.take() {
             return;
@@ -217,7 +220,7 @@ impl LogManager {
         if dir.disk().has_unflushed.take() {
             self.for_logs(dir, Log::has_unflushed_segments, |log, _| {
                 log.flush_sealed()?;
-                // A truncation during the flush makes it void.
+                // A flush does not count if the log was truncated meanwhile, so check again.
                 if log.has_unflushed_segments() {
                     dir.disk().has_unflushed.set();
                 }
@@ -226,8 +229,8 @@ impl LogManager {
         }
     }
 
-    /// Writes the high watermarks if they have changed. Otherwise only tests the disk, so that the failure of an idle
-    /// one is noticed as soon.
+    /// Writes the high watermarks if they have changed. Otherwise only tests that the disk is writable, so that the
+    /// failure of an idle disk is noticed just as quickly.
     fn checkpoint_high_watermarks(&self, dir: &Arc<LogDir>) {
         if dir.disk().has_new_high_watermarks.take() {
             self.for_logs(dir, Log::has_unstored_epochs, |log, _| log.store_epochs());

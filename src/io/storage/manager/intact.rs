@@ -1,7 +1,9 @@
-//! Lets a replica show after a kill that it has lost nothing since it was last in sync.
+//! Lets a replica prove, after its process was killed, that it is *intact*: it has lost nothing since it was last in
+//! sync.
 //!
-//! What a process has written outlives it in the page cache. So each log directory lists its intact logs in a file that
-//! is valid only with that cache, and is never synced. A log that is not listed proves nothing, so additions can wait.
+//! What a killed process has written survives in the page cache. So each log directory lists its intact logs in a file
+//! that is never synced, and that is valid only as long as the same page cache exists. A log that is not listed simply
+//! does not count as intact, so adding a log to the file may be delayed.
 //!
 //! ```text
 //! version 1 cache BOOT-MOUNT
@@ -9,7 +11,7 @@
 //! orders-1 INODE-BIRTH 2 T1,T2  the same, with the times of the `.aside` files that it had while it was whole
 //! ```
 //!
-//! Any other `.aside` file is a sign of a loss since then.
+//! An `.aside` file that is not listed shows that the log has lost records since the line was written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -39,12 +41,12 @@ pub(super) struct IntactLogs {
 
 #[derive(Clone, Debug)]
 struct Intact {
-    /// Another log of the same name is not intact.
+    /// The log itself. A later log of the same partition is not intact.
     log: Weak<Log>,
     min_isr: usize,
-    /// That of its directory, once it has been looked up.
+    /// The file identity of the log's directory, once it has been looked up.
     identity: Option<String>,
-    /// The times of the `.aside` files that it had when it was last seen whole.
+    /// The times of the log's `.aside` files when the log was last seen without damage or lost records.
     set_aside: Vec<Timestamp>,
 }
 
@@ -59,7 +61,8 @@ pub(super) struct Line {
 type Listed = BTreeMap<PathBuf, Line>;
 
 impl LogManager {
-    /// Notes that a log has all committed records, and that at least `min_isr` replicas will get each further one.
+    /// Notes that a log has all committed records, and that at least `min_isr` replicas will get each further committed
+    /// record.
     pub fn note_in_sync(&self, at: &TopicPartition, min_isr: usize) {
         if self.intact_min_isr(at) == Some(min_isr) {
             return;
@@ -72,7 +75,7 @@ impl LogManager {
         intact.changed.insert(hosted.dir.path().to_owned());
     }
 
-    /// Call this after a repair. If an intact log is whole again, its `.aside` files do not count against it.
+    /// Call this after a repair. If an intact log is whole again, its `.aside` files stop counting as signs of a loss.
     pub fn note_repaired(&self, at: &TopicPartition) {
         let Some(hosted) = self.logs.read().get(at).cloned() else { return };
         let Some(set_aside) = set_aside_if_whole(&hosted.log) else { return };
@@ -86,7 +89,7 @@ impl LogManager {
         }
     }
 
-    /// Notes that a log proves nothing until it is in sync again.
+    /// Notes that a log does not count as intact until it is in sync again.
     pub fn note_not_intact(&self, at: &TopicPartition) {
         let mut intact = self.intact.lock();
         if intact.logs.remove(at).is_some() {
@@ -131,10 +134,11 @@ impl LogManager {
         listed
     }
 
-    /// Takes the loaded logs for intact that were listed, and show no sign of a loss.
+    /// Marks the loaded logs as intact if they were listed and show no sign of a loss.
     pub(super) fn adopt_intact(&self, listed: &Listed, has_high_watermark: &dyn Fn(&TopicPartition) -> bool) {
         for (at, log) in self.all() {
-            // Above the stored high watermark, recovery cannot tell a torn write from damage to committed records.
+            // A log that recovery has cut is not intact. Above the stored high watermark, recovery cannot tell a torn
+            // write from damage to committed records.
             if log.repair().was_cut_at_load() || log.lost_end().is_some() {
                 continue;
             }
@@ -151,8 +155,8 @@ impl LogManager {
         }
     }
 
-    /// Brings the file of a log directory up to date, or else removes it. After a failed write or sync, the page cache
-    /// may have dropped records.
+    /// Updates the file of a log directory. Removes the file if it cannot be updated, or if the directory is offline:
+    /// after a failed write or sync, the page cache may have dropped records.
     pub(super) fn store_intact(&self, dir: &LogDir) {
         if dir.is_online() {
             if !self.intact.lock().changed.remove(dir.path()) {
@@ -195,9 +199,10 @@ impl LogManager {
     }
 }
 
-/// Returns the times of a log's `.aside` files, unless it is short or damaged.
+/// Returns the times of a log's `.aside` files, or `None` if the log has lost its newest records or is damaged.
 fn set_aside_if_whole(log: &Log) -> Option<Vec<Timestamp>> {
-    // The files first: a loss in between must not pass for one that has been made good.
+    // List the files before checking the log. In the other order, a loss between the two steps would look as if it had
+    // been repaired.
     let times = log.repair().files_set_aside().iter().map(|file| file.since).collect();
     let is_whole = log.lost_end().is_none() && !log.repair().has_damage();
     is_whole.then_some(times)

@@ -1,4 +1,4 @@
-//! Keeps a replica whose directory has vanished, or whose topic id is damaged, from passing for a new one.
+//! Prevents a replica from being mistaken for a new one if its directory has vanished or its topic id is damaged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -14,22 +14,24 @@ pub(super) struct Losses {
     topic_ids: BTreeMap<TopicName, TopicId>,
     /// The offsets that vanished logs had reached, until they are created again.
     pub(super) vanished: BTreeMap<(TopicId, PartitionIndex), Offset>,
-    /// The records that short logs had synced, but not known as committed.
+    /// For each log that has lost its newest records, the offsets that it had synced but did not know to be committed.
     uncommitted: BTreeMap<TopicPartition, Range<Offset>>,
 }
 
 impl LogManager {
-    /// Names the topics in the metadata, for [`LogManager::load`].
+    /// Sets the ids of the topics in the metadata, which [`LogManager::load`] needs.
     pub fn set_topic_ids(&self, ids: BTreeMap<TopicName, TopicId>) {
         self.losses.lock().topic_ids = ids;
     }
 
-    /// Returns the replicas that had records, and have no directory yet. Their new logs will be short.
+    /// Returns the replicas that had records, but whose directories have vanished and are not recreated yet. Their new
+    /// logs will be marked as having lost records.
     pub fn vanished(&self) -> Vec<(TopicId, PartitionIndex)> {
         self.losses.lock().vanished.keys().copied().collect()
     }
 
-    /// Returns the end of the committed records among those that a log has lost below `lost_end`.
+    /// For a log that has lost records up to `lost_end`, returns the offset up to which those records may have been
+    /// committed.
     pub fn committed_below(&self, at: &TopicPartition, lost_end: Offset) -> Offset {
         match self.losses.lock().uncommitted.get(at) {
             Some(uncommitted) if uncommitted.end == lost_end => uncommitted.start,
@@ -44,7 +46,8 @@ impl LogManager {
         }
     }
 
-    /// Reads the topic id of a log, and mends slight damage. The log would otherwise be taken for a stray.
+    /// Reads the topic id of a log, and repairs slight damage to it. With a wrong id, the log would be treated as a
+    /// stray.
     pub(super) fn read_topic_id(&self, at: &TopicPartition, path: &Path) -> Result<Option<TopicId>, OpenError> {
         let found = log::read_topic_id(path);
         let Some(expected) = self.losses.lock().topic_ids.get(&at.topic).copied() else { return found };
@@ -59,7 +62,8 @@ impl LogManager {
         Ok(Some(expected))
     }
 
-    /// Notes the `missing` logs, which the checkpoints list with these offsets, unless this broker has renamed them.
+    /// Records the `missing` logs as vanished, each with the offset that the checkpoints list for it. Skips the logs
+    /// that this broker has renamed as deleted or stray.
     pub(super) fn note_vanished(&self, missing: Vec<(TopicPartition, Offset)>) {
         let topic_ids = std::mem::take(&mut self.losses.lock().topic_ids);
         if missing.is_empty() {

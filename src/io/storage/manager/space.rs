@@ -1,4 +1,5 @@
-//! Joins the logs to the space on their file systems: their sizes for its watch, and logs that wait for room.
+//! Connects the logs with the tracking of disk space: supplies their sizes for the measurements, and opens the logs
+//! that have waited for room.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -68,7 +69,7 @@ impl LogManager {
         &self.volumes
     }
 
-    /// Measures one of [`LogManager::volumes`], and keeps its reserve. Call it regularly. Blocks on the disk.
+    /// Measures one of [`LogManager::volumes`], and refills its reserve file. Call this regularly. Blocks on the disk.
     pub fn watch_space(&self, volume: &Arc<Volume>, min_free_bytes: Option<u64>, restriction: Restrictions<'_>) {
         volume.watch(&LogsOn { manager: self, volume, restriction }, min_free_bytes);
     }
@@ -86,7 +87,8 @@ impl LogManager {
         Shortages(low_on_space.map(|dir| (dir.id(), dir.disk().volume.shortage())).collect_map())
     }
 
-    /// Opens a log whose recovery has waited, if there is room by now. Does nothing for any other log.
+    /// Opens a log whose recovery has been waiting for disk space, if there is room now. Does nothing for any other
+    /// log.
     pub(super) fn resume_recovery(&self, spec: &LogSpec) -> Result<(), CreateError> {
         let at = &spec.at;
         let waiting = self.unopened.lock().get(at).and_then(|it| Some((it.dir.clone(), it.awaited.clone()?)));
@@ -97,7 +99,7 @@ impl LogManager {
         if !dir.disk().volume.has_room_for(&refused) {
             return Err(OpenError::NoRoom(refused).into());
         }
-        // The first attempt has stopped half way, as if by a crash.
+        // The first attempt stopped halfway, so recover as after a crash.
         let options = OpenOptions { clean: false, config: spec.config.clone(), ..options };
         match Log::open(options.clone(), host::clock::now()) {
             Ok(log) => {

@@ -1,5 +1,5 @@
-//! Lets as many copies of logs run as fit together. Otherwise they would all stop half way, each for want of the space
-//! that the others have taken.
+//! Runs only as many copies of logs at once as fit on the disk together. Otherwise all copies could stop halfway, each
+//! lacking the space that the others have taken.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,10 +8,10 @@ use host::clock::{self, Instant};
 
 use super::{NoRoom, Volume, Work};
 
-/// A copy that has not asked for this long has ended, or is stuck.
+/// A claim expires if it is not renewed for this long, because its copy has ended or is stuck.
 const CLAIM_MS: u64 = 15_000;
 
-/// The copies that run, by the directories of their logs.
+/// The space that each running copy has claimed, by the directory of its log.
 pub(super) type Claims = BTreeMap<PathBuf, KeptRoom>;
 
 #[derive(Debug)]
@@ -21,7 +21,8 @@ pub(super) struct KeptRoom {
 }
 
 impl Volume {
-    /// As [`Volume::check_room`] for a copy to `log_dir`, but keeps the `left` bytes from other such copies.
+    /// Like [`Volume::check_room`] for a copy to `log_dir`, but also claims the `left` bytes, so that other copies
+    /// cannot count on them.
     pub fn claim_room(&self, log_dir: PathBuf, done: u64, left: u64) -> Result<(), NoRoom> {
         let mut claims = self.claims.lock();
         claims.remove(&log_dir);

@@ -1,4 +1,4 @@
-//! When a file system will be full, from the course of its free space. It does no I/O.
+//! Predicts when a file system will be full, from how its free space has changed. Does no I/O.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,10 +6,11 @@ use std::time::Duration;
 use model::Timestamp;
 
 const SAMPLE_MS: i64 = 10_000;
-/// The spans over which a rate is taken. A short one sees a flood soon, and a long one includes what retention frees.
+/// The time spans over which the rate of growth is measured. A short span detects a sudden burst early, and a long span
+/// includes the space that retention frees.
 const SPANS_MS: [i64; 4] = [30_000, 300_000, 1_200_000, LONGEST_SPAN_MS];
 const LONGEST_SPAN_MS: i64 = 3_600_000;
-/// A rate is trusted for this many times its span.
+/// A rate is extrapolated into the future for at most this many times its span.
 const REACH: f64 = 12.0;
 
 #[derive(Debug, Default)]

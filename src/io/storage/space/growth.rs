@@ -1,16 +1,17 @@
-//! Which topics fill a file system. It does no I/O.
+//! Finds the topics that are filling a file system. Does no I/O.
 //!
-//! The past fades as the logs grow, not as time passes. So a topic that is being refused stays the fastest, and a slow
-//! one takes its place only after it has used a comparable amount of space.
+//! Earlier growth loses weight as the logs grow further, not as time passes. So a topic whose producers are being
+//! refused remains the fastest. A slow topic takes its place only after using a comparable amount of space.
 //!
-//! A topic that takes back what its retention or compaction has just freed does not grow.
+//! Only growth above a topic's recent peak size counts. Refilling the space that its retention or compaction has just
+//! freed is not growth.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{InternalTopic, TopicName};
 use sorting::Order as _;
 
-/// A topic with a smaller share of the growth is never singled out.
+/// A topic with a smaller share of the growth never counts as one of the fastest.
 const MIN_SHARE: f64 = 0.1;
 /// A topic's peak size fades this many times more slowly than its growth.
 const PEAK_HALF_LIVES: f64 = 8.0;
@@ -39,10 +40,11 @@ pub(super) struct Growth {
 }
 
 impl Growth {
-    /// Takes the sizes of all topics. The first call after a start counts all that they have as growth.
+    /// Updates the shares from the current sizes of all topics. The first call after a startup counts their whole sizes
+    /// as growth.
     ///
-    /// Earlier growth counts half after each `half_life` bytes. While `is_refusing`, a topic stays among the fastest
-    /// until it shrinks.
+    /// The weight of earlier growth halves each time the logs grow by `half_life` bytes. While `is_refusing` is true, a
+    /// topic stays among the fastest until it shrinks.
     pub fn update(&mut self, sizes: BTreeMap<TopicName, u64>, half_life: u64, is_refusing: bool) {
         let earlier = std::mem::take(&mut self.topics);
         let size_before = |name: &TopicName| earlier.get(name).map_or(0, |topic| topic.size);

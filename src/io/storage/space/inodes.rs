@@ -1,4 +1,5 @@
-//! The inodes of a file system. Users' topics stop while the metadata log and deletions still have some.
+//! Tracks the free inodes of a file system. Users' topics are stopped early, so that some inodes remain for the
+//! metadata log and for deletions.
 
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
@@ -18,7 +19,8 @@ impl Default for Inodes {
 }
 
 impl Inodes {
-    /// Takes a measurement. Some file systems always report none as free, so that alone is not believed.
+    /// Records a measurement. Some file systems always report 0 free inodes, so that value is believed only after a
+    /// higher one has been seen.
     pub(super) fn note(&self, total: u64, free: u64) {
         let was_counted = self.0.load(Relaxed) < UNLIMITED / 2;
         if free > 0 || was_counted {

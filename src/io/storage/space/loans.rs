@@ -1,7 +1,7 @@
 //! The space that compactions have borrowed for their unfinished copies.
 //!
-//! A copy replaces at least as many bytes as it has, or is abandoned when the disk really runs out. Either way the space
-//! comes back, so it does not count towards the levels at which writers are refused.
+//! A compacted copy either replaces at least as many bytes as it uses, or is abandoned when the disk really runs out.
+//! Either way the space comes back, so it counts as free for the levels at which writers are refused.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ impl Loans {
     }
 }
 
-/// The space of one copy. Drop it before the files go that give the space back.
+/// The space that one copy has borrowed. Drop the loan before removing the files that give the space back.
 pub(crate) struct Loan {
     volume: Arc<Volume>,
     bytes: u64,

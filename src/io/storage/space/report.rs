@@ -1,4 +1,5 @@
-//! Tells the log and health of a file system that is filling up, and says what waiting work needs.
+//! Reports a file system that is filling up, in the node's log and as a trouble for health checks. Also describes how
+//! much space refused work needs.
 
 use std::fmt::{self, Write};
 use std::io;
@@ -33,7 +34,7 @@ impl fmt::Display for NoRoom {
 }
 
 impl NoRoom {
-    /// Returns the refusal that an error was made from, if it was.
+    /// Returns the `NoRoom` inside `error`, if there is one.
     pub fn within(error: &io::Error) -> Option<&Self> {
         error.get_ref()?.downcast_ref()
     }
@@ -138,7 +139,7 @@ fn in_words(time: Duration) -> String {
     }
 }
 
-/// A number of bytes for people.
+/// A number of bytes, displayed in KiB, MiB or GiB.
 struct Size(u64);
 
 impl fmt::Display for Size {

@@ -7,10 +7,11 @@ const MIB: u64 = 1 << 20;
 /// Work that writes a known amount, and can wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
-    /// A repair, a move or an added replica. It keeps what it writes, so it must stay clear of the clients' thresholds.
+    /// A repair, a move or an added replica. The written bytes stay on the disk, so such work must stop before the
+    /// levels at which clients are refused.
     Copy,
-    /// A compaction. It frees space afterwards, so it may borrow nearly all that is left. A small one may use the
-    /// reserve: nothing else frees a disk that coordinators have filled.
+    /// A compaction. It frees space afterwards, so it may borrow nearly all that is left. A small compaction may even
+    /// use the reserve, because nothing else can free a disk that the coordinators' logs have filled.
     Compaction,
     /// A copy without which a log cannot be opened or truncated.
     Recovery,
@@ -20,8 +21,8 @@ pub enum Work {
 
 /// The thresholds of one file system.
 ///
-/// They are compared with its *balance*: the free bytes, less what the reserve file lacks. It is negative while the
-/// node lives on the reserve.
+/// The thresholds are compared with the file system's *balance*: the free bytes, minus what the reserve file lacks of
+/// its full size. The balance is negative while the node is using up the reserve.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Thresholds {
     /// The distance between two levels, in bytes.
@@ -45,14 +46,14 @@ impl Thresholds {
         }
     }
 
-    /// Returns the balance above which a level ends: half way to the next mark, so that writers do not stop and go
-    /// with every checkpoint.
+    /// Returns the balance above which a level ends. That is halfway to the next better level's threshold, so that
+    /// writers are not stopped and restarted by small changes, such as the write of a checkpoint.
     pub fn end_of(self, level: Level) -> i64 {
         let margin = if level >= Level::Depleted { self.reserve / 8 } else { self.step / 2 };
         self.of(level).saturating_add(margin)
     }
 
-    /// Returns the level that follows on `before`.
+    /// Returns the level for `balance`, given that the previous level was `before`.
     pub fn level(self, balance: i64, before: Level) -> Level {
         for level in Level::ALL.into_iter().rev() {
             let mark = if level <= before { self.end_of(level) } else { self.of(level) };
@@ -98,11 +99,11 @@ pub(super) fn default_min_free(capacity: u64) -> u64 {
 /// The space that a log needs besides its records: its folder, and a few small files at each start and stop.
 pub(crate) const BYTES_PER_LOG: u64 = 16 << 10;
 
-/// A smaller segment is not worth the files of a new one.
+/// A smaller segment is not rolled to free space, because the new segment's files would cost too much of the gain.
 pub(crate) const MIN_ROLLED_BYTES: u64 = 4 * BYTES_PER_LOG;
 
-/// Returns the size from which active segments are rolled, if together they hold more than a quarter of the `space` that
-/// the logs have. That seals at least half of their bytes.
+/// If the active segments together hold more than a quarter of the `space` that the logs have, returns the size from
+/// which they should be rolled. That size is half their mean size, so rolling seals at least half of their bytes.
 pub(super) fn roll_from_bytes(space: u64, logs: u64, active_bytes: u64) -> Option<u64> {
     let mean = active_bytes.checked_div(logs)?;
     (active_bytes > space / 4).then_some((mean / 2).max(MIN_ROLLED_BYTES))

@@ -18,15 +18,16 @@ use super::report::Reporter;
 use super::rule::{Thresholds, default_min_free, default_reserve, roll_from_bytes};
 use super::{Level, RESERVE_FILE, Shortage, SpaceConfig, Status, TopicUse, UNLIMITED, Volume, signed};
 
-/// The longest time between two looks at the sizes of all logs, while the node writes or is short of space.
+/// The longest time between two surveys of the sizes of all logs, while the node is writing or low on space.
 const SURVEY_MS: i64 = 10_000;
-/// The same for an idle node.
+/// The longest time between two surveys while the node is idle.
 const IDLE_SURVEY_MS: i64 = 300_000;
 /// The most that a reserve file grows by in one round.
 const REFILL_BYTES: u64 = 16 << 20;
-/// A reserve file leaves this much free, or it would take back what it has just given up.
+/// Refilling a reserve file leaves this many bytes free. Otherwise the file would take back the space that it has just
+/// given up.
 const SLACK_BYTES: u64 = 1 << 20;
-/// A quota has room again when this much can be written.
+/// After a write has hit a disk quota, the quota counts as having room again once this many bytes can be written.
 const PROBE_BYTES: u64 = 4 << 20;
 
 const NO_TOPIC: &str = "no single topic can free enough: free other files or several topics, add space, or lower ottla.disk.min.free.bytes";
@@ -49,7 +50,7 @@ pub(crate) trait Logs {
     fn topic(&self, name: &TopicName) -> TopicUse;
 }
 
-/// What one measurement leaves for the next.
+/// The state that is carried from one measurement to the next.
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     config: SpaceConfig,
@@ -60,7 +61,8 @@ pub(super) struct Watch {
     survey: Survey,
     /// The size that the reserve files should have together.
     reserve_target: u64,
-    /// True after a write has found no space, until a test succeeds. The free space does not show a user's quota.
+    /// True from when a write finds no space until a test write succeeds. The reported free space may be too high
+    /// meanwhile, because it does not reflect a user's quota.
     may_overstate_free: bool,
 }
 
@@ -87,8 +89,8 @@ impl Survey {
 }
 
 impl Volume {
-    /// Returns the file systems of those directories that work. From now on, a call that finds no space draws
-    /// on their reserve files.
+    /// Returns the file systems of `dirs`, skipping the directories that fail. From now on, a file operation that finds
+    /// no space takes some from the reserve file.
     pub(crate) fn of_dirs(dirs: &[PathBuf], config: SpaceConfig) -> Vec<Arc<Self>> {
         let mut found: Vec<((u64, Option<u64>), Self)> = Vec::new();
         for dir in dirs {
@@ -142,7 +144,8 @@ impl Volume {
         reporter.update(self, survey.remedy.as_deref());
     }
 
-    /// Returns true more often the nearer the thresholds come, so that the fastest topics are known in time.
+    /// Returns true if the sizes of all logs should be read again. This happens more often as the thresholds come
+    /// closer, so that the fastest topics are known in time.
     fn is_survey_due(&self, last: &Survey, written: u64) -> bool {
         let Some(at) = last.at else { return true };
         let status = self.status.load();
@@ -183,9 +186,11 @@ impl Volume {
         let space = if watch.began_crowded { capacity.min(free + watch.survey.log_bytes) } else { capacity };
         let min_free = watch.config.min_free_bytes.unwrap_or_else(|| default_min_free(space));
         let mut thresholds = Thresholds { step: signed(min_free) / 2, reserve: 0 };
-        // The bytes that may be free too, because they have moved during the measurement.
+        // The number of further bytes that may be free. They are uncertain, because they changed during the
+        // measurement.
         let mut unsure = 0;
-        // Far from the thresholds, this is not worth a look at each log.
+        // Count the blocks that are allocated ahead as free. That needs a look at each log, so do it only near the
+        // thresholds.
         if signed(free) < 4 * thresholds.of(Level::Low) && self.dirs().any(host::fs::allocates_ahead) {
             let ahead = || logs.map_or(0, Logs::allocated_ahead);
             let (least, most) = with_allocated_ahead(free, ahead, || self.capacity_and_free().1).into_inner();
@@ -198,11 +203,12 @@ impl Volume {
         watch.reserve_target = self.reserve_target(watch, capacity, reserve_bytes, spare);
         thresholds.reserve = signed(watch.reserve_target);
 
-        // A little free space after a failed write is what the reserve has given up. Much of it is a quota's illusion.
+        // After a failed write, a little free space is plausible: the reserve has just given it up. A lot of free space
+        // means that a quota caused the failure, so that space cannot be used.
         let believed = if watch.may_overstate_free && free > SLACK_BYTES + PROBE_BYTES { 0 } else { free };
         let mut balance = signed(believed) + signed(reserve_bytes) - thresholds.reserve;
         let before = self.status();
-        // After a failed write, only what is really free counts.
+        // Count the space that compactions have borrowed as free, except after a failed write.
         if !watch.may_overstate_free {
             let mut loans = self.loans.lock();
             unsure += loans.held.abs_diff(lent_before) + loans.returning();
@@ -234,12 +240,13 @@ impl Volume {
         self.ample_until.store(ample_until, Relaxed);
         self.max_segment_bytes.store(thresholds.max_segment_bytes(balance), Relaxed);
         if has_run_out {
-            // Only now, so that writers never see the old status without the flag.
+            // Clear the flag only now, so that writers never see the old status without it.
             self.reserves.iter().for_each(|reserve| reserve.clear_run_out());
         }
     }
 
-    /// Returns the size that the reserve files should have. Beyond the least, they grow only into `spare` bytes.
+    /// Returns the size that the reserve files should have together. They grow beyond the minimum size only if the
+    /// growth fits in `spare` bytes.
     fn reserve_target(&self, watch: &Watch, capacity: u64, held: u64, spare: u64) -> u64 {
         if let Some(bytes) = watch.config.reserve_bytes {
             return bytes.min(capacity / 2).max(bytes.min(held));
@@ -250,14 +257,16 @@ impl Volume {
         if is_worth_a_sync && wanted - held <= spare { wanted } else { target }
     }
 
-    /// Brings the reserve files nearer to their size. After a write has found no space, also tests what is said to be free.
+    /// Resizes the reserve files towards their target size. After a write has found no space, also tests whether the
+    /// reported free space can really be written.
     fn refill(&self, watch: &Watch) -> io::Result<()> {
         let (_, free) = self.capacity_and_free();
         let held: u64 = self.reserves.iter().map(|reserve| reserve.measure()).sum();
         let surplus = held.saturating_sub(watch.reserve_target);
         let usable = free.saturating_sub(SLACK_BYTES);
         let added = watch.reserve_target.saturating_sub(held).min(usable).min(REFILL_BYTES);
-        // One file serves the whole file system. Others are left from an earlier order of `log.dirs`.
+        // One reserve file serves the whole file system, so use the largest. Any others are left over from an earlier
+        // order of `log.dirs`.
         let Some(reserve) = self.reserves.iter().rev().max_by_key(|reserve| reserve.measure()) else { return Ok(()) };
         let size = reserve.measure();
         let must_probe = watch.may_overstate_free && usable > PROBE_BYTES;
@@ -275,10 +284,10 @@ impl Volume {
     }
 }
 
-/// Returns the bounds of the free bytes, with those that are allocated `ahead`.
+/// Returns a lower and an upper bound for the free bytes, counting the blocks that are allocated `ahead` as free.
 ///
-/// XFS allocates such blocks and takes them back while they are being counted. Blocks that it takes back then are
-/// neither in the count nor in `free_before`, so the free space is measured again afterwards.
+/// XFS allocates such blocks beyond the end of a growing file, and may take them back while they are being counted.
+/// Those blocks are then neither in the count nor in `free_before`, so the free space is measured again afterwards.
 pub(super) fn with_allocated_ahead(
     free_before: u64,
     ahead: impl FnOnce() -> u64,

@@ -19,7 +19,7 @@ use crate::log::inspect::{self, AbortedCheck};
 pub(super) struct DerivedCheck<'a> {
     segment: &'a Path,
     epochs: &'a EpochCache,
-    /// Recovery rebuilds what belongs to later offsets.
+    /// Batches from this offset on are not compared, because recovery rebuilds their index entries and epochs.
     flushed: Offset,
     /// The entries of the time index that no batch has confirmed yet.
     times: VecDeque<(Timestamp, Offset)>,

@@ -20,7 +20,7 @@ struct Position {
     /// The offset after the last batch.
     next: Offset,
     epoch: LeaderEpoch,
-    /// True once a segment has lacked offsets before its end, as only compaction leaves it.
+    /// True once a segment has had offsets without records before its end, which only compaction causes.
     is_sparse: bool,
 }
 
@@ -113,7 +113,8 @@ fn segment(
         let repair = if is_last { "; the broker will truncate the log there at startup" } else { "" };
         problems.push(problem(path, format!("no batch at position {end}: {error}{repair}")));
     }
-    // Damaged batches prove nothing about the files that were derived from them.
+    // Report mismatches with the derived files only if the batches are sound. Otherwise the damaged batches may be the
+    // cause.
     if problems.is_empty() {
         problems = derived.finish(at.next);
     }

@@ -1,8 +1,9 @@
 //! Starts a log over with a [`Beginning`].
 //!
-//! The head file has the whole beginning before any other file changes, so the next start can finish the work. Apache
-//! Kafka removes that file. For it, the order of the steps leaves a log that lacks its end, never one that lacks its
-//! beginning: as a leader, that one would make the others delete records.
+//! The whole beginning is written to the head file before any other file changes, so the next startup can finish an
+//! interrupted reset. Apache Kafka would remove the head file instead. For that case, the steps are ordered so that a
+//! crash leaves a log that lacks its end, never one that lacks its beginning. If a log without its beginning became the
+//! leader, it would make the other replicas delete records.
 
 use std::io;
 use std::sync::Arc;
@@ -38,7 +39,8 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, beginning: &Beginning, now: 
     head.restart(beginning.start, beginning.origin);
     log.write_head(&head, Some(beginning)).map_err(|error| log.fail(error))?;
 
-    // The old files may have uncommitted records, for which the new high watermark must not vouch.
+    // Until the old files are gone, do not checkpoint the new high watermark. After a crash, it would make their
+    // uncommitted records look committed.
     let old_end = log.end_offset().min(base);
     let (old_last, _) = log.view.segment_with(old_end);
     log.durability.cap_high_watermark(Some(log.high_watermark().min(base)));
@@ -88,7 +90,8 @@ pub(in crate::log) fn finish(
         checkpoints.apply_limits().map_err(io::Error::other)?;
     }
     let mut found = temporary::tidy(&options.dir)?;
-    // The records go first, from the newest on: without their `.txnindex`, Kafka would show aborted ones.
+    // Delete the `.log` files first, starting with the newest. If a `.log` file outlived its `.txnindex`, Kafka would
+    // show aborted records.
     found.order_by_key(|entry| entry.name.ends_with(files::LOG));
     for entry in found.iter().rev() {
         if let Some((_, suffix)) = files::parse(&entry.name)
@@ -102,7 +105,8 @@ pub(in crate::log) fn finish(
     head_file::write(dir, head, None)
 }
 
-/// Writes the new segment under a name that any start removes. Also returns the producer state at its end.
+/// Writes the new segment under a temporary name, which any startup removes. Also returns the producer state at the
+/// segment's end.
 fn first_segment(
     dir: &Arc<PartitionDir>,
     beginning: &Beginning,
@@ -121,7 +125,8 @@ fn first_segment(
     Ok((Arc::new(segment), producers))
 }
 
-/// Gives a directory without segments the new one, after the files that describe what lies below it.
+/// Renames the new segment into a directory that has no segments left. The producer snapshot and the leader epochs,
+/// which describe the records below the segment, are written first.
 fn put_in_place(
     dir: &PartitionDir,
     beginning: &Beginning,

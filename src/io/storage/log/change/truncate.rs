@@ -25,7 +25,8 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, offset: Offset, now: Timesta
     let first_base = log.first_segment_base();
     prepare(log, writer, offset.max(first_base), now)?;
     if offset < first_base {
-        // A tiered log keeps its start offset, so that it never disowns remote segments. Its leader has the rest.
+        // A tiered log does not raise its start offset here, because that would give up remote segments. The leader has
+        // the records in between.
         let start = if log.is_tiered() { offset.min(log.start_offset()) } else { offset };
         return start_over(log, writer, log.producers_below(start), now);
     }
@@ -38,13 +39,15 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, offset: Offset, now: Timesta
     let end = tail.next_offset;
     let producers = producers_at(log, writer, &kept, end, now)?;
     if end < log.start_offset() {
-        // The start goes down. A crash must not leave it there with the deleted records.
+        // The log start offset has to decrease. Use a reset, so that a crash cannot leave the lower start together with
+        // the records that were deleted below the old one.
         return start_over(log, writer, producers, now);
     }
     let mut epochs = log.leader_epochs();
     let has_new_epochs = epochs.truncate_from_end(end);
 
-    // Once the checkpoints are lower, only the head remembers that the log has had more.
+    // Update the head first. Once the checkpoints are lowered, only the head records that the log had more committed
+    // records.
     let high_watermark = log.high_watermark();
     log.view.publish(|shape| shape.head.cut(offset, high_watermark..old_end));
     if log.head().had.is_some() {
@@ -83,7 +86,8 @@ fn prepare(log: &Log, writer: &mut Writer, offset: Offset, now: Timestamp) -> io
             log.damage.set_aside(&log.partition_dir, later, now)?;
         }
     }
-    // The log must not end before its hole: it may be elected, and the others would then drop what it lacks.
+    // If `offset` lies in a hole, keep the part of the hole below `offset`. Otherwise the log would end before the hole
+    // and look complete. If it were then elected, the other replicas would drop the records that it lacks.
     if segment.missing_from().is_some_and(|from| from < offset) {
         log.repair().split_hole(writer, offset, now)?;
     }
@@ -104,12 +108,13 @@ fn producers_at(
     let expiration_ms = log.config.load().producer_expiration_ms;
     writer.snapshots.remove(&log.partition_dir, |offset| offset < start)?;
     let mut producers = log.repair().stored_producers(writer, end, now, expiration_ms)?;
-    // A later savepoint would not tell which markers are committed.
+    // Use no savepoint above the high watermark: it would not tell which markers are committed.
     let usable = producers.end_offset().max(log.first_segment_base())..=end.min(log.high_watermark());
     if let Some(saved) = writer.savepoints.newest_in(usable, now, expiration_ms) {
         producers = saved;
     }
-    // From below the first segment, at whose base offset the truncation may take a snapshot.
+    // If the state lacks batches in remote storage, invalidate it from just below the first segment. That includes a
+    // snapshot which the truncation may take at that segment's base offset.
     log.repair().invalidate_producers(log.repair().first_base_if_lacks_tier(&producers).map(|base| base.plus(-1)))?;
     log.repair().invalidate_producers(advance(&mut producers, segments, end, |_| Ok(()))?)?;
     end_compacted_transactions(&mut producers, segments, log.damage.cleaned_below(log.compaction().checkpoint()))?;
@@ -138,7 +143,7 @@ fn cut_files(
     if !active.truncate(tail)? {
         log.repair().suspect(&active);
     }
-    // Again, for the reads that have seen the old log end.
+    // Clear the cached positions again, because reads that still saw the old log end may have added some.
     active.positions.lock().clear();
     writer.bytes_since_index = 0;
     writer.savepoints.forget_above(end);

@@ -1,5 +1,6 @@
-//! Looks for damage in the dirty segments that one pass depends on: a wrong offset or `.txnindex` would make good
-//! records go. Those are the segments that it maps, and the later ones in which their transactions end.
+//! Checks the dirty segments that a compaction pass depends on, because a wrong offset or `.txnindex` would make the
+//! pass remove good records. The pass depends on the segments whose keys it maps, and on the later segments in which
+//! their transactions end.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,7 +31,7 @@ impl Checks {
         Self { upto: first_dirty, running: None, open: BTreeSet::new() }
     }
 
-    /// Returns true while the marker of a transaction is not found, or its segment is not checked to the end.
+    /// Returns true while a transaction's marker has not been found yet, or the current segment is only partly checked.
     pub(super) fn awaits_marker(&self) -> bool {
         !self.open.is_empty() || self.running.is_some()
     }

@@ -1,4 +1,4 @@
-//! What can be asked of a log's compaction from outside a running one.
+//! Queries and controls a log's compaction from outside the running compaction.
 
 use std::io;
 use std::sync::Arc;

@@ -31,15 +31,17 @@ pub(super) struct RecordFilter<'a> {
     pub(super) delete_retention_ms: i64,
     /// The offset up to which this replica was compacted before.
     pub(super) first_dirty: Offset,
-    /// The same for the other replica that is furthest behind.
+    /// The lowest offset up to which any other replica is compacted.
     pub(super) compacted_elsewhere: Offset,
-    /// Where the replicas that do not tell that have removed their tombstones and markers; `None` if all tell.
+    /// Some replicas, such as those on Apache Kafka, do not report how far they are compacted. These are the ranges in
+    /// which they have removed their tombstones and markers. `None` if all replicas report.
     pub(super) removed_elsewhere: Option<&'a [Range<Offset>]>,
-    /// The last offsets of the batches that their producers may send again. A follower learns of them from the headers.
+    /// The last offsets of the batches that their producers may still retry. The headers of these batches are kept,
+    /// because a follower needs them to recognize a retry.
     pub(super) retried: &'a BTreeSet<Offset>,
     /// The log's leader epochs. Empty if there is no other replica.
     pub(super) epochs: &'a EpochCache,
-    /// True if an earlier segment was left out. No delete horizon is set or acted on then.
+    /// True if an earlier segment was left uncompacted. Delete horizons are then neither set nor acted on.
     pub(super) is_partial: bool,
 }
 
@@ -76,7 +78,8 @@ impl RecordFilter<'_> {
         // Keep an obsolete marker until its delete horizon, like a tombstone: a consumer that has already read some of
         // the transaction's records still needs the marker.
         let is_past_horizon = !self.is_partial && batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
-        // It may have become obsolete through any record up to `first_dirty`.
+        // The marker may have become obsolete because of any record up to `first_dirty`, so the other replicas must
+        // have compacted at least that far.
         let is_obsolete_elsewhere =
             batch.next_offset().max(self.first_dirty) <= self.compacted_elsewhere && self.is_removed_elsewhere(batch);
         Ok(BatchRetention {
@@ -90,8 +93,8 @@ impl RecordFilter<'_> {
         })
     }
 
-    /// Returns true if the batch is past its delete horizon, but another replica keeps it from losing its tombstones or
-    /// its marker.
+    /// Returns true if the batch is past its delete horizon, but keeps its tombstones or its marker because another
+    /// replica has not compacted far enough.
     pub(super) fn is_kept_for_others(&self, batch: &Batch<'_>) -> bool {
         let is_past_horizon = batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
         let needed = if batch.is_control() { batch.next_offset().max(self.first_dirty) } else { batch.next_offset() };

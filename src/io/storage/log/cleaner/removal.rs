@@ -1,7 +1,8 @@
-//! Removes given records from a mirror's copy, whose source has compacted them away.
+//! Removes given records from a mirrored partition, because the mirror's source has compacted them away.
 //!
-//! The copy's own cleaner cannot, if it has missed their tombstones or markers. One segment is rewritten beside the old
-//! one, and swapped in as after a compaction. Every batch keeps its header, so producers and transactions stay the same.
+//! The partition's own cleaner cannot remove these records if the mirror has missed their tombstones or markers. One
+//! segment at a time is rewritten to a new file, and swapped in as after a compaction. Every batch keeps its header, so
+//! the producer state and the transactions stay the same.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,7 +24,7 @@ pub struct RecordRemoval {
     generation: u64,
     /// `None` before the first step, and after the last.
     group: Option<SegmentGroup>,
-    /// Ascending, and never empty.
+    /// The offsets to remove, in ascending order. The list is never empty.
     removed: Vec<Range<Offset>>,
     /// The segment's `.txnindex`, by the offsets of the markers.
     aborted: BTreeMap<Offset, AbortedTxn>,
@@ -32,8 +33,9 @@ pub struct RecordRemoval {
 }
 
 impl RecordRemoval {
-    /// Starts to remove the records at the ascending offsets `removed` from the segment that has the first of them.
-    /// Returns `None` if that must wait: for a compaction, a repair, a move, or the high watermark.
+    /// Starts to remove the records at `removed`, which is in ascending order. Only the segment with the first of these
+    /// offsets is rewritten. Returns `None` if the removal must wait for a compaction, a repair or a move, or for the
+    /// high watermark to pass the segment.
     ///
     /// # Errors
     /// The active segment cannot be rolled.
@@ -62,7 +64,8 @@ impl RecordRemoval {
         }))
     }
 
-    /// Does the next step. [`CleanStep::Done`] has the end of the segment. It is over after that, or after an error.
+    /// Does the next step. [`CleanStep::Done`] carries the segment's end offset. The removal is over after that result,
+    /// or after an error.
     pub fn step(&mut self) -> Result<CleanStep, CleanError> {
         if self.log.compaction.is_aborted(self.generation) || self.log.is_offline() {
             return Err(CleanError::Interrupted);
@@ -116,7 +119,7 @@ impl Drop for RecordRemoval {
     }
 }
 
-/// Returns what is left of a batch, or `None` if that is all of it.
+/// Returns the batch without the `removed` records, or `None` if the batch is not affected.
 fn without(batch: &Batch<'_>, removed: &[Range<Offset>]) -> Result<Option<Vec<u8>>, BatchError> {
     let next_from = |offset: Offset| removed.get(removed.partition_point(|offsets| offsets.end <= offset));
     let is_touched = next_from(batch.base_offset()).is_some_and(|offsets| offsets.start <= batch.last_offset());

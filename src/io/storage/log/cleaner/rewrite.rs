@@ -66,7 +66,7 @@ pub(super) fn filter_batch(
     Ok(FilterResult { kept, records, records_kept })
 }
 
-/// Builds a batch of the records for which `should_retain` is true. There must be one.
+/// Builds a batch of the records for which `should_retain` is true. At least one record must be retained.
 pub(super) fn rebuild(
     batch: &Batch<'_>,
     should_retain: Vec<bool>,
@@ -116,8 +116,9 @@ fn nothing(batch: &Batch<'_>, retention: BatchRetention) -> Result<Kept, BatchEr
     Ok(if is_unchanged { Kept::Verbatim } else { Kept::Rewritten(Bytes::copy_from_slice(&header)) })
 }
 
-/// Returns an empty batch with only the offsets, the leader epoch and the timestamp of `batch`. With its producer, it
-/// would open a transaction on each replica that copies it, and need the marker for ever.
+/// Returns an empty batch with only the offsets, the leader epoch and the timestamp of `batch`. The producer is left
+/// out: otherwise the batch could open a transaction on each replica that copies it, and the transaction's marker could
+/// never be removed.
 fn header_without_producer(batch: &Batch<'_>) -> Result<[u8; HEADER_LENGTH], BatchError> {
     let mut builder = BatchBuilder::new(BatchSettings {
         base_offset: batch.base_offset(),

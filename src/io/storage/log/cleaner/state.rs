@@ -73,7 +73,8 @@ impl CompactionState {
         self.generation.fetch_add(1, SeqCst);
     }
 
-    /// Takes the right to rewrite segments, until [`CompactionState::release`]. Returns false if another has it.
+    /// Takes the exclusive right to rewrite segments, until [`CompactionState::release`]. Returns false if another
+    /// compaction or repair has that right.
     pub fn claim(&self) -> bool {
         !self.is_claimed.swap(true, SeqCst)
     }

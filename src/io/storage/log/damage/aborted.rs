@@ -12,10 +12,10 @@ use crate::log::AbortedTxn;
 /// Follows the transactions of one segment, and says which entry its index must have for each abort marker.
 pub(crate) struct AbortedCheck {
     producers: Producers,
-    /// False if `producers` may lack batches that were there when the index was written. A stored entry then counts
-    /// unless the segment contradicts it.
+    /// False if `producers` may lack batches that existed when the index was written. In that case, a stored entry is
+    /// trusted unless the segment contradicts it.
     is_exact: bool,
-    /// The entries that no marker has claimed yet, by the offset of their marker.
+    /// The stored entries that have not been matched with a marker yet, keyed by the marker's offset.
     stored: BTreeMap<Offset, AbortedTxn>,
     /// The first offset that each open transaction has in this segment.
     open: BTreeMap<ProducerId, Offset>,
@@ -87,7 +87,8 @@ impl AbortedCheck {
     }
 }
 
-/// Returns true if two entries differ at most by a lower last stable offset, which only makes readers search further.
+/// Returns true if `stored` equals `computed`, or differs only by a lower last stable offset. A lower value is
+/// harmless: it only makes readers search further.
 fn serves_as(stored: AbortedTxn, computed: AbortedTxn) -> bool {
     stored.last_stable_offset <= computed.last_stable_offset
         && AbortedTxn { last_stable_offset: computed.last_stable_offset, ..stored } == computed

@@ -1,7 +1,9 @@
-//! Tells a gap that compaction has left from one that a write to the wrong place feigns.
+//! Tells a real offset gap, which compaction has left, from a false one, which a write to the wrong place has caused.
 //!
-//! Copies of later batches are intact and in order. What gives them away lies behind them: there the offsets fall back
-//! to those of the gap, or the originals follow.
+//! Such a write can overwrite batches with copies of later batches. The copies are intact and in order, so they look
+//! like the batches after a gap. Only the bytes after the copies reveal the fault: there, the offsets fall back into
+//! the gap, or the originals of the copies follow. For example, in the sequence 10, 11, 50, 51, 14, 15, the batches 50
+//! and 51 have overwritten 12 and 13.
 
 use std::io;
 use std::ops::Range;
@@ -22,7 +24,7 @@ pub(super) struct Ahead {
     is_replicated: bool,
     /// The position after the run.
     end: u64,
-    /// The offsets of its last batch.
+    /// The offsets of the run's last batch.
     last: Range<Offset>,
     stop: Stop,
 }
@@ -32,7 +34,7 @@ enum Stop {
     NotYet,
     /// The segment ends, or nothing contradicts the run.
     Harmless,
-    /// An intact batch at this position begins below the run's end.
+    /// The intact batch at this position has a base offset below the run's end offset.
     FallsBack(u64, Intact),
 }
 
@@ -41,8 +43,8 @@ impl Ahead {
         Self { window, is_replicated, end: 0, last: Offset(0)..Offset(0), stop: Stop::NotYet }
     }
 
-    /// If the batches from `position` on only feign the `gap` before them, returns where the suspect bytes end.
-    /// Positions must rise from call to call.
+    /// Checks whether the `gap` before the batch at `position` is false. If so, returns the position at which the
+    /// suspect bytes end. Positions must rise from call to call.
     pub(super) fn disproves(&mut self, gap: Range<Offset>, position: u64) -> io::Result<Option<u64>> {
         if position >= self.end {
             // The walk has passed the last run, so begin a new one.
@@ -60,7 +62,7 @@ impl Ahead {
         if !gap.contains(&rival.base) {
             return Ok(None);
         }
-        // One batch alone may have a damaged base offset.
+        // Require a second batch that falls back. A single one may just have a damaged base offset.
         match self.successor(rival)? {
             Some(second) if second.base < self.last.end => Ok(Some(at)),
             _ => Ok(None),
@@ -81,7 +83,8 @@ impl Ahead {
         Ok(())
     }
 
-    /// Returns where the run ends if it comes a second time from `batch` on. Either of the two may be the copy.
+    /// Checks whether the run is repeated from `batch` on, and if so returns the position at which the repetition ends.
+    /// Either the run or its repetition may be the misplaced copy.
     fn end_of_repetition(&mut self, mut batch: Intact) -> io::Result<Option<u64>> {
         while batch.base < self.last.start {
             let Some(next) = self.successor(batch)? else { return Ok(None) };

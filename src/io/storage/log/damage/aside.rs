@@ -1,7 +1,8 @@
 //! Keeps the bytes that a repair or a truncation takes out of a log, in files named `BASE.log.TIME.aside`.
 //!
-//! A segment with unreadable bytes is `BASE.log.TIME.upto-END.unreadable.aside` while the log has holes: see
-//! [`super::salvage`]. `END` is the offset at which it ended, which the log forgets as the holes shrink.
+//! If a segment has unreadable bytes, its file is named `BASE.log.TIME.upto-END.unreadable.aside` for as long as the
+//! log has holes: see [`super::salvage`]. `END` is the segment's end offset. The name records it, because the log
+//! forgets that offset as the holes shrink.
 
 use std::io;
 use std::ops::Range;
@@ -46,7 +47,7 @@ impl SetAside {
         self.name.contains(UNREADABLE)
     }
 
-    /// Returns the offset at which the segment ended, if its name tells.
+    /// Returns the segment's end offset, if the file name includes it.
     pub(super) fn end(&self) -> Option<Offset> {
         let (_, rest) = self.name.split_once(UPTO)?;
         let (end, _) = rest.split_once('.')?;
@@ -84,7 +85,8 @@ impl Damage {
         self.set_aside(dir, &survey.segment, now)
     }
 
-    /// Keeps the `.log` file of a segment with unreadable bytes. No copy would have them, so this needs a hard link.
+    /// Keeps the `.log` file of a segment with unreadable bytes. This needs a hard link, because a copy would lack
+    /// those bytes.
     fn set_unreadable_aside(
         &self,
         dir: &PartitionDir,
@@ -113,7 +115,8 @@ impl Damage {
         self.note(dir, aside)
     }
 
-    /// Keeps bytes of a segment that is about to be truncated. Without room for them, the truncation has to wait.
+    /// Copies `bytes` of a segment that is about to be truncated. Fails if the disk has no room for the copy, so that
+    /// the truncation has to wait.
     pub(in crate::log) fn copy_aside(
         &self,
         dir: &PartitionDir,
@@ -122,7 +125,7 @@ impl Damage {
         now: Timestamp,
     ) -> io::Result<()> {
         let Some(from) = unless_corrupt(segment.file_uncached())? else { return Ok(()) };
-        // Beyond its batches, a preallocated segment ends where nothing was written.
+        // A preallocated file is longer than its data. Do not copy the part that was never written.
         let written = from.data_end().unwrap_or(u64::MAX).max(segment.size());
         let end = bytes.end.min(from.len()?).min(written);
         let aside = SetAside::new(dir, segment, None, end.saturating_sub(bytes.start), now);
@@ -178,8 +181,9 @@ impl Repair<'_> {
         self.log.damage.set_aside.lock().iter().filter(|file| file.was_unreadable()).cloned().collect()
     }
 
-    /// Makes ordinary files of those that were unreadable, unless the log has a hole. After a compaction, they would
-    /// bring deleted records back. The caller keeps repairs and the cleaner away.
+    /// Renames the `*.unreadable.aside` files to ordinary `*.aside` files, unless the log has a hole. Repairs then stop
+    /// reading from these files, which would bring deleted records back after a compaction. The caller must ensure that
+    /// no other repair and no compaction runs meanwhile.
     pub(in crate::log) fn retire_unreadable_files(&self) -> io::Result<()> {
         if !self.holes().is_empty() {
             return Ok(());

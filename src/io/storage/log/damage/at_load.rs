@@ -1,4 +1,5 @@
-//! Finds damage while a log is opened, before recovery would take it for a torn end and cut off all that follows.
+//! Finds damage while a log is opened. Otherwise recovery would mistake the damage for a torn write, and cut off all
+//! later records.
 
 use std::io;
 use std::ops::Range;
@@ -25,7 +26,8 @@ pub(in crate::log) fn read_gaps(dir: &PartitionDir, found: &[DirEntryInfo]) -> i
     let awaits_salvage = found.iter().filter_map(SetAside::of).any(|file| file.was_unreadable());
     match found.iter().any(|it| it.name == GAP_FILE).then(|| GapFile::read(dir)) {
         None => Ok(GapFile::default()),
-        // Without the file, a hole may pass for compaction's work, and nobody would ask for its records.
+        // Go on without the gap file only if no unreadable file is waiting to be salvaged. Without the gap file, a hole
+        // may be mistaken for a gap from compaction, and its records would never be requested.
         Some(Err(error)) if host::fs::is_unreadable(&error) && !awaits_salvage => {
             tracing::warn!(%error, "working out the gaps of a log again");
             Ok(GapFile::default())
@@ -37,7 +39,8 @@ pub(in crate::log) fn read_gaps(dir: &PartitionDir, found: &[DirEntryInfo]) -> i
 impl Damage {
     pub(in crate::log) fn new(gaps: GapFile, found: &[DirEntryInfo]) -> Self {
         let set_aside = Vec::from_iter(found.iter().filter_map(SetAside::of));
-        // The gap file of an earlier repair may have said that the snapshots lack the batches of a hole.
+        // Files that were set aside point to an earlier repair. If the gap file is gone, we have lost any note in it
+        // that the producer snapshots lack the batches of a hole.
         let may_have_lost_invalidation = !gaps.is_stored && !set_aside.is_empty();
         Self {
             may_have_replayed_holes: (may_have_lost_invalidation || set_aside.iter().any(SetAside::was_unreadable))
@@ -58,7 +61,7 @@ pub(in crate::log) struct Examiner<'a> {
 }
 
 pub(in crate::log) enum Examined {
-    /// What follows this position is torn, or in an old record format.
+    /// The segment is intact up to this position. Any bytes after it are torn, or in an old record format.
     IntactUpto(u64),
     Damaged(Box<Damaged>),
 }
@@ -66,14 +69,14 @@ pub(in crate::log) enum Examined {
 /// A segment that has to be rewritten.
 pub(in crate::log) struct Damaged {
     pub survey: Survey,
-    /// `None` if the log ends in it.
+    /// The base offset of the next segment, or `None` if the log ends in this segment.
     pub next_base: Option<Offset>,
     /// The base offset of the last batch that follows a gap.
     last_jump: Offset,
 }
 
 impl Damaged {
-    /// Returns the segments that a rewrite makes of `whole`.
+    /// Returns the segments into which a rewrite will split `whole`.
     pub fn good_parts(&self, whole: Found) -> Vec<Found> {
         let part = |offsets: Range<Offset>, next_base, ends_in_garbage| Found {
             base: offsets.start,
@@ -119,7 +122,8 @@ impl Examiner<'_> {
             return Ok(Examined::IntactUpto(0));
         }
         let torn = self.cut_torn_end(&mut survey)?;
-        // Recovery would keep a last batch whose base offset has jumped.
+        // A torn last batch that is still complete needs a rewrite too. If only its base offset has jumped, plain
+        // recovery would keep the batch.
         let is_last_batch_torn = match &torn {
             Some(bytes) if next_base.is_none() => survey.walk.window.end_of_batch(bytes.start)? == Some(bytes.end),
             _ => false,
@@ -134,7 +138,8 @@ impl Examiner<'_> {
         Ok(Examined::IntactUpto(torn.map_or(segment.size(), |bytes| bytes.start)))
     }
 
-    /// Returns true if the good batches of the last segment reach `end`, whether or not that is expected of them.
+    /// Returns true if the good batches of the last segment reach `end`. The segment is judged twice, with and without
+    /// `end` as its expected end, and both passes must agree.
     pub fn reaches(&self, segment: &Arc<Segment>, end: Offset) -> io::Result<bool> {
         for expected_end in [None, Some(end)] {
             let mut survey = self.begin(segment, expected_end)?;
@@ -167,8 +172,9 @@ impl Examiner<'_> {
         Survey::new(segment.clone(), Window::new(Some(segment.file_uncached()?), segment.size()), expected, None)
     }
 
-    /// Removes unreadable bytes at the end of the log. They cannot become a hole, because nothing tells their offsets.
-    /// Fails if they may be the only copy, or if the controller would not learn that the log may be shorter.
+    /// Removes unreadable bytes at the end of the log. These bytes cannot become a hole, because no later batch tells
+    /// which offsets they held. Fails if no other in-sync replica may have the records. Also fails after a clean
+    /// shutdown, because the controller would then not learn that the log may be shorter.
     fn cut_unreadable_end(&self, survey: &mut Survey) -> io::Result<()> {
         let window = &survey.walk.window;
         if !matches!(survey.parts.last(), Some(Part::Garbage(bytes, _)) if window.is_unreadable(bytes)) {
@@ -182,7 +188,8 @@ impl Examiner<'_> {
         Ok(())
     }
 
-    /// Removes the parts from the first damage on that a crash may have caused. Returns the positions of that damage.
+    /// Finds the first damage that a crash may have caused, and removes it and all later parts from `survey`. Returns
+    /// the positions of that damage.
     fn cut_torn_end(&self, survey: &mut Survey) -> io::Result<Option<Range<u64>>> {
         let OpenOptions { recovery_point, high_watermark, .. } = *self.options;
         for (at, part) in survey.parts.iter().enumerate() {

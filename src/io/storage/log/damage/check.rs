@@ -21,9 +21,9 @@ use crate::log::{Log, StorageError};
 /// Where a check reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// Where readers do.
+    /// Through the page cache, as ordinary reads do.
     PageCache,
-    /// Past the page cache, which keeps its content.
+    /// Directly from the disk. The page cache is bypassed, and keeps its content.
     Disk,
 }
 
@@ -61,7 +61,7 @@ pub struct Check {
     pub(super) survey: Survey,
     pub(super) offsets: Range<Offset>,
     pub(super) is_sealed: bool,
-    /// True if the `.log` file has no name any more. It may still be open.
+    /// True if the `.log` file was deleted from the directory. The segment may still have it open.
     is_unlinked: bool,
     /// True for the record formats before Kafka 0.11, which cannot be judged.
     is_foreign: bool,
@@ -73,17 +73,19 @@ pub struct Check {
 }
 
 impl Repair<'_> {
-    /// Returns true while there is no sign that offsets may have no record.
+    /// Returns true if every offset should have a record: nothing suggests that the log has ever been compacted or has
+    /// gaps for another reason.
     pub(in crate::log) fn is_dense(&self) -> bool {
         !self.log.config.load().compact
             && self.log.compaction().checkpoint().is_none()
             && !self.log.damage.gaps.lock().shows_removals()
     }
 
-    /// Returns true if both the cache and a batch from `offset` on have a leader epoch below `epoch`.
+    /// Returns true if a batch at or after `offset` has a leader epoch below `epoch`, and the epoch cache agrees with
+    /// that batch.
     ///
-    /// The epochs of a log fall where its files were restored into a new topic. The cache rightly lacks the old ones:
-    /// they would displace those by which the replicas compare their logs.
+    /// A log's epochs can decrease if its files were restored into a new topic. The cache is then right to lack the
+    /// old, higher epochs: they would displace the new epochs, by which the replicas compare their logs.
     fn has_lower_epoch_after(&self, epoch: LeaderEpoch, offset: Offset) -> bool {
         let not_lower = self.log.epochs.read().entries().find(|(cached, _)| *cached >= epoch);
         let last = not_lower.map_or(self.log.end_offset(), |(_, start)| start).plus(-1);
@@ -117,7 +119,8 @@ impl Repair<'_> {
         }
     }
 
-    /// Returns the producer state at a segment's base offset, if at most one full segment leads there from `snapshot`.
+    /// Returns the producer state at a segment's `base` offset, by a replay from `snapshot`. Returns `None` if the
+    /// replay would read more than `segment.bytes`, or if its result might be wrong.
     fn producers_before(&self, base: Offset, snapshot: Option<Offset>) -> io::Result<Option<Producers>> {
         let from = snapshot.unwrap_or(Offset(0));
         let between =
@@ -168,7 +171,8 @@ impl Check {
                 has_wrong_snapshot: snapshot == Some(segment.base)
                     && log.repair().read_snapshot(segment.base)?.is_none(),
                 lacks_producers: producers.is_none() && !is_compacted,
-                // The index of a compacted segment knows of batches that a replay cannot see.
+                // The `.txnindex` of a compacted segment may refer to batches that are gone, so a replayed producer
+                // state cannot be used to check it.
                 survey: Survey::new(segment, window, expected, if is_compacted { None } else { producers })?,
                 offsets,
                 is_sealed: next_base.is_some(),
@@ -212,7 +216,8 @@ impl Check {
         Ok(if segment.is_sound() { CheckStep::Sound } else { CheckStep::Damaged })
     }
 
-    /// Reads on; returns `None` once the findings are complete.
+    /// Reads the next part of the segment. Returns `None` once the whole segment has been read and the findings are
+    /// complete.
     pub(super) fn read(
         &mut self,
         visit: impl FnMut(&model::batch::Batch<'_>),

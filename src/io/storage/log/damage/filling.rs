@@ -1,4 +1,5 @@
-//! Closes a hole, or a part of it, with batches from elsewhere. They go in as a new segment, by compaction's swap.
+//! Closes a hole, or a part of it, with batches from elsewhere. The batches are written to a new segment, which is
+//! swapped in the same way as a compacted segment.
 
 use std::io;
 use std::ops::Range;
@@ -19,12 +20,12 @@ use crate::log::segment::Segment;
 use crate::log::{CleanError, Log};
 use crate::space::Work;
 
-/// A segment in the making. Dropping it leaves the hole as it is.
+/// A new segment that is being written for a hole. Dropping it leaves the hole as it is.
 pub struct Filling {
     log: Arc<Log>,
     /// The empty segment that the new one replaces.
     empty: Arc<Segment>,
-    /// From the end of the last batch to the end of the hole.
+    /// The offsets that are still missing: from the end of the last appended batch to the end of the hole.
     missing: Range<Offset>,
     aborted: AbortedCheck,
     other_epochs: Vec<(LeaderEpoch, Range<Offset>)>,
@@ -36,7 +37,8 @@ pub struct Filling {
 }
 
 impl Repair<'_> {
-    /// Returns the producer state at `base` at any cost, and without the batches of earlier holes.
+    /// Returns the producer state at `base`, however long the replay takes. The state lacks the batches of earlier
+    /// holes.
     fn transactions_before(&self, base: Offset, snapshot: Option<Offset>) -> Result<Producers, CleanError> {
         let stored = snapshot.map(|offset| self.read_snapshot(offset)).transpose()?.flatten();
         let mut producers = stored.unwrap_or_default();
@@ -51,7 +53,8 @@ impl Filling {
     /// Begins to fill the hole that ends at `offsets.end`. Only the first batch of the log may begin below its hole.
     ///
     /// # Errors
-    /// [`CleanError::Interrupted`] if there is no such hole, or the log has had more than `truncations`.
+    /// [`CleanError::Interrupted`] if there is no such hole, or if the log's count of truncations is no longer
+    /// `truncations`.
     pub fn begin(
         log: &Arc<Log>,
         offsets: Range<Offset>,
@@ -88,7 +91,8 @@ impl Filling {
         })
     }
 
-    /// Gives up the records of a hole, so that readers pass over it. An empty batch takes them to its end.
+    /// Gives up the records of a hole, so that readers pass over it. The hole is filled with one empty batch at its
+    /// last offset, which moves readers on to the end of the hole.
     pub fn skip_hole(log: &Arc<Log>, offsets: Range<Offset>, now: Timestamp) -> Result<(), CleanError> {
         let base_offset = offsets.end.plus(-1);
         let mut filling = Filling::begin(log, offsets.clone(), log.truncations(), now)?;
@@ -97,7 +101,7 @@ impl Filling {
         // An old timestamp, so that the batch holds up no retention.
         batch.append(None, None, &[], Timestamp(0));
         filling.append(&empty_batch_header(&Batch::first(&batch.build()?)?))?;
-        // This comes first, so that no crash hides the loss.
+        // Record the loss before the hole is closed, so that a crash in between cannot hide the loss.
         log.note_dropped(offsets, now);
         log.store_head()?;
         filling.finish(true)
@@ -109,8 +113,8 @@ impl Filling {
         self.unless_interrupted(appended)
     }
 
-    /// Makes the batches part of the log. If `is_complete`, the rest of the hole never had records, or compaction has
-    /// removed them. Blocks on the disk.
+    /// Makes the batches part of the log. Pass `is_complete` if no records are missing in the rest of the hole, because
+    /// those offsets never had any or compaction has removed them. Blocks on the disk.
     pub fn finish(mut self, is_complete: bool) -> Result<(), CleanError> {
         let swapped = self.swap(is_complete);
         self.unless_interrupted(swapped)
@@ -140,7 +144,8 @@ impl Filling {
         let epochs = self.log.epochs.read();
         match (epochs.epoch_for_offset(base), epochs.earliest()) {
             (Some(cached), _) => cached != epoch,
-            // Epochs that were rebuilt from the log begin behind a hole at its start.
+            // If the log starts with a hole, an epoch cache that was rebuilt from its batches begins only after that
+            // hole.
             (None, Some((first, from))) => self.log.start_offset() < from && (LeaderEpoch(0)..=first).contains(&epoch),
             (None, None) => false,
         }
@@ -160,7 +165,7 @@ impl Filling {
         }
         log.secure_sealed()?;
         self.correct_epochs()?;
-        // The other replica may have compacted less.
+        // The batches come from a replica that may have compacted less, so compact again from here.
         log.compaction().lower_checkpoint(self.empty.base);
         self.invalidate_later_state()?;
         self.output.swap_in(&log, vec![self.empty.clone()], &new, self.no_cleaning.generation)?;
@@ -182,7 +187,7 @@ impl Filling {
         self.log.write_epochs(&mut writer)
     }
 
-    /// Has all checked again that may have been worked out without the new batches.
+    /// Invalidates the transaction indexes and the producer state that may have been computed without the new batches.
     fn invalidate_later_state(&self) -> io::Result<()> {
         let log = &self.log;
         let has_open_transactions = self.aborted.has_open_transactions();
@@ -203,7 +208,8 @@ impl Filling {
         self.log.compaction.is_aborted(self.no_cleaning.generation)
     }
 
-    /// The files of a log that has moved or was deleted may be gone, which is no failure of the disk.
+    /// Replaces an error with `Interrupted` if the filling was aborted. If the log has been moved or deleted, its files
+    /// may be gone, and that must not count as a disk failure.
     fn unless_interrupted(&self, result: Result<(), CleanError>) -> Result<(), CleanError> {
         if result.is_err() && self.is_interrupted() {
             return Err(CleanError::Interrupted);

@@ -1,7 +1,9 @@
-//! The file that tells the gaps which compaction has left between segments from those that damage has.
+//! The gap file records which offset gaps between segments are intended, such as those from compaction. This tells them
+//! apart from holes, which damage has left.
 //!
-//! Its name ends with `.deleted`, so Apache Kafka and older releases remove it when they start. They would not keep it
-//! up to date. Without it, all gaps of a log that has been compacted count as compaction's.
+//! The file's name ends with `.deleted`, so Apache Kafka and older releases of Ottla remove it when they start. That is
+//! intended, because they would not keep it up to date. If the file is missing and the log has been compacted, all gaps
+//! are attributed to compaction.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,20 +18,22 @@ use super::Repair;
 use crate::log::files::PartitionDir;
 
 pub(crate) const GAP_FILE: &str = "ottla-gaps.deleted";
-/// A gap of this size is from a roll before an offset that the indexes of the earlier segment could not hold.
+/// A gap of more offsets than this is no hole. It arises when the log rolls because the next offset is too far from the
+/// base offset for the segment's indexes.
 const OVERFLOW: i64 = 1 << 30;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GapFile {
     /// True if the file exists.
     pub(in crate::log) is_stored: bool,
-    /// The end and the start of each range that has no records on purpose.
+    /// The offset ranges that are meant to have no records, each as (end, start).
     empty: BTreeSet<(Offset, Offset)>,
     /// The base offsets of the segments that may follow a hole. Recovery must not take those gaps for a torn end.
     pub(in crate::log) hole_ends: BTreeSet<Offset>,
     /// The offset from which the producer state, its snapshots and the aborted transactions lack a hole's batches.
     pub(super) replay_from: Option<Offset>,
-    /// The offset up to which the cleaner may have rewritten segments. Its checkpoint follows only after a whole run.
+    /// The offset up to which the cleaner may have rewritten segments. The cleaner checkpoint can be lower, because it
+    /// advances only after a whole run.
     pub(in crate::log) cleaned_below: Option<Offset>,
     /// See [`Repair::has_mirrored_tail`].
     pub(in crate::log) has_mirrored_tail: bool,
@@ -101,11 +105,11 @@ impl GapFile {
         dir.open(GAP_FILE, |path| host::fs::write_atomically(path, self.text().as_bytes()))
     }
 
-    /// Forgets what only concerns segments other than those at `bases`.
+    /// Removes the entries that concern none of the segments with the base offsets `bases`.
     pub(in crate::log) fn keep_only(&mut self, bases: &BTreeSet<Offset>) {
         let is_within = |from: Offset, upto: Offset| bases.range(from.plus(1)..=upto).next().is_some();
         self.empty.retain(|(upto, from)| is_within(*from, *upto));
-        // Of the ranges with one end, the first includes the others.
+        // If several ranges have the same end, keep only the first. It starts lowest, so it includes the others.
         let mut last_end = None;
         self.empty.retain(|(upto, _)| last_end.replace(*upto) != Some(*upto));
         self.hole_ends.retain(|base| bases.contains(base));
@@ -140,7 +144,7 @@ impl Damage {
         gaps.write(dir)
     }
 
-    /// Changes the gaps, and syncs their file if that differs or is missing.
+    /// Applies `change` to the gaps. Writes and syncs the gap file if the gaps have changed or the file is missing.
     pub(super) fn store_gaps(&self, dir: &PartitionDir, change: impl FnOnce(&mut GapFile)) -> io::Result<()> {
         let _storing = self.storing_gaps.lock();
         let stored = self.gaps.lock().clone();
@@ -156,7 +160,8 @@ impl Damage {
 }
 
 impl Repair<'_> {
-    /// Returns true if the batches above the high watermark may be a mirror's, with the gaps that its source had then.
+    /// Returns true if the batches above the high watermark may have been copied by a mirror. Such batches have the
+    /// offset gaps that the mirror's source had at the time.
     pub fn has_mirrored_tail(&self) -> bool {
         self.log.damage.gaps.lock().has_mirrored_tail
     }
@@ -166,7 +171,8 @@ impl Repair<'_> {
         self.log.damage.gaps.lock().explains(&offsets)
     }
 
-    /// Records gaps before the segments get them. A log without checkpoints trusts all gaps when it is opened.
+    /// Changes the recorded gaps. Call this before the segments get a new gap. A log without checkpoints keeps the
+    /// change only in memory, because such a log trusts all gaps when it is opened.
     pub(in crate::log) fn change_gaps(&self, change: impl FnOnce(&mut GapFile)) -> io::Result<()> {
         if !self.log.durability.has_checkpoints() {
             change(&mut self.log.damage.gaps.lock());

@@ -18,7 +18,8 @@ const SNAPSHOT: &str = "producer snapshot";
 /// The examination of a suspect segment, and then its replacement. Dropping it changes nothing.
 pub struct Mending {
     check: Check,
-    /// In this order, so that unfinished files are gone before the cleaner may create some.
+    /// The rewrite comes first in the tuple, so it is dropped first. Its unfinished files are then gone before the
+    /// cleaner may create files with the same names.
     rewrite: Option<(Rewrite, NoCleaning)>,
     /// What has been mended without a new segment.
     part: Option<&'static str>,
@@ -45,7 +46,7 @@ pub struct Mended {
     pub has_holes: bool,
 }
 
-/// Keeps the cleaner away from a log. It names its unfinished files as a repair does.
+/// Keeps the cleaner away from a log, because the cleaner and a repair use the same names for their unfinished files.
 pub(super) struct NoCleaning {
     log: Arc<Log>,
     pub(super) generation: u64,
@@ -71,7 +72,8 @@ impl Mending {
     /// Begins with the first suspect segment, if there is one. Blocks on the disk.
     pub fn begin(log: &Arc<Log>, now: Timestamp) -> Result<Option<Mending>, CleanError> {
         let Some(segment) = log.repair().first_suspect() else { return Ok(None) };
-        // The segment's watcher cannot do this, and the holes that are to come must count.
+        // A segment's read watcher marks the segment as suspect, but cannot set this flag. Without the flag, the holes
+        // that this mending leaves would go unnoticed.
         log.damage.may_exist.store(true, SeqCst);
         Ok(Some(Mending { check: Check::begin(log, segment.base, Source::PageCache)?, rewrite: None, part: None, now }))
     }
@@ -112,12 +114,12 @@ impl Mending {
         let segment = self.check.survey.segment.clone();
         let needs_rewrite = self.check.needs_rewrite() || segment.condition.lock().must_be_rewritten;
         if self.check.has_wrong_snapshot && self.part != Some(SNAPSHOT) {
-            // Without the batches before it, the snapshot is only removed.
+            // Rebuild the snapshot. If the batches before it are not available, the snapshot is only removed.
             match log.producer_snapshot_at(segment.base, self.now) {
                 Ok(_) | Err(StorageError::Corrupt(_)) => {}
                 Err(error) => return Err(error.into()),
             }
-            // The aborted transactions were judged without it.
+            // Check again, because the aborted transactions were judged without the snapshot.
             self.check = Check::begin(&log, segment.base, Source::PageCache)?;
             self.part = Some(SNAPSHOT);
         } else if !needs_rewrite {
@@ -134,7 +136,7 @@ impl Mending {
         Ok(MendingStep::More(0))
     }
 
-    /// Gives the leader epoch cache the epochs of the batches that have outvoted it.
+    /// Corrects the leader epoch cache where the survey has found that the batches are right and the cache is wrong.
     fn correct_epochs(&mut self) -> Result<(), CleanError> {
         let Check { log, survey, .. } = &self.check;
         let mut writer = log.writer.lock();
@@ -147,7 +149,8 @@ impl Mending {
         for (epoch, offsets) in &survey.other_epochs {
             epochs.correct(*epoch, offsets.clone());
         }
-        // A wrong epoch may have been pushed to the end, where only a new leader's belongs.
+        // The correction may have pushed a wrong epoch to the log end offset. Only a new leader's epoch may start
+        // there, so remove the entry unless one was there before.
         if !has_epoch_at_end {
             epochs.truncate_from_end(end);
         }
@@ -171,7 +174,7 @@ impl Mending {
         self.part.map(|part| Mended { segment: segment.base, part, has_holes: false })
     }
 
-    /// Puts the rewritten segments in place. Their holes are recorded, and the old bytes set aside, before that.
+    /// Puts the rewritten segments in place, after recording their holes and setting the old bytes aside.
     fn swap(&mut self) -> Result<MendingStep, CleanError> {
         let Check { log, survey, offsets, .. } = &self.check;
         let now = self.now;
@@ -207,7 +210,7 @@ impl Mending {
 }
 
 impl Repair<'_> {
-    /// Rolls, if `segment` is still the active one. An empty one is created anew instead.
+    /// Rolls the log if `segment` is still the active segment. If that segment is empty, recreates it instead.
     fn seal_damaged(&self, segment: &Arc<Segment>, now: Timestamp) -> Result<(), StorageError> {
         let mut writer = self.log.writer.lock();
         self.log.check(&writer)?;

@@ -53,12 +53,14 @@ impl Log {
             segment.base,
         );
         walk.window.wanted_end = bytes.end;
-        // The first batch is judged by those before it, so pass over their headers from the last index entry on.
+        // Judging the first batch needs the offset and epoch of the batches before it. So read their headers, from the
+        // preceding index entry on.
         let first = segment.boundary_before(bytes.start.saturating_sub(1))?;
         let mut before = segment.headers(file, first, bytes.start);
         while let Some(header) = before.next()? {
             let gap = walk.next..header.base_offset;
-            // What lies before an indexed batch has not been read.
+            // If the scan starts in mid-segment, the batch before its first header is unknown, so a jump there is no
+            // gap.
             let is_gap = !gap.is_empty() && (first == 0 || header.position > first);
             if is_gap && walk.ahead.disproves(gap, header.position)?.is_some_and(|end| end > bytes.start) {
                 return Ok((bytes.start, walk.next));
@@ -73,7 +75,7 @@ impl Log {
         Ok(good)
     }
 
-    /// Checks the batches around `offset`, where the log is about to be cut. The caller holds the writer lock.
+    /// Checks the batches around `offset`, where the log is about to be truncated. The caller holds the writer lock.
     pub(in crate::log) fn check_cut(&self, segment: &Segment, end: Offset, offset: Offset) -> io::Result<()> {
         let file = segment.file()?;
         let size = segment.size();
@@ -88,7 +90,8 @@ impl Log {
         }
     }
 
-    /// Returns true if a batch confirms the largest timestamp of the time index, by which retention deletes.
+    /// Returns true if a batch confirms the largest timestamp in the time index. Retention deletes by that timestamp,
+    /// so it must not be damaged. Otherwise marks the segment as suspect.
     pub(in crate::log) fn confirms_age(&self, segment: &Segment) -> io::Result<bool> {
         let newest = segment.max_timestamp_so_far();
         if newest.timestamp.0 < 0 {

@@ -1,8 +1,8 @@
-//! The producer state of a log that was recovered or truncated while it had a hole, or without the snapshot that
-//! stands for its batches in the tier.
+//! Restores a producer state that was rebuilt from an incomplete log. This happens if a log is recovered or truncated
+//! while it has a hole, or while it lacks the snapshot that covers its batches in remote storage.
 //!
-//! Such a state may lack sequence numbers and markers. Until it is restored, the last stable offset stays below the
-//! hole, and a leader takes no batch with a producer id.
+//! Such a state may lack sequence numbers and markers. Until the state is restored, the last stable offset stays below
+//! the hole, and a leader rejects all batches with a producer id.
 
 use std::io;
 use std::sync::atomic::Ordering::SeqCst;
@@ -23,7 +23,8 @@ use crate::log::segment::Segment;
 use crate::log::{AbortedTxn, StorageError, Writer};
 
 impl Damage {
-    /// Call this before a snapshot is taken of a state that lacks batches of the segment at `base`.
+    /// Records that the producer state lacks batches of the segment at `base`. Call this before taking a snapshot of
+    /// that state.
     pub(in crate::log) fn invalidate_producers(&self, dir: &PartitionDir, base: Offset) -> io::Result<()> {
         self.store_gaps(dir, |gaps| gaps.invalidate_producers(base))
     }
@@ -53,8 +54,8 @@ impl Repair<'_> {
         if known_below < first_base { Some(first_base) } else { None }
     }
 
-    /// Returns the state from which a replay up to `upto` begins. Without a snapshot, the present state stands in for
-    /// that of the deleted batches.
+    /// Returns the producer state from which a replay up to `upto` begins, normally the newest snapshot. If there is no
+    /// snapshot, the state of the deleted batches is taken from the current producer state.
     pub(in crate::log) fn stored_producers(
         &self,
         writer: &mut Writer,
@@ -81,10 +82,12 @@ impl Repair<'_> {
         Ok(self.first_base_if_lacks_tier(&stored))
     }
 
-    /// Works out the producer state, its snapshots and the aborted transactions again, while appends wait. Holes that
-    /// are left count as empty. `elsewhere` is another replica's state, for batches below the log start offset.
+    /// Recomputes the producer state, its snapshots and the aborted transactions. Appends wait meanwhile. Remaining
+    /// holes are treated as empty. `elsewhere` is another replica's producer state, which supplies the batches below
+    /// the log start offset.
     ///
-    /// Does nothing if `in_tier` is not what [`Repair::producers_needed_from_tier`] would ask for now.
+    /// `in_tier` is the producer state from remote storage. If [`Repair::producers_needed_from_tier`] now asks for a
+    /// state and `in_tier` is not that state, this method does nothing.
     pub fn restore_producers(
         &self,
         elsewhere: &Producers,
@@ -115,11 +118,12 @@ impl Repair<'_> {
             return Ok(self.invalidate_producers(Some(earlier))?);
         }
         self.log.damage.may_have_replayed_holes.fetch_or(!self.holes().is_empty(), SeqCst);
-        // True while batches before the next segment are deleted, so that no replay can see them.
+        // True if the batches just before the next segment have been deleted, so that the replay cannot see them.
         let mut lacks_deleted = from < base;
         for (at, segment) in segments.iter().enumerate() {
             if lacks_deleted {
-                // The other replica may lag, or have answered before more segments were deleted here.
+                // Combine both replicas' states. The other replica may lag, or may have answered before more segments
+                // were deleted here.
                 producers = self.log.producers_below(segment.base);
                 producers.unite(elsewhere.below(segment.base));
             }

@@ -1,4 +1,5 @@
-//! Copies the good batches of a surveyed segment into new ones. Each stretch that it leaves out ends a segment.
+//! Copies the good batches of a surveyed segment into new segments. Wherever offsets are left out, the current segment
+//! ends and a new one begins.
 
 use std::collections::VecDeque;
 use std::io;
@@ -43,7 +44,7 @@ impl Rewrite {
         Ok(Self { output, left: survey.parts.iter().cloned().collect(), next: survey.segment.base })
     }
 
-    /// Returns the number of bytes that it has copied, which is 0 at the end.
+    /// Copies about a megabyte. Returns the number of bytes copied, which is 0 at the end.
     pub(in crate::log) fn step(&mut self, survey: &mut Survey) -> io::Result<u64> {
         let mut copied = 0;
         while copied < STEP_BYTES
@@ -70,7 +71,8 @@ impl Rewrite {
                     continue;
                 }
             };
-            // This is a second read, and the disk is not to be trusted.
+            // Check the batch again: this is a second read, and the disk may return other bytes than it did for the
+            // survey.
             let batch = Batch::first(bytes).and_then(|batch| batch.check_crc().map(|()| batch)).map_err(corrupt)?;
             if !(self.next..survey.walk.next).contains(&batch.base_offset()) {
                 return Err(corrupt("the segment has changed since it was examined"));

@@ -1,6 +1,7 @@
 //! Reads the records of a hole from the file that had them, in case the disk's error has passed.
 //!
-//! Such a file may be their only copy. It is kept, and asked like another replica, for as long as the log has a hole.
+//! A file that was set aside as unreadable may be the only copy of these records. So for as long as the log has a hole,
+//! the file is kept, and serves as a source for repairs like another replica.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,12 +23,13 @@ use super::window::Window;
 use crate::log::error::corrupt;
 use crate::log::files;
 
-/// For this long, the error is expected to pass, and the records do not count as lost.
+/// For this long after the first failed attempt, the read error is expected to pass, and the records do not count as
+/// lost.
 const GRACE_MS: u64 = 20_000;
 /// The longest pause between two reads of a bad sector, each of which may keep a drive busy for seconds.
 const MAX_PAUSE_MS: u64 = 3_600_000;
 
-/// What the files that were unreadable have at the start of a hole.
+/// The result of looking for the first offsets of a hole in the files that were unreadable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Salvaged {
     /// Intact batches. They may be from before a truncation.
@@ -40,10 +42,11 @@ pub enum Salvaged {
     MissingUpto(Offset),
 }
 
-/// What spares the disk from reading the same bytes again and again.
+/// The results of earlier attempts, which save reading the same bytes again and again.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    /// For a file and a wanted offset: the position of a batch at or before it, and the offset after the one before.
+    /// Where to resume reading, by file name and wanted offset. The value is the position of a batch at or before the
+    /// wanted offset, and the end offset of the preceding batch.
     bookmarks: BTreeMap<(String, Offset), (u64, Offset)>,
     misses: BTreeMap<Offset, Miss>,
 }
@@ -97,8 +100,8 @@ impl Repair<'_> {
         miss.answer()
     }
 
-    /// Returns true if a file may soon give records of `hole`: it has not been asked yet, or its error is expected to
-    /// pass. Does not block.
+    /// Returns true if an unreadable file may soon supply records of `hole`: either the files have not been tried yet,
+    /// or a read error is still expected to pass. Does not block.
     pub fn expects_salvage(&self, hole: Range<Offset>) -> bool {
         if self.unreadable_files().is_empty() {
             return false;
@@ -110,7 +113,8 @@ impl Repair<'_> {
         progress.misses.range(hole).any(|(_, miss)| miss.error.is_some() && miss.first.elapsed_ms() < GRACE_MS)
     }
 
-    /// Returns about a megabyte of the batches from `offsets.start` on. If the file cannot tell, `miss` learns why.
+    /// Reads about a megabyte of batches from `offsets.start` on. If the file cannot supply them, notes in `miss` the
+    /// read error and the next offset that the file has.
     fn read_aside(&self, aside: &SetAside, offsets: &Range<Offset>, miss: &mut Miss) -> io::Result<Option<Salvaged>> {
         let name = &aside.name;
         let Some((base, _)) = files::parse(name) else { return Ok(None) };
@@ -132,7 +136,7 @@ impl Repair<'_> {
             if walk.next > offsets.start {
                 let bytes = walk.window.bytes(place.clone())?;
                 let batch_base = Batch::first(bytes).map_err(corrupt)?.base_offset();
-                // A gap that damage has left must not pass for one of compaction.
+                // If damage precedes this batch, the missing offsets must not be mistaken for a gap from compaction.
                 let follows_damage = place.start != bookmark.0;
                 if follows_damage && batch_base > offsets.start {
                     miss.resume = miss.resume.min(batch_base);

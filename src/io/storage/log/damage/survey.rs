@@ -42,7 +42,7 @@ pub(in crate::log) struct Survey {
     ends_before: Vec<Offset>,
     /// What the `.txnindex` should have.
     pub(super) aborted: Vec<AbortedTxn>,
-    /// The offsets whose batches have outvoted the leader epoch cache.
+    /// The offset ranges in which the leader epoch cache is wrong, each with the epoch that its batches have.
     pub(super) other_epochs: Vec<(LeaderEpoch, Range<Offset>)>,
     stored_aborted: Option<Vec<AbortedTxn>>,
     aborted_check: AbortedCheck,
@@ -93,7 +93,8 @@ impl Survey {
         })
     }
 
-    /// Reads on, and shows each good batch to `visit`. Returns the number of bytes, which is 0 at the end.
+    /// Reads about a megabyte, and calls `visit` with each good batch. Returns the number of bytes read, which is 0 at
+    /// the end.
     pub(super) fn step(&mut self, mut visit: impl FnMut(&Batch<'_>)) -> io::Result<u64> {
         let from = self.walk.position;
         while self.walk.position - from < STEP_BYTES {
@@ -119,7 +120,7 @@ impl Survey {
         Ok(self.walk.position - from)
     }
 
-    /// Leaves out the parts from the one at `at` on.
+    /// Drops the part with index `at`, and all later parts.
     pub(super) fn truncate(&mut self, at: usize) {
         self.parts.truncate(at);
         self.walk.next = self.ends_before[at];
@@ -158,7 +159,7 @@ impl Survey {
         Ok(())
     }
 
-    /// Returns true if the disk has refused bytes, which may be good all the same.
+    /// Returns true if the disk has refused to read some bytes. Those bytes may still be intact.
     pub(super) fn has_unreadable_bytes(&self) -> bool {
         self.walk.window.read_error.is_some()
     }
@@ -167,7 +168,8 @@ impl Survey {
         self.parts.iter().any(|part| !matches!(part, Part::Intact(_)))
     }
 
-    /// Returns true if an index contradicts the batches. Those of the active segment may have grown meanwhile.
+    /// Returns true if an index contradicts the batches. The active segment's indexes may have grown during the survey,
+    /// so entries for newer batches are allowed there.
     pub(super) fn has_wrong_index(&self, is_sealed: bool) -> bool {
         let IndexCheck { offsets, times, newest, is_wrong } = &self.indexes;
         if *is_wrong || self.has_wrong_aborted(is_sealed) {
@@ -177,7 +179,7 @@ impl Survey {
             let has_unconfirmed = !offsets.is_empty() || !times.is_empty();
             return has_unconfirmed || self.segment.max_timestamp_so_far().timestamp != *newest;
         }
-        // An entry that is left must be of a batch that was appended since.
+        // An unconfirmed entry is valid only if its batch was appended after the survey began.
         offsets.iter().any(|entry| entry.last_offset < self.walk.next)
             || times.iter().any(|entry| entry.timestamp <= *newest)
     }
@@ -190,7 +192,8 @@ impl Survey {
 }
 
 impl IndexCheck {
-    /// Apache Kafka has indexed the first and the last offsets of batches, and of several batches together.
+    /// Compares the index entries up to `batch` with that batch. The check is lenient, because an entry written by
+    /// Apache Kafka may have a batch's first offset or its last one, or may cover several batches.
     fn confirm(&mut self, batch: &Batch<'_>, position: u64) {
         self.newest = self.newest.max(batch.max_timestamp());
         while let Some(entry) = self.offsets.front().filter(|entry| entry.position <= position) {

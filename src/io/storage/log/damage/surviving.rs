@@ -1,4 +1,4 @@
-//! Foretells which batches of a stopped broker's segment its next start will keep.
+//! Predicts which batches of a segment a stopped broker will keep when it next starts.
 
 use std::io;
 use std::path::Path;
@@ -13,7 +13,8 @@ use super::torn::{Checkpointed, Flaw, is_torn};
 use super::walk::{Expected, Found, Walk, mended};
 use super::window::Window;
 
-/// Calls `visit` with each batch that survives, also behind damage. Returns false if the log ends in this segment.
+/// Calls `visit` with each batch that will be kept, including those after damage. Returns false if the log ends in this
+/// segment.
 pub(crate) fn for_each_surviving(
     (base, path): (Offset, &Path),
     epochs: EpochCache,

@@ -1,7 +1,7 @@
-//! Tells a write that a crash has torn from damage, for bytes that are no intact batch.
+//! Decides whether bytes that are not an intact batch are a torn write from a crash, or damage.
 //!
-//! The log ends at a torn write, since nothing behind it need have reached the disk. Damage is mended or becomes a hole,
-//! and the batches behind it stay.
+//! The log ends at a torn write, because the later writes may not have reached the disk either. Damage is mended or
+//! becomes a hole, and the batches after it are kept.
 
 use std::io;
 use std::ops::Range;
@@ -11,7 +11,7 @@ use model::batch::LOG_OVERHEAD;
 
 use super::window::Window;
 
-/// A power cut leaves zeros up to a multiple of this many bytes.
+/// The size of a sector. After a power cut, the zeros of an unwritten range extend to a multiple of this size.
 const SECTOR: u64 = 512;
 
 /// An intact batch may begin or end with this many zeros.
@@ -27,15 +27,16 @@ pub(crate) struct Checkpointed {
 /// What is wrong with the bytes.
 #[derive(Clone, Copy)]
 pub(super) enum Flaw {
-    /// A field outside of a right checksum.
+    /// The checksum is right, but a field that it does not cover is wrong.
     Header,
-    /// They have no usable batch.
+    /// The bytes contain no usable batch.
     Garbage,
-    /// The same at the end of the last segment, so that nothing tells how many offsets they have had.
+    /// Garbage at the end of the last segment. No later batch tells how many offsets these bytes held.
     GarbageAtEnd,
 }
 
-/// What the checkpoints say of the first offset in the bytes.
+/// Where the first offset of the bytes lies: below the recovery point, else below the stored high watermark, or above
+/// both.
 enum Place {
     Synced,
     Committed,
@@ -60,10 +61,12 @@ pub(super) fn is_torn(
     match (place, flaw) {
         // Bytes that the disk refuses may be good.
         (_, Flaw::Garbage | Flaw::GarbageAtEnd) if window.is_unreadable(&bytes) => Ok(false),
-        // A hole needs an end. If the log then ends below its checkpoints, its head says that it is short.
+        // These bytes cannot become a hole, because their end offset is unknown. If the log then ends below its
+        // checkpoints, its head records that it has lost records.
         (_, Flaw::GarbageAtEnd) => Ok(true),
         (Place::Synced, _) => Ok(false),
-        // The checksum is right, so only zeros that reach the leader epoch can have taken anything.
+        // The checksum is right, so a torn write can only have zeroed the start of the header. That loses information
+        // only if the zeros cover the base offset and the length, and so reach the leader epoch.
         (Place::Committed, Flaw::Header) => is_zero(window, bytes.start..bytes.start + LOG_OVERHEAD as u64),
         (Place::Committed, Flaw::Garbage) => may_be_unwritten(window, bytes, due),
         (Place::Recent, _) => Ok(true),
@@ -74,7 +77,8 @@ fn is_zero(window: &mut Window, bytes: Range<u64>) -> io::Result<bool> {
     Ok(window.bytes(bytes)?.iter().all(|byte| *byte == 0))
 }
 
-/// Returns true if `bytes` have zeros before the end of a sector, or end in an incomplete batch.
+/// Returns true if a part of `bytes` may never have been written: their share of some sector is all zeros, or they end
+/// the file with an incomplete batch.
 fn may_be_unwritten(window: &mut Window, bytes: Range<u64>, due: Offset) -> io::Result<bool> {
     let mut start = bytes.start;
     while start < bytes.end {
@@ -84,7 +88,7 @@ fn may_be_unwritten(window: &mut Window, bytes: Range<u64>, due: Offset) -> io::
         } else if start == bytes.start {
             window.claimed_base(start)? == Some(due)
         } else {
-            // The next batch has reached the same sector.
+            // If an intact batch follows in the same sector, the sector was written, and these few zeros are data.
             window.intact_at(end)?.is_some()
         };
         if !has_own_zeros && is_zero(window, start..end)? {

@@ -4,8 +4,9 @@
 //! the neighbouring batches and the leader epoch cache.
 //!
 //! Two faults leave a batch with a right checksum and a wrong base offset. A *flip* changes one bit, and can be undone.
-//! A *misdirected write* puts a whole other batch there, which must not be given the offsets of the one that it has
-//! replaced. In doubt, a replicated log calls the bytes garbage and fetches them again; the only copy keeps them.
+//! A *misdirected write* puts a whole other batch there, which must not be given the offsets of the batch that it has
+//! replaced. If the fault is unclear, a replicated log treats the bytes as garbage and fetches them again. A log
+//! without other replicas keeps the batch.
 
 use std::io;
 use std::ops::Range;
@@ -25,7 +26,7 @@ pub(super) struct Expected {
     pub(super) epochs: EpochCache,
     /// From this offset on, `epochs` may be older than the batches.
     pub(super) stale_epochs_from: Offset,
-    /// An offset at which a batch has ended, for want of `end`.
+    /// An offset at which some batch is known to end. It serves as evidence when `end` is unknown.
     pub(super) boundary: Offset,
     /// True while there is no sign of compaction.
     pub(super) is_dense: bool,
@@ -43,11 +44,11 @@ pub(super) enum Found {
     Garbage(Range<u64>),
 }
 
-/// The verdict on a batch that does not simply follow on the last one.
+/// The verdict on a batch that does not directly follow the previous batch.
 enum Placed {
-    /// It has this base offset.
+    /// The batch is good, and this is its true base offset.
     At(Offset),
-    /// It is garbage, as are all bytes up to this position.
+    /// The batch is garbage, as are all bytes up to this position.
     SuspectUpto(u64),
 }
 
@@ -58,12 +59,13 @@ pub(super) struct Walk {
     pub(super) position: u64,
     /// The offset after the last good batch.
     pub(super) next: Offset,
-    /// The offset after a later batch that is in its place, but whose records are suspect.
+    /// Set if a batch after the last good one has the right offsets, but suspect records: the end offset of that batch.
     after_suspect: Option<Offset>,
     /// The leader epoch of the last good batch.
     pub(super) epoch: LeaderEpoch,
     is_after_garbage: bool,
-    /// True if that garbage was no batch with a right checksum, so the damage may reach into the next header.
+    /// True if the preceding garbage was *noise*: bytes that are not even a batch with a right checksum. Such damage
+    /// may extend into the next header.
     is_after_noise: bool,
     pub(super) ahead: Ahead,
 }
@@ -114,7 +116,8 @@ impl Walk {
     /// Returns `bytes` as one batch, if its length or its magic byte is all that is wrong.
     fn with_mended_length(&mut self, bytes: Range<u64>) -> io::Result<Option<Intact>> {
         let length = |end: u64| end.saturating_sub(bytes.start + LOG_OVERHEAD as u64);
-        // A possible length that no flip explains may be the right one, before the records of another batch.
+        // If the declared length is possible, and differs from the actual length in more than one bit, it may be right.
+        // A misdirected write may then have put another batch's records after it.
         let may_be_misdirected = match self.window.end_of_batch(bytes.start)? {
             Some(declared_end) => (length(declared_end) ^ length(bytes.end)).count_ones() > 1,
             None => false,
@@ -160,7 +163,8 @@ impl Walk {
         Ok(if is_intact { Found::Batch(bytes) } else { Found::Mendable(bytes, base, epoch) })
     }
 
-    /// Asks the neighbours of a batch that follows a gap or garbage, or whose base offset is impossible.
+    /// Works out the base offset of a batch from its neighbours. Used if the batch follows a gap or garbage, or if its
+    /// base offset is impossible.
     fn place(&mut self, batch: Intact, highest_base: Offset) -> io::Result<Placed> {
         let believed = Placed::At(batch.base);
         let suspect = Placed::SuspectUpto(batch.end_position);
@@ -171,12 +175,12 @@ impl Walk {
         let is_after_garbage = self.is_after_garbage;
         let may_share_noise = std::mem::take(&mut self.is_after_noise) && self.expected.is_replicated;
 
-        // Both neighbours leave exactly the room for it.
+        // The batches before and after leave exactly as many offsets as this batch has.
         let end_without_gap = self.due().plus(batch.width);
         if is_dense && !is_after_garbage && after_base == Some(end_without_gap) && self.due() <= highest_base {
             return Ok(if self.has_flipped(batch, highest_base) { Placed::At(self.due()) } else { suspect });
         }
-        // Garbage has had at least one offset.
+        // The garbage before this batch held at least one offset.
         let lowest_base = self.due().plus(is_after_garbage.into());
         if !(lowest_base..=highest_base).contains(&batch.base) {
             return Ok(suspect);
@@ -186,15 +190,15 @@ impl Walk {
         let overlap = end_without_gap..end;
         let ends_at_checkpoint = end == self.expected.boundary || end == self.expected.stale_epochs_from;
         Ok(match after {
-            // Either of two batches that overlap may have moved.
+            // This batch overlaps the next one. Either may have the wrong offset, so both are suspect.
             Some(after) if overlap.contains(&after.base) => Placed::SuspectUpto(after.end_position),
             // After damage, what follows must confirm the offset.
             _ if may_share_noise && after_base.is_some_and(|base| base != end) => suspect,
             Some(after) if is_dense && is_after_garbage && after.base != end => suspect,
             None if is_last && ends_at_checkpoint => believed,
-            // The first gap of a log needs a witness.
+            // The log has had no gap so far. Believe the first gap only if what follows confirms this batch's offsets.
             None if is_dense && !is_after_garbage && after_base != Some(end) => suspect,
-            // It would have jumped over an offset at which a batch has ended.
+            // The batch would have jumped over `boundary`, an offset at which some batch is known to end.
             None if is_last && !is_after_garbage && overlap.contains(&self.expected.boundary) => suspect,
             _ => match self.ahead.disproves(self.due()..batch.base, self.position)? {
                 Some(position) => Placed::SuspectUpto(position),
@@ -203,7 +207,9 @@ impl Walk {
         })
     }
 
-    /// Returns true if a flip explains a wrong base offset. One sign of that must do for the only copy.
+    /// Returns true if a flipped bit explains a wrong base offset. There are two signs: the offset is one bit off, and
+    /// no other batch up to the segment's end can have that offset. A replicated log requires both signs. For a log
+    /// without other replicas, one is enough.
     fn has_flipped(&self, batch: Intact, highest_base: Offset) -> bool {
         let is_one_bit_off = differ_by_one_bit(batch.base, self.due());
         let is_of_no_other_batch = !(Offset(0)..=highest_base).contains(&batch.base);
@@ -214,15 +220,16 @@ impl Walk {
         }
     }
 
-    /// Returns true if a batch that ends at `position` and `end` is followed by a header from another place. That write
-    /// may have begun behind the batch's base offset, and have given it the checksum and records of one of its length.
+    /// Returns true if the batch that ends at `position`, with end offset `end`, is followed by a header that belongs
+    /// elsewhere. The misdirected write that put the header there may have begun inside this batch, after its base
+    /// offset. This batch would then have the checksum and records of another batch of the same length.
     fn is_before_stranger(&mut self, position: u64, end: Offset) -> io::Result<bool> {
         let Some(base) = self.window.claimed_base(position)? else { return Ok(false) };
         if base == end || !(Offset(0)..self.offset_limit()).contains(&base) {
             return Ok(false);
         }
         let after = self.window.intact_at(position)?;
-        // One flipped bit explains it, unless the next header comes from that other place too.
+        // A single flipped bit explains the wrong base offset, unless the header after it is out of place too.
         if let Some(after) = after
             && differ_by_one_bit(base, end)
         {
@@ -237,14 +244,15 @@ impl Walk {
         if base < end {
             return Ok(true);
         }
-        // A higher offset may follow a gap. It does not if later batches fall back into that gap.
+        // A higher offset may just follow a gap. But the gap is false if later batches fall back into it.
         if after.is_some() && !self.expected.is_dense {
             return Ok(self.ahead.disproves(end..base, position)?.is_some());
         }
         Ok(self.window.search(position + 1..position + MAX_NOISE, &(end..base.plus(1)))?.is_some())
     }
 
-    /// The cache outvotes one batch, and two neighbours outvote the cache.
+    /// Returns the true leader epoch of a batch. If the batch and the epoch cache disagree, the cache normally wins.
+    /// The batch wins if a neighbouring batch has the same epoch and contradicts the cache too.
     fn epoch_of(&mut self, batch: Intact) -> io::Result<LeaderEpoch> {
         // The cache begins at the log start offset, which may lie within the batch.
         let at = |offset| self.expected.epochs.epoch_for_offset(offset);
@@ -259,7 +267,8 @@ impl Walk {
         if is_seconded_before || is_seconded_after {
             return Ok(batch.epoch);
         }
-        // One batch is enough against a cache that may be outdated, or that its neighbours rule out.
+        // Even without such a neighbour, the batch wins if its epoch fits between those of its neighbours, and the
+        // cached epoch may be outdated or does not fit.
         let in_order = self.epoch..=after.map_or(LeaderEpoch(i32::MAX), |after| after.epoch);
         let is_cache_weak = batch.base >= self.expected.stale_epochs_from || !in_order.contains(&cached);
         Ok(if is_cache_weak && in_order.contains(&batch.epoch) { batch.epoch } else { cached })
@@ -293,7 +302,7 @@ impl Walk {
         let mut from = position + 1;
         let offsets = self.due()..self.offset_limit();
         while let Some((at, _)) = self.window.search(from..self.window.size, &offsets)? {
-            // The value of a record may look like a batch.
+            // A record's value may look like a batch, so accept the find only if something else confirms its position.
             if Some(at) == declared || self.leads_to_start(at, starts)? || self.with_length(position..at)?.is_some() {
                 return Ok(at);
             }
@@ -316,7 +325,7 @@ fn differ_by_one_bit(one: Offset, other: Offset) -> bool {
     (one.0 ^ other.0).count_ones() == 1
 }
 
-/// Returns `bytes` with the length and the magic byte of one batch.
+/// Returns a copy of `bytes` whose length field and magic byte describe `bytes` as one batch.
 fn framed(bytes: &[u8]) -> Vec<u8> {
     let mut batch = bytes.to_vec();
     if batch.len() >= HEADER_LENGTH {
@@ -326,7 +335,8 @@ fn framed(bytes: &[u8]) -> Vec<u8> {
     batch
 }
 
-/// Returns a batch with all fields set anew that its checksum does not cover.
+/// Returns a copy of a batch in which all fields outside the checksum are rewritten: base offset, length, leader epoch
+/// and magic byte.
 pub(super) fn mended(bytes: &[u8], base: Offset, epoch: LeaderEpoch) -> Vec<u8> {
     let mut batch = framed(bytes);
     if batch.len() >= HEADER_LENGTH {

@@ -1,6 +1,7 @@
 //! Makes a segment suspect when the disk refuses to read one of its files.
 //!
-//! The watcher goes with each open file, so it also hears of readers that know no log: `sendfile`, or an upload.
+//! The watcher is attached to each open file. So it also learns of errors in readers that have no access to the log,
+//! such as `sendfile` or an upload.
 
 use std::io;
 use std::sync::Arc;

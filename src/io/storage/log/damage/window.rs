@@ -15,7 +15,8 @@ const READ_BYTES: u64 = 256 << 10;
 pub(super) const MAX_MENDED_BYTES: u64 = 16 << 20;
 /// The unit in which bytes count as unreadable.
 const BLOCK: u64 = UNCACHED_ALIGNMENT as u64;
-/// More unreadable bytes in one segment are a failure of the disk. The page cache can refuse 2 MiB for one bad sector.
+/// If one segment has more unreadable bytes than this, the disk counts as failed. The limit is high because one bad
+/// sector can make 2 MiB unreadable through the page cache.
 const MAX_UNREADABLE_BYTES: u64 = 8 << 20;
 pub(super) const MAGIC_AT: usize = LEADER_EPOCH_AT + 4;
 pub(super) const HEADER: u64 = HEADER_LENGTH as u64;
@@ -52,7 +53,7 @@ pub(super) struct Window {
     buffered_from: u64,
     /// The positions of the blocks that the disk has refused. They are not read again, and no batch in them is intact.
     unreadable: BTreeSet<u64>,
-    /// The last such error, which names the file.
+    /// The last read error. Its text names the file.
     pub(super) read_error: Option<String>,
 }
 
@@ -84,7 +85,7 @@ impl Window {
         Ok(&self.buffer[place])
     }
 
-    /// As [`Window::bytes`], but returns nothing if any is unreadable.
+    /// Like [`Window::bytes`], but returns an empty slice if any of the bytes is unreadable.
     pub(super) fn bytes_or_nothing(&mut self, positions: Range<u64>) -> io::Result<&[u8]> {
         let place = self.load(positions.clone())?;
         Ok(if self.is_unreadable(&positions) { &[] } else { &self.buffer[place] })
@@ -233,7 +234,7 @@ impl Window {
         Ok(None)
     }
 
-    /// Checks a batch in pieces, so that a damaged length reserves no memory.
+    /// Verifies a batch's checksum piece by piece, so that a damaged length field cannot cause a huge allocation.
     fn has_right_checksum(&mut self, batch: Range<u64>) -> io::Result<bool> {
         let covered = batch.start + MAGIC_AT as u64 + 5;
         let stored = self.bytes_or_nothing(covered - 4..covered)?.to_vec();

@@ -1,4 +1,4 @@
-//! Carries out the plan for a log.
+//! Carries out the steps that `plan.rs` has decided on for a log that is being opened.
 
 use std::io;
 use std::sync::Arc;
@@ -61,8 +61,8 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Syncs the rebuilt indexes, and undoes [`Step::LowerRecoveryPoint`]. Otherwise a crash would make the next start
-    /// replay compacted segments and drop their snapshots.
+    /// Syncs the rebuilt indexes, and undoes [`Step::LowerRecoveryPoint`]. Otherwise, after a crash, the next startup
+    /// would replay compacted segments and drop their producer snapshots.
     pub(super) fn restore_recovery_point(&self) -> io::Result<()> {
         let is_flushed = |segment: &&Arc<Segment>| self.options.clean || segment.base < self.options.recovery_point;
         self.log.segments.iter().filter(is_flushed).try_for_each(|segment| segment.sync())?;
@@ -90,7 +90,8 @@ impl Opening<'_> {
             let dir = self.options.dir.display();
             tracing::warn!(%dir, %log_start, "the log end offset is below the log start offset; deleting all segments");
             self.carry_producers_to(log_start)?;
-            // Until there is a new segment, only this tells Apache Kafka and earlier releases that the log is not new.
+            // Checkpoint the log start offset first. Until the new segment exists, nothing else tells Apache Kafka and
+            // earlier releases that the log is not new.
             if let Some((checkpoints, partition)) = &self.options.checkpoints {
                 checkpoints.raise_log_start(partition, log_start)?;
             }
@@ -99,7 +100,8 @@ impl Opening<'_> {
             }
             self.log.start.before_segments = BeforeSegments::Nothing;
         }
-        // Beside the new segment, an epoch of the old records would pass for that of the log start offset.
+        // Clear the epochs before creating the new segment. Otherwise an epoch of the deleted records would be mistaken
+        // for the epoch at the log start offset.
         if self.log.epochs.earliest().is_some() {
             self.log.epochs.clear();
             host::fs::write_whole(self.dir.path(files::EPOCHS), self.log.epochs.to_checkpoint().as_bytes())?;

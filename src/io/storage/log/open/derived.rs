@@ -1,7 +1,7 @@
 //! Derives the indexes, the leader epochs and the producer state from the batches of a segment, in memory.
 //!
-//! No file changes until [`Derived::write_indexes`]. So the survey can feed it, and recovery need not read an
-//! undamaged segment again.
+//! No file changes until [`Derived::write_indexes`]. So the read-only survey can already pass in the batches that it
+//! reads, and recovery need not read an undamaged segment a second time.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -19,7 +19,7 @@ use crate::log::segment::Segment;
 use crate::log::time_index::TimeEntry;
 use crate::log::{AbortedTxn, OpenOptions, scan};
 
-/// What the batches before some offset lead to.
+/// The leader epochs and the producer state that result from the batches before some offset.
 #[derive(Clone, PartialEq)]
 pub(super) struct Replayed {
     pub(super) epochs: EpochCache,
@@ -35,12 +35,14 @@ pub(super) struct Derived {
     pub(super) next: Offset,
     /// True while no offset is missing.
     pub(super) is_dense: bool,
-    /// The producer state at the stored high watermark. A leader that was killed truncates above that.
+    /// The producer state at the stored high watermark. A former leader that was killed may have to truncate, and does
+    /// so at or above that offset.
     pub(super) savepoints: Savepoints,
     state: Replayed,
-    /// The last leader epoch that was believed.
+    /// The last leader epoch that was accepted as credible.
     believed: LeaderEpoch,
-    /// The epoch, first and last offset of the last batch, which waits to be compared with the next one.
+    /// The epoch, first offset and last offset of the last batch. Its epoch is recorded only after a comparison with
+    /// the next batch.
     unnoted: Option<(LeaderEpoch, Offset, Offset)>,
     newest: TimeEntry,
     entries: Vec<(OffsetEntry, TimeEntry)>,
@@ -64,15 +66,17 @@ impl Derived {
         }
     }
 
-    /// Takes a batch from the search for damage, if it follows on. [`Derived::read_rest`] judges a gap by itself.
+    /// Accepts a batch that the search for damage has read, unless it follows a gap. Gaps are left to
+    /// [`Derived::read_rest`].
     pub(super) fn offer(&mut self, segment: &Segment, batch: &Batch<'_>, options: &OpenOptions) {
         if batch.base_offset() == self.next && fits(segment, batch) {
-            // `read_rest` meets the same error.
+            // Ignore an error here: `read_rest` will run into it again.
             let _ = self.accept(batch, options);
         }
     }
 
-    /// Takes the remaining batches, up to the first invalid one. Returns its parse or checksum error, if it has one.
+    /// Reads and accepts the remaining batches, up to the first invalid one. Returns that batch's parse or checksum
+    /// error, if it has one.
     pub(super) fn read_rest(&mut self, segment: &Segment, options: &OpenOptions) -> io::Result<Option<BatchError>> {
         let mut problem = None;
         let (_, scan_error) = scan::batches(&*segment.file()?, self.position, segment.size(), |position, batch| {
@@ -80,7 +84,7 @@ impl Derived {
             if problem.is_some() || batch.base_offset() < self.next || !fits(segment, &batch) {
                 return Ok(ControlFlow::Break(()));
             }
-            // Ask only at the first gap: a compacted segment may have one before each batch.
+            // Check only the first gap, because a compacted segment may have a gap before every batch.
             if self.is_dense && segment.is_misplaced(&batch, position, self.next)? {
                 return Ok(ControlFlow::Break(()));
             }
@@ -120,7 +124,8 @@ impl Derived {
         Ok(())
     }
 
-    /// Returns the last batch, unless both a neighbour and the cache contradict its epoch. No checksum covers that.
+    /// Returns the epoch and offsets of the last batch, unless both a neighbouring batch and the cache contradict that
+    /// epoch. `after` is the epoch of the next batch. The check is needed because no checksum covers the epoch.
     fn credible_epoch(&self, after: LeaderEpoch) -> Option<(LeaderEpoch, Offset, Offset)> {
         let (epoch, first, _) = self.unnoted?;
         let is_next_wrong = after.0 < self.believed.0.max(0);
@@ -137,7 +142,7 @@ impl Derived {
         state
     }
 
-    /// Replaces the segment's indexes, and lets it end after the last batch.
+    /// Replaces the segment's indexes, and sets the segment's size to the end of the last accepted batch.
     pub(super) fn write_indexes(&self, segment: &Segment) -> io::Result<()> {
         segment.reset_indexes()?;
         if self.state.producers.is_some() {

@@ -30,7 +30,8 @@ pub(in crate::log) enum Unsound {
 
 type Indexes = (Index<OffsetEntry>, Index<TimeEntry>);
 
-/// Returns the segments in order, and adds them to `findings`. Those that are as `list` says are not read.
+/// Returns the segments in order, and adds them to `findings`. If a segment's files match its entry in `list`, its
+/// offset and time indexes are not read.
 pub(super) fn load(
     dir: &Arc<PartitionDir>,
     found: &[DirEntryInfo],
@@ -70,7 +71,8 @@ pub(super) fn load(
         let unsound = match indexes {
             Some(_) => Unsound::Nothing,
             None if has_aborted && is_aborted_sound => Unsound::OffsetsAndTimes,
-            // If other indexes are lost, so may a `.txnindex` be.
+            // Rebuild the `.txnindex` too. If the other indexes were lost, a missing `.txnindex` may have been lost
+            // with them.
             None => Unsound::All,
         };
         let indexes = indexes.unwrap_or_else(|| (Index::empty(base), Index::empty(base)));

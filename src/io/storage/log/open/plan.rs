@@ -14,13 +14,14 @@ pub(super) struct Findings {
     pub(super) recovery_point: Offset,
     /// The records below this offset are deleted for certain.
     pub(super) deleted_below: Offset,
-    /// A gap up to this offset is no loss at a power cut: compacted segments are synced before they are swapped in.
+    /// A gap up to this offset cannot come from a power cut, because compacted segments are synced before they are
+    /// swapped in.
     pub(super) synced_upto: Offset,
     /// False for the metadata log, which has neither holes nor a gap file.
     pub(super) is_repairable: bool,
     /// True if `leader-epoch-checkpoint` is corrupt or may be incomplete. Rebuilding it needs all segments.
     pub(super) lacks_epochs: bool,
-    /// True if gaps between segments count as compaction's, because nothing says otherwise.
+    /// True if gaps between segments are attributed to compaction, because there is no evidence of holes.
     pub(super) trusts_gaps: bool,
     pub(super) gaps: GapFile,
     /// The names of indexes without a `.log` file.
@@ -32,22 +33,22 @@ pub(super) struct Findings {
 #[derive(Clone, Copy, Default)]
 pub(in crate::log) struct Found {
     pub(in crate::log) base: Offset,
-    /// The offset after its last good batch, if that is known.
+    /// The offset after the segment's last good batch, if that is known.
     pub(in crate::log) end: Option<Offset>,
-    /// `None` if nothing follows, or nothing but a torn write.
+    /// The base offset of the next segment. `None` if nothing follows, or only a torn write.
     pub(in crate::log) next_base: Option<Offset>,
     pub(in crate::log) content: Content,
     pub(in crate::log) unsound: Unsound,
-    /// True if it was read, and lacks offsets before its end.
+    /// True if the segment was read, and lacks offsets before its end.
     pub(in crate::log) has_gaps: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::log) enum Content {
-    /// Nothing is wrong, as far as it was read.
+    /// Nothing is wrong in the part of the segment that was read.
     #[default]
     Whole,
-    /// Its files are gone. An empty segment has to mark where the log started or ended.
+    /// The segment's files are gone. An empty segment has to mark where the log started or ended.
     Missing,
     /// Invalid bytes follow its last valid batch.
     InvalidTail,
@@ -70,9 +71,11 @@ pub(super) enum Step {
         from: Offset,
     },
     Suspect(Offset),
-    /// Without it, a power cut could leave half-written indexes that the next start would trust.
+    /// Lowers the stored recovery point while indexes are rebuilt. Otherwise a power cut could leave half-written
+    /// indexes that the next startup would trust.
     LowerRecoveryPoint(Offset),
-    /// Rebuilds indexes of a flushed segment. Its snapshots stay: they know of batches that were removed since.
+    /// Rebuilds indexes of a flushed segment. Its producer snapshots are kept, because they include batches that
+    /// compaction has removed since.
     Reindex(Offset, Unsound),
     /// Rebuilds all indexes of a segment, and the producer state from there on.
     Recover(Offset),
@@ -83,7 +86,7 @@ pub(super) enum Step {
 }
 
 pub(super) struct Plan {
-    /// A crash after any of them leaves a log that the next start can open.
+    /// The steps, in order. A crash after any step leaves a log that the next startup can open.
     pub(super) steps: Vec<Step>,
     pub(super) gaps: GapFile,
     /// The log end offset.
@@ -110,7 +113,8 @@ impl Findings {
         }
     }
 
-    /// A segment that has lost only whole batches looks valid. The only evidence is the gap before the next one.
+    /// Returns true if a power cut has taken the records of `gap`. A segment that has lost only whole batches looks
+    /// valid, so the only evidence is the gap before the next segment.
     fn is_lost_in_power_cut(&self, gap: Range<Offset>) -> bool {
         let is_compacted = Some(gap.end) <= self.gaps.cleaned_below && self.gaps.explains(&gap);
         let is_explained = gap.is_empty() || is_compacted || self.gaps.hole_ends.contains(&gap.end);
@@ -129,7 +133,8 @@ impl Findings {
         }
         let missing = self.segments.iter().filter(|found| found.content == Content::Missing);
         steps.extend(missing.map(|found| Step::CreateEmpty(found.base)));
-        // The newest go first, and before the torn write does, so that a crash leaves no gap in the log.
+        // Drop the newest segments first, and all of them before the torn write is cut off. Then a crash leaves no gap
+        // in the log.
         steps.extend(dropped.iter().rev().map(|found| Step::Drop(found.base)));
         let damaged = kept.iter().filter(|it| matches!(it.content, Content::GoodPart { of, .. } if of == it.base));
         steps.extend(damaged.map(|found| Step::Rewrite(found.base)));
@@ -142,7 +147,7 @@ impl Findings {
         Plan { steps, gaps, end: end.unwrap_or(self.deleted_below) }
     }
 
-    /// Notes each gap between two segments as compaction's or as a hole.
+    /// Classifies each gap between two segments as a gap from compaction or as a hole.
     fn judge_gaps(&self, kept: &[Found], gaps: &mut GapFile) -> Vec<Step> {
         let mut steps = Vec::new();
         for (found, next) in kept.iter().zip(kept.iter().skip(1)) {

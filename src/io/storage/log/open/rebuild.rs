@@ -47,8 +47,8 @@ impl Opening<'_> {
         Ok(producers)
     }
 
-    /// Writes a segment's offset and time indexes anew. With `producers` it also writes the `.txnindex`, and returns
-    /// their state at the segment's end.
+    /// Rewrites a segment's offset and time indexes. If `producers` is given, also rewrites the `.txnindex`, and
+    /// returns the producer state at the segment's end.
     fn write_indexes(&mut self, base: Offset, producers: Option<Producers>) -> io::Result<Option<Producers>> {
         let segment = self.segment(base);
         tracing::debug!(dir = %self.options.dir.display(), %base, bytes = segment.size(), "recovering a segment");
@@ -84,8 +84,9 @@ impl Opening<'_> {
         state
     }
 
-    /// Reads the leader epochs of the batches between `start` and the first known epoch. A higher log start offset
-    /// removes epochs, and a power cut can keep that removal but lose the offset. Replicas compare their logs by epochs.
+    /// Restores the leader epochs between `start` and the first known epoch from the batches. Raising the log start
+    /// offset removes epochs, and after a power cut that removal may have survived while the new start offset has not.
+    /// The epochs are needed because replicas compare their logs by them.
     pub(super) fn restore_first_epochs(&mut self, start: Offset) -> io::Result<()> {
         let known = self.log.epochs.earliest().map_or(self.log.end, |(_, offset)| offset);
         if known <= start {
@@ -111,10 +112,11 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Keeps the producers of the committed batches of a log that ends below `start`, in a snapshot at that offset.
+    /// Saves the producer state of a log that ends below `start`, in a snapshot at `start`. Only committed batches are
+    /// included.
     pub(super) fn carry_producers_to(&mut self, start: Offset) -> io::Result<()> {
         if self.options.config.is_replicated {
-            // Another replica may know the batches in between.
+            // The state lacks the batches between the log's end and `start`, which another replica may know.
             self.invalidate_producers(Some(start.plus(-1)))?;
         }
         let Some(recovered) = self.log.producers.take() else { return Ok(()) };
@@ -159,7 +161,8 @@ impl Opening<'_> {
         if !self.log.snapshots.has_any(self.log.start.tier_end().unwrap_or(Offset(0)), max_offset) {
             // Only the tier or another replica knows the producers of the batches before the first segment.
             let deleted = (had_first && self.options.config.is_replicated).then(|| start.plus(-1));
-            // From below the first segment: this start may take a snapshot at its base offset, which is wrong too.
+            // Invalidate from just below the first segment. This startup may take a snapshot at that segment's base
+            // offset, and that snapshot would be wrong too.
             let in_tier = self.log.start.tier_end().map(|end| end.plus(-1));
             self.invalidate_producers(in_tier.or(deleted))?;
         }

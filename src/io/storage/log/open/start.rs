@@ -1,7 +1,8 @@
 //! Finds where a log starts when it is opened.
 //!
-//! The stored head says so. A directory that Apache Kafka or an earlier release has written has none, and only this
-//! module then infers the start from the checkpoint, the leader epochs and the first segment.
+//! Normally the stored head has the start. A directory written by Apache Kafka or an earlier release has no stored
+//! head. In that case this module, and no other, infers the start from the checkpoint, the leader epochs and the first
+//! segment.
 
 use std::ops::Range;
 
@@ -16,20 +17,21 @@ use crate::log::{OpenError, OpenOptions, files};
 pub(super) struct FoundStart {
     /// The records below this offset are deleted for certain.
     pub(super) deleted_below: Offset,
-    /// What has become of those from there to the first segment.
+    /// What has become of the records between `deleted_below` and the first segment.
     pub(super) before_segments: BeforeSegments,
 }
 
 #[derive(Default)]
 pub(super) enum BeforeSegments {
-    /// There are none, as far as the files tell.
+    /// There are no such records, as far as the files tell.
     #[default]
     Nothing,
-    /// They are in remote storage, up to this offset.
+    /// The records are in remote storage, up to this offset.
     Tiered(Offset),
-    /// Their files are gone. As a leader, a replica that took them for deleted would make the others delete theirs.
+    /// Their segments are gone, but another replica may have them. They must not count as deleted: if this replica
+    /// became the leader, it would make the other replicas delete them too.
     Lost(Range<Offset>),
-    /// Their files are gone, and there is no other copy. The log starts behind them.
+    /// Their segments are gone, and there is no other replica. The log starts after these offsets.
     Dropped(Range<Offset>),
 }
 
@@ -44,11 +46,13 @@ impl FoundStart {
         let first_epoch = epochs.earliest().map(|(_, from)| from);
         let deleted_below = match (stored, first_epoch) {
             (Some(head), _) => head.start,
-            // No checksum covers the checkpoint. One that damage has raised would delete records on all replicas.
+            // Limit the checkpointed start to the first epoch, because no checksum covers the checkpoint. If damage had
+            // raised it, all replicas would delete records.
             (None, Some(from)) if config.is_replicated => options.log_start.min(from),
             (None, _) => options.log_start,
         };
-        // Remote records are of no use without their leader epochs, which may have been trimmed ahead of the head.
+        // A tiered log expects records only from its first epoch on. Remote records are useless without their leader
+        // epochs, and the epochs may have been trimmed before the head was stored.
         let expected_from = match stored {
             Some(_) if config.tier.is_none() => Some(deleted_below),
             _ => first_epoch.map(|from| from.max(deleted_below)),
@@ -56,7 +60,8 @@ impl FoundStart {
         let before_segments = match (expected_from, first_base) {
             (Some(from), Some(base)) if from < base && config.tier.is_some() => BeforeSegments::Tiered(base),
             (Some(from), Some(base)) if from < base && config.is_replicated => BeforeSegments::Lost(from..base),
-            // After a crash, the epochs alone may be older than the last deletion.
+            // Report a loss only with a stored head or after a clean shutdown. After a crash, the epoch file may simply
+            // be older than the last deletion.
             (Some(from), Some(base)) if from < base && (stored.is_some() || options.clean) => {
                 BeforeSegments::Dropped(from..base)
             }
@@ -80,8 +85,8 @@ impl FoundStart {
     }
 }
 
-/// Refuses a tiered log that has lost the leader epochs of the offsets below its first segment. As a leader, it would
-/// take the remote segments for those of another history, and delete them.
+/// Refuses a tiered log that has lost the leader epochs of the offsets below its first segment. As a leader, such a log
+/// would conclude that the remote segments belong to another history, and delete them.
 pub(super) fn check_needs_no_epochs(
     options: &OpenOptions,
     stored: Option<&Head>,

@@ -1,4 +1,4 @@
-//! Reads what the plan needs to know of a log. It changes no file.
+//! Reads the files of a log, and collects the findings from which `plan.rs` decides. It changes no file.
 
 use std::io;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::log::segment::Segment;
 use crate::log::segment_list::SegmentList;
 use crate::log::snapshots::Snapshots;
 
-/// The number of segments whose new indexes may wait in memory. Later ones are read twice.
+/// The number of segments whose rebuilt indexes may be held in memory. Further segments are read a second time instead.
 const MAX_DERIVED: usize = 16;
 
 impl Opening<'_> {
@@ -79,11 +79,13 @@ impl Opening<'_> {
         Ok(findings)
     }
 
-    /// Returns the leader epochs that may outvote a batch. A file that is torn within its last number still parses.
+    /// Loads the leader epochs, and returns those that are reliable enough to overrule a batch's epoch. An incomplete
+    /// file is not reliable: it still parses if it is torn within its last number.
     fn read_epochs(&mut self, findings: &mut Findings, first_base: Option<Offset>) -> Result<EpochCache, OpenError> {
         let may_have_remote_part = self.options.config.tier.is_some() && first_base > Some(self.options.log_start);
         let text = match host::fs::read_to_string(self.dir.path(files::EPOCHS)) {
-            // No segment has the epochs of the records in remote storage, and the error may pass.
+            // Fail instead of rebuilding. No local segment has the epochs of the records in remote storage, and the
+            // read error may be temporary.
             Err(error) if host::fs::is_unreadable(&error) && may_have_remote_part => return Err(error.into()),
             Err(error) if is_corruption(&error) => Err(error.to_string()),
             text => Ok(text?),
@@ -91,7 +93,7 @@ impl Opening<'_> {
         let is_complete = text.as_ref().is_ok_and(|text| text.ends_with('\n') && text.lines().count() > 1);
         match text.and_then(|text| EpochCache::from_checkpoint(&text).map_err(|error| error.to_string())) {
             Ok(epochs) if is_complete || self.options.clean => self.log.epochs = epochs,
-            // A power cut may have truncated the file. One that is rightly empty looks the same.
+            // A power cut may have truncated the file, which looks the same as a file that is meant to be empty.
             Ok(_) => findings.lacks_epochs = true,
             Err(error) => {
                 tracing::warn!(dir = %self.options.dir.display(), error, "rebuilding the leader epochs from the log");
@@ -105,7 +107,8 @@ impl Opening<'_> {
         Ok(EpochCache::default())
     }
 
-    /// Finds the end after a clean shutdown. This replica may be elected, so it must not forget where its log has ended.
+    /// After a clean shutdown, finds the end of the log, and returns true if it is below the offset at which the log
+    /// was closed. This replica may be elected, so such a loss must not go unnoticed.
     fn has_lost_its_end(&self, findings: &mut Findings, examiner: &Examiner<'_>) -> io::Result<bool> {
         let closed_at = self.options.recovery_point;
         let is_known = findings.is_repairable && self.log.snapshots.latest() == Some(closed_at);
@@ -155,7 +158,7 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Reads all batches of a segment. Returns it, or its good parts.
+    /// Reads all batches of a segment. Returns the segment, or its good parts if it is damaged.
     fn read(
         &mut self,
         mut found: Found,
@@ -183,7 +186,8 @@ impl Opening<'_> {
         let problem = derived.read_rest(&segment, options)?;
         // A power cut can leave a zero in the place of the magic byte of a batch that was not synced.
         let was_synced = options.clean || base < options.recovery_point;
-        // So can damage to one that was. A replica that stayed offline for that could hold up an election for good.
+        // Damage can do the same to a synced batch. So a replicated log needs a valid old message as proof of an old
+        // format: a replica that stayed offline by mistake could block an election forever.
         let is_only_copy = !options.config.is_replicated;
         if let (0, Some(BatchError::Magic(magic @ 0..=1))) = (derived.position, problem)
             && ((is_only_copy && (magic != 0 || was_synced)) || at_load::starts_with_old_message(&segment)?)
@@ -205,7 +209,8 @@ impl Opening<'_> {
     }
 }
 
-/// An append to a block that the disk cannot read would fail, and the log directory with it.
+/// Returns true if the disk can read the segment's last byte. An append to an unreadable block would fail, and take the
+/// whole log directory offline.
 fn has_readable_end(segment: &Segment) -> io::Result<bool> {
     let Some(last) = segment.size().checked_sub(1) else { return Ok(true) };
     Ok(unless_corrupt(segment.file()?.read_at(&mut [0], last))?.is_some())
