@@ -1,7 +1,7 @@
 //! The pages that change something. Each shows a dry run of an `ottla` command, and runs it once the user confirms.
 //!
-//! GET never changes anything. POST does, unless it has the field `preview`, with which forms keep secrets out of
-//! addresses.
+//! A GET request never changes anything. A POST request makes the change, unless it has the field `preview`. Forms with
+//! secrets use that field to get a preview by POST, which keeps the secrets out of the URL.
 
 mod access;
 mod balance;
@@ -43,15 +43,15 @@ struct Action {
     section: &'static str,
     /// The title and address of the page of the affected resource.
     back: (String, String),
-    /// The same for the page to continue with, if that is another.
+    /// The title and address of the page to continue with after the action, if that page differs from `back`.
     next: Option<(String, String)>,
     /// The input fields of the form, if there are any.
     fields: Option<Markup>,
     /// The command with its arguments; `None` until the user has filled in the form.
     command: Option<Command>,
-    /// What changes: each with its name, the old value and the new one.
+    /// The values that the action changes, each as its name, its old value and its new value.
     changes: Vec<(String, Markup, Markup)>,
-    /// What cannot be undone.
+    /// A warning about effects that cannot be undone.
     warning: Option<String>,
     /// True if a field is secret, so that the form must be sent with POST.
     has_secret: bool,
@@ -135,7 +135,7 @@ async fn show(visit: &Visit<'_>, action: Action) -> Result<View, Failure> {
     Ok(View { status, ..View::new(&action.title, action.section, content).under(&action.back.0, &action.back.1) })
 }
 
-/// Renders what a command would do, with the button that confirms it; or what it has done.
+/// Renders the result of a command. For a dry run, that is what the command would do, with a button to confirm it.
 fn result_card(visit: &Visit<'_>, action: &Action, report: &Report) -> Markup {
     let request = visit.request;
     let (is_confirmed, has_failed) = (is_confirmed(request), report.has_failures());

@@ -13,7 +13,7 @@ const RATE: Unit = Unit { format: format::rate, base: 1000.0 };
 const COUNT: Unit = Unit { format: format::compact, base: 1000.0 };
 const LATENCY: Unit = Unit { format: format::latency, base: 1000.0 };
 
-/// The seconds after which a page with charts has something new to show.
+/// The refresh interval of a page with charts, in seconds. It equals the interval between samples.
 pub const REFRESH: Option<u8> = Some((INTERVAL_MS / 1_000) as u8);
 
 /// Renders the charts of the cluster. `beside` fills the last place of the grid.
@@ -40,7 +40,7 @@ pub fn of_cluster(activity: &Activity, beside: Markup) -> Markup {
     grid(activity, &times, &charts)
 }
 
-/// Renders the charts of a topic. Sizes are for those who may describe the cluster, as in DescribeLogDirs.
+/// Renders the charts of a topic. As in DescribeLogDirs, sizes are shown only to users who may describe the cluster.
 pub fn of_topic(activity: &Activity, name: &str, shows_size: bool) -> Markup {
     let points = activity.topic(name);
     if points.is_empty() {

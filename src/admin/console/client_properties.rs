@@ -1,4 +1,5 @@
-//! The file with which the commands on a page log in. It keeps the password out of the shell's history.
+//! The file `client.properties`, with which the commands that a page suggests log in. Using a file keeps the password
+//! out of the shell's history.
 
 use maud::{Markup, html};
 use tools::queries::Dialer;
@@ -13,7 +14,7 @@ pub fn options(dialer: &Dialer) -> Vec<String> {
     if needs_file { vec!["--command-config".to_owned(), FILE.to_owned()] } else { Vec::new() }
 }
 
-/// Renders the file for the user of a visit, without the password; nothing if commands need no file.
+/// Renders the file for the current user, without the password. Renders nothing if commands need no such file.
 pub fn details(visit: &Visit<'_>) -> Markup {
     let has_tls = visit.cluster.dialer().channel.tls.is_some();
     let protocol = match (visit.mechanism(), has_tls) {
@@ -44,7 +45,7 @@ pub fn details(visit: &Visit<'_>) -> Markup {
     html! { details.properties { summary { "What to put in " (FILE) } pre { (text) } } }
 }
 
-/// Escapes text twice: for a string of JAAS, and for a properties file.
+/// Escapes text twice: first as a JAAS string, and then as a value in a properties file.
 fn escaped(text: &str) -> String {
     let mut out = String::new();
     for unit in text.encode_utf16() {

@@ -1,4 +1,5 @@
-//! The clients that are refused or create the most, and the metrics that clients push to this broker (KIP-714).
+//! The Clients page. It lists the clients that were refused, the clients that create the most resources, and the
+//! metrics that clients push to this broker (KIP-714).
 
 use maud::{Markup, html};
 use telemetry::clients::{ClientMetric, ClientReport};
@@ -12,7 +13,7 @@ use crate::visit::Visit;
 
 /// The number of rows in the list of the clients that create the most.
 const BUSIEST: usize = 15;
-/// The same for those that were refused.
+/// The number of rows in the list of refused clients.
 const REFUSED: usize = 50;
 /// The metric columns of the client list, as (title, metric name suffix). If several of a client's metrics have the
 /// suffix, the largest value is shown.
@@ -23,7 +24,7 @@ const SHOWN: [(&str, &str); 3] = [
 ];
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {
-    // The page shows the clients of all users.
+    // Require Describe on the cluster, because the page shows the clients of all users.
     visit.check_describe()?;
     let mut clients = visit.console.clients.as_ref().map(|clients| clients()).unwrap_or_default();
     if let Some(id) = visit.request.parameter("id") {

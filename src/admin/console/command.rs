@@ -76,7 +76,8 @@ impl Command {
         }
     }
 
-    /// Renders the command line, quoted for a shell. Each word has a box, so that no line ends within `--option`.
+    /// Renders the command line, quoted for a shell. Each word is an element of its own, so that the browser does not
+    /// break a line inside `--option`.
     fn line(&self, visit: &Visit<'_>) -> Markup {
         let address = ["-b".to_owned(), visit.console.listener.address.clone()];
         let connection = address.into_iter().chain(visit.cluster.dialer().origin.clone());

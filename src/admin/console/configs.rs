@@ -37,7 +37,7 @@ impl<'a> Owner<'a> {
         config::key(self.scope, key).map(|key| key.doc)
     }
 
-    /// Returns true unless the key is known, and is no password.
+    /// Returns true if the key is a password, or is unknown.
     pub fn may_be_secret(&self, key: &str) -> bool {
         config::key(self.scope, key).is_none_or(|key| key.kind == config::ConfigType::Password)
     }

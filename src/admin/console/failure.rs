@@ -48,7 +48,7 @@ impl Failure {
     }
 }
 
-/// Returns the status for an error. Only trouble in the cluster is a server error.
+/// Returns the HTTP status for an error. Only a problem in the cluster counts as a server error.
 pub fn status(error: &ToolError) -> StatusCode {
     use ErrorCode as E;
     match error {

@@ -45,7 +45,8 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     Ok(View::new("Groups", "Groups", content))
 }
 
-/// Looks up the lag of the groups at the indexes `needed`, on one topic or on all.
+/// Returns a row for each group. The lag is looked up only for the groups at the indexes `needed`, either on one topic
+/// or on all topics.
 pub async fn with_lags(
     visit: &mut Visit<'_>,
     groups: Vec<ListedGroup>,
@@ -110,7 +111,7 @@ fn warning_notice(warning: &GroupWarning) -> Markup {
     layout::notice(tone, text)
 }
 
-/// Links to the record at which a group stands, unless that is gone.
+/// Links to the record at the group's offset, unless that record has been deleted.
 fn record_link(warning: &GroupWarning) -> Markup {
     let (Some(topic), Some(partition), Some(offset)) = (&warning.topic, warning.partition, warning.offset) else {
         return html! {};

@@ -4,8 +4,9 @@
 //! broker with the user's name and password, like any client. One small script keeps pages up to date; all of them work
 //! without it.
 //!
-//! [`Console`] implements [`web::Pages`]. It gives each page a `Visit`, and puts the `View` that it returns into the
-//! frame. `routes` lists the pages, `layout` has their parts, and `actions` has the pages that change something.
+//! [`Console`] implements [`web::Pages`]. It calls the requested page with a `Visit`, and wraps the `View` that the
+//! page returns in the frame, which has the navigation and the header. `routes` lists the pages, `layout` has the parts
+//! that they are built from, and `actions` has the pages that change something.
 
 mod access;
 mod actions;
@@ -65,12 +66,12 @@ const ASSETS: [(&str, &str, &str); 3] = [
     ("/console.js", "text/javascript", include_str!("assets/console.js")),
     ("/icon.svg", "image/svg+xml", include_str!("assets/icon.svg")),
 ];
-/// The maximum number of pages in progress. Most of them wait for brokers, so the limit is well above the number of
-/// processors; but it leaves most HTTP connections to health checks.
+/// The maximum number of pages that are rendered at once. Most pages wait for brokers, so the limit is well above the
+/// number of processors. It is still low enough to leave most HTTP connections free for health checks.
 const MAX_PAGES: usize = 32;
 /// The maximum number of concurrent searches for records, which hold fetched batches in memory.
 const MAX_SEARCHES: usize = 4;
-/// The maximum time that a request waits for one of the [`MAX_PAGES`].
+/// The maximum time that a request waits for a free slot when [`MAX_PAGES`] pages are being rendered.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(9);
 
@@ -90,7 +91,8 @@ pub struct Console {
     sessions: Sessions,
     balancing: actions::Balancing,
     paces: replication::Paces,
-    /// The time that the queries of a page wait for nodes in trouble, all in all. The first wait is a third of it.
+    /// The total time that the queries of one page wait for nodes that do not respond. The first wait takes a third of
+    /// this time.
     timeout: Duration,
     pages: Semaphore,
     searches: Semaphore,
@@ -144,7 +146,8 @@ impl Console {
         Self { has_mirrors, ..self }
     }
 
-    /// Sets the callback that tells whether the node knows of an active controller. Without one, its metadata is stale.
+    /// Sets the callback that tells whether the node knows of an active controller. If it knows of none, its metadata
+    /// may be stale.
     pub fn with_controller(self, has_controller: Arc<dyn Fn() -> bool + Send + Sync>) -> Self {
         Self { has_controller, ..self }
     }

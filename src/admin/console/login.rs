@@ -1,4 +1,4 @@
-//! The login form, and the sessions of the users who have sent it. Programs use Basic authentication instead.
+//! The login form, and the sessions of the users who have logged in with it. Programs use Basic authentication instead.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::{Console, failure};
 const SESSION_MS: u64 = 12 * 3_600_000;
 /// The maximum number of sessions. At this limit, a login ends the oldest one.
 const MAX_SESSIONS: usize = 1_000;
-/// The same limit for one user, who thus cannot end the sessions of others.
+/// The maximum number of sessions of one user. This keeps one user from pushing out the sessions of others.
 const MAX_SESSIONS_PER_USER: usize = 20;
 
 /// The logins of browsers, by the secret in their cookie. They are kept in memory only.
@@ -64,7 +64,8 @@ fn hexadecimal(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Returns the login form in place of the requested page. Behind a login proxy, says why its token is refused.
+/// Returns the login form in place of the requested page. If users log in through a proxy, returns a page that says why
+/// the proxy's token was refused.
 pub fn ask(console: &Console, request: &Request, reason: &str) -> Page {
     if console.listener.token_rules.is_some() {
         let body = html! {
@@ -79,7 +80,7 @@ pub fn ask(console: &Console, request: &Request, reason: &str) -> Page {
         };
         return frame::document(StatusCode::UNAUTHORIZED, "Not logged in", &body);
     }
-    // The fields of a form may be secret, so they do not go into the address to return to.
+    // Do not put the fields of a submitted form into the return address, because they may be secret.
     let next = if request.is_form { "/".to_owned() } else { link(&request.path, &layout::parameters(request, &[])) };
     form(StatusCode::UNAUTHORIZED, &next, "", None)
 }
@@ -108,7 +109,7 @@ pub async fn log_in(console: &Console, request: &Request) -> Page {
     }
 }
 
-/// Ends the session. Only a form does, so that another site cannot log the user out with a link.
+/// Ends the session. This requires a submitted form, so that another site cannot log the user out with a link.
 pub fn log_out(console: &Console, request: &Request) -> Page {
     if !request.is_form {
         return Page::redirect("/");
@@ -117,7 +118,8 @@ pub fn log_out(console: &Console, request: &Request) -> Page {
     Page::redirect("/login").with_header("set-cookie", format!("{}=; Path=/; Max-Age=0", console.sessions.cookie))
 }
 
-/// Returns true for a path on this site. Browsers read `//host` and `/\host` as other sites, and skip tabs.
+/// Returns true for a path on this site. Browsers read `//host` and `/\host` as other sites, and they ignore tabs in a
+/// URL, so all of those are rejected.
 fn is_own_address(address: &str) -> bool {
     let is_plain = address.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
     is_plain && address.starts_with('/') && !address.starts_with("//")

@@ -81,7 +81,8 @@ async fn of_user(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     })
 }
 
-/// A move may be stuck although no problem is found: a leader on Apache Kafka reports neither its traffic nor its moves.
+/// Renders the verdict when no problem was found. While replicas are moving, it does not say that all is well: a move
+/// may be stuck unnoticed, because a leader on Apache Kafka reports neither its traffic nor its moves.
 fn without_problems(reassigning: usize) -> Markup {
     let checked = html! { p { "No problems found in brokers, controllers, disks, topics, transactions or groups." } };
     if reassigning == 0 {

@@ -12,7 +12,8 @@ use crate::visit::Visit;
 
 /// A quota.
 pub struct Quota {
-    /// Whom it applies to, as the options of `ottla quota`: such as `user` with a name, or `user-defaults` without.
+    /// Whom the quota applies to, in the form of the options of `ottla quota`: for example, `user` with a name, or
+    /// `user-defaults` without one.
     pub entity: Vec<(String, String)>,
     pub key: String,
     pub value: String,

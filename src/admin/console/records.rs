@@ -26,19 +26,21 @@ use crate::{topic, values};
 const LIMIT: usize = 50;
 /// The maximum number of headers of a record in a list.
 const LISTED_HEADERS: usize = 6;
-/// A record with more headers is neither exported nor sent again.
+/// A record with more headers than this cannot be exported or sent again.
 const MAX_COPIED_HEADERS: usize = 10_000;
-/// The time limit of a search, and of the wait for one to start.
+/// The time limit of a search. The same limit applies to the wait before a search can start.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit of each search for new records.
 const TAIL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The longest address that proxies are sure to pass. The cursor of a topic with many partitions is sent as a form.
+/// The longest URL that proxies can be trusted to pass on. The cursor of a topic with many partitions is longer, so it
+/// is sent as a form.
 const MAX_ADDRESS_BYTES: usize = 2_000;
 
 pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let (request, name) = (visit.request, visit.required("topic")?);
     let outline = queries::topic_outline(&mut visit.cluster, name).await?;
-    // A cursor means nothing to users, so a new search or an export starts at the end again.
+    // Do not show a cursor in the form, because it means nothing to users. A new search or an export then starts at the
+    // end of the topic again.
     let typed = request.parameter("before").filter(|text| text.parse::<Cursor>().is_err());
     let form = html! {
         form.inline {
@@ -118,7 +120,7 @@ fn is_mistake(error: &ToolError) -> bool {
     matches!(failure::status(error), StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND)
 }
 
-/// Returns the page with the form, and what is wrong in it.
+/// Returns the page with the search form and an error about the user's input.
 fn refusal(visit: &Visit<'_>, outline: &TopicOutline, tab: &str, form: &Markup, error: &ToolError) -> View {
     let content = html! { section.card.records { (form) (layout::notice(Tone::Bad, layout::advice(error))) } };
     View { status: failure::status(error), ..topic::view(visit, outline, tab, content) }
@@ -152,7 +154,7 @@ fn paged_search(visit: &Visit<'_>, topic: &str) -> Result<Search, ToolError> {
     let request = visit.request;
     let after = request.parameter("after");
     let text = after.or(request.parameter("before")).unwrap_or("latest").trim();
-    // Take a time also as the pages show it, and without its seconds.
+    // Also accept a time in the format that the pages show, with or without seconds.
     let time = || format!("@{}", full_time(text.trim_start_matches('@'))).parse();
     let origin = text.parse().or_else(|error| if text.contains(':') { time() } else { Err(error) });
     let origin = origin.map_err(|error| ToolError::Usage(format!("{text}: {error}")))?;

@@ -26,7 +26,7 @@ struct Progress {
     forecast: Option<String>,
 }
 
-/// What recent pages have measured of each moving partition, by its name.
+/// The progress that recent page loads have measured for each moving partition, by the partition's name.
 pub type Paces = Mutex<BTreeMap<String, Pace>>;
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<View, Failure> {

@@ -59,7 +59,7 @@ fn level(subject: &ListedSubject) -> &str {
     subject.compatibility.as_deref().unwrap_or("unknown")
 }
 
-/// Describes as many subjects as the time of a page allows.
+/// Describes as many subjects as possible in a third of the page's timeout.
 async fn details(visit: &Visit<'_>, registry: &RegistryClient, names: &[String]) -> BTreeMap<String, ListedSubject> {
     let (mut details, mut failure) = (BTreeMap::new(), None);
     let describe = async {
@@ -79,7 +79,8 @@ async fn details(visit: &Visit<'_>, registry: &RegistryClient, names: &[String])
     details
 }
 
-/// Keeps the subjects that the user may see. A registry at a URL knows only the console's login, not the user's.
+/// Keeps the subjects that the user may see. An external registry cannot filter them itself, because it sees only the
+/// console's login, and not the user's.
 async fn visible(visit: &mut Visit<'_>, subjects: Vec<String>) -> Result<Vec<String>, ToolError> {
     match visit.console.registry {
         Some(_) => queries::describable_subjects(&mut visit.cluster, subjects).await,
@@ -103,7 +104,7 @@ async fn version(
 ) -> Result<SchemaVersion, ToolError> {
     check_visible(visit, subject).await?;
     let version = registry.version(subject, number).await?;
-    // An alias, or a namesake in another context, is another subject.
+    // The registry may answer with another subject, through an alias or from another context. Check that subject too.
     if version.subject != subject {
         check_visible(visit, &version.subject).await?;
     }

@@ -45,7 +45,7 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
             "Sizes are those of one replica, without remote storage."
         }
     };
-    // Offered to all, because no API tells whether an ACL allows some name that does not exist yet.
+    // Show the button to all users, because no API tells whether the ACLs would let this user create some topic.
     let actions = html! { a.button.primary href="/create-topic" { "Create a topic" } };
     Ok(View { actions, ..View::new("Topics", "Topics", content) })
 }
@@ -114,7 +114,7 @@ pub fn table(shows_sizes: bool) -> Table<'static, Row> {
         .wide()
 }
 
-/// Renders the state of a topic with these numbers of partitions in trouble.
+/// Renders the health of a topic, given how many of its partitions are offline and under-replicated.
 pub fn health(offline: usize, under_replicated: usize) -> Markup {
     match (offline, under_replicated) {
         (0, 0) => layout::badge(Tone::Good, "healthy"),

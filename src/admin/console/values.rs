@@ -49,14 +49,15 @@ pub fn described(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> (Ma
     (text, about)
 }
 
-/// Renders the name or value of a header with [`short`] or [`long`]. Neither ever names a schema.
+/// Renders the name or value of a header with [`short`] or [`long`]. Headers never name a schema, so bytes that look
+/// like a schema id are shown in hexadecimal.
 pub fn header(bytes: Option<&[u8]>, render: fn(Stored<'_>, Decoder, &Schemas) -> Markup) -> Markup {
     let Some(bytes) = bytes else { return mark("no value") };
     let decoder = if decoding::schema_id(bytes).is_some() { Decoder::Hex } else { Decoder::Auto };
     render(bytes.into(), decoder, &Schemas::new())
 }
 
-/// Renders a remark in the place of data, in a shape that no data can have.
+/// Renders a remark such as "empty" in place of data. It is styled so that it cannot be mistaken for data.
 pub fn mark(text: &str) -> Markup {
     html! { span.mark { (text) } }
 }

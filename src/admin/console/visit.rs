@@ -25,7 +25,7 @@ pub struct Login {
     mechanism: usize,
 }
 
-/// What a page is made from.
+/// Everything that is needed to render one page: the request, and the user's connection and rights.
 pub struct Visit<'a> {
     pub console: &'a Console,
     pub request: &'a Request,
@@ -53,15 +53,15 @@ impl<'a> Visit<'a> {
         Ok(Self { console, request, cluster, login, rights })
     }
 
-    /// Opens another connection, for a query that consumes one.
+    /// Opens another connection, for a query that takes ownership of its connection.
     pub async fn connect(&self) -> Result<Cluster, ToolError> {
         let mut cluster = connect(self.console, &self.login, self.console.timeout).await?;
         cluster.accept_partial_results();
         Ok(cluster)
     }
 
-    /// Returns a client for the schema registry. The cluster's own is asked in the user's name, and nothing that it
-    /// answers outlasts the page.
+    /// Returns a client for the schema registry. The cluster's own registry is queried as the user, and its answers are
+    /// not cached beyond this page.
     pub fn registry(&self) -> RegistryClient {
         self.console.registry.clone().unwrap_or_else(|| RegistryClient::new(None, &self.cluster))
     }
@@ -72,12 +72,12 @@ impl<'a> Visit<'a> {
         queries::run(self.connect().await?, &words).await
     }
 
-    /// Opens a connection for a change, which gets the time to outlast an election.
+    /// Opens a connection for making a change. Its timeout is long enough to outlast an election.
     pub async fn connect_patiently(&self) -> Result<Cluster, ToolError> {
         connect(self.console, &self.login, CHANGE_TIMEOUT).await
     }
 
-    /// Opens a connection with this node's own login, if that of the user expires. It is only for finishing a change
+    /// Opens a connection with this node's own login, if the logins of users can expire. Use it only to finish a change
     /// that the user was allowed to begin.
     pub async fn connect_as_node(&self) -> Result<Option<Cluster>, ToolError> {
         let Some((address, channel)) = self.console.listener.of_node.clone() else { return Ok(None) };
@@ -106,7 +106,8 @@ impl<'a> Visit<'a> {
         self.rights.allow(operation)
     }
 
-    /// Fails unless the user may describe the cluster. For data that no Kafka API guards, because this node holds it.
+    /// Fails unless the user may describe the cluster. Use it for data that the console reads directly from this node,
+    /// where no Kafka API checks the user's rights.
     pub fn check_describe(&self) -> Result<(), ToolError> {
         self.check(AclOperation::Describe, "it needs Describe on the cluster")
     }
@@ -143,8 +144,8 @@ impl<'a> Visit<'a> {
     }
 }
 
-/// Returns the token of a login proxy with the user that it names; `None` if the console takes passwords. The broker
-/// verifies the signature.
+/// Returns the token that a login proxy has sent, with the user that the token names. Returns `None` if the console
+/// uses passwords. The signature is not verified here: the broker does that when the console logs in.
 fn token_credentials(console: &Console, request: &Request) -> Result<Option<Credentials>, ToolError> {
     let Some(rules) = &console.listener.token_rules else { return Ok(None) };
     let refused = |reason: &str| ToolError::Login(reason.to_owned());
@@ -152,7 +153,8 @@ fn token_credentials(console: &Console, request: &Request) -> Result<Option<Cred
     if token.len() > MAX_TOKEN_BYTES {
         return Err(refused("the token exceeds 64 KiB"));
     }
-    // Any other character could end the token early in the SASL message, so that the broker would verify another one.
+    // Any other character could end the token early in the SASL message. The broker would then verify a different token
+    // from the one that we have read.
     if !token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.=".contains(&byte)) {
         return Err(refused("the token is malformed"));
     }
@@ -179,7 +181,7 @@ async fn connect(console: &Console, login: &Login, timeout: Duration) -> Result<
     let addresses = Address::parse_list(&console.listener.address).map_err(|it| ToolError::Usage(it.to_string()))?;
     let mut dialer = Dialer::new(channel);
     dialer.client_id = "ottla-console".to_owned();
-    // The commands in remedies and error messages get these options too.
+    // Add these options to the commands that are suggested in advice and in error messages.
     dialer.origin = client_properties::options(&dialer);
     Ok(Cluster::start(addresses, dialer, timeout).await?)
 }

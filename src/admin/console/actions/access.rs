@@ -56,11 +56,12 @@ fn with_resource(command: Command, resource: &str) -> Result<Command, Failure> {
 /// Adds a SCRAM user, or changes the password.
 pub fn set_user(visit: &Visit<'_>) -> Result<Action, Failure> {
     let request = visit.request;
-    // Offer first what the listener accepts.
+    // List the mechanisms that the listener accepts first.
     let mut mechanisms = ["SCRAM-SHA-512", "SCRAM-SHA-256"];
     mechanisms.sort_by_key(|name| !visit.console.listener.mechanisms().contains(name));
     let password = request.parameter("password").filter(|_| request.is_form);
-    // The command needs the option: without it, it would ask this node's terminal for the password.
+    // Always pass the password as an option. Without it, the command would prompt for the password on this node's
+    // terminal.
     let command = request.parameter("user").zip(password).map(|(user, password)| {
         let command =
             Command::new(["user", "set"]).option("mechanism", request.parameter("mechanism").unwrap_or(mechanisms[0]));

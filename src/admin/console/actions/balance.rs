@@ -1,6 +1,7 @@
 //! `ottla cluster balance`: its plan, its start and its progress.
 //!
-//! The command runs on this node until the replicas have moved, because it then elects leaders and lifts its throttle.
+//! The command keeps running on this node until the replicas have moved, because it must then elect leaders and remove
+//! its throttle.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use crate::layout::{self, Tone, View, format, forms};
 use crate::replication;
 use crate::visit::Visit;
 
-/// The latest balancing that was started on this node.
+/// The latest run of the command that was started on this node.
 #[derive(Default)]
 pub struct Balancing(Arc<Mutex<Option<Run>>>);
 
@@ -35,7 +36,7 @@ impl Balancing {
         self.0.lock().as_ref().filter(|run| run.result.is_none()).map(|run| run.moves)
     }
 
-    /// Tells the user who started the command how it failed, if it did.
+    /// Renders the failure of the latest run, if that run failed and was started by `user`.
     fn failure(&self, user: &str) -> Option<Markup> {
         let run = self.0.lock();
         let text = match run.as_ref().filter(|run| run.user == user)?.result.as_ref()? {

@@ -24,12 +24,13 @@ const QUOTAS: [(&str, &str); 5] = [
 pub async fn configure(visit: &mut Visit<'_>) -> Result<Action, Failure> {
     let (request, owner, key) = (visit.request, Owner::of(visit)?, visit.required("key")?);
     let name = owner.resource.name.as_str();
-    // A user may have AlterConfigs on a resource that does not respond. The old value is then unknown.
+    // The current configs may be unavailable even though the user may alter them. The old value is then shown as
+    // unknown.
     let all = queries::compared_configs(&mut visit.cluster, &owner.resource).await.unwrap_or_default();
     let old = all.iter().find(|config| config.key == key);
     let has_secret = old.map_or_else(|| owner.may_be_secret(key), |old| old.is_sensitive);
     let value = request.parameters.iter().find(|(name, _)| name == "value").map(|(_, value)| value.as_str());
-    // A secret in an address is not used, so that no link or form can come to rely on it.
+    // Ignore a secret that arrives in the URL, so that no link or form can come to rely on passing secrets that way.
     let value = value.filter(|_| request.is_form || !has_secret);
     let command = |verb| match (owner.kind, name) {
         ("broker", "") => Command::new(["config", verb]).flag("broker-defaults"),
@@ -39,7 +40,7 @@ pub async fn configure(visit: &mut Visit<'_>) -> Result<Action, Failure> {
     let (command, new) = match value {
         _ if request.parameter("unset").is_some() => (Some(command("unset").argument(key)), html! { "the default" }),
         Some(value) if has_secret => (Some(set(value).hiding(key, value)), html! { "(secret)" }),
-        // The command reports a value with a wrong unit.
+        // A wrong unit can be ignored here, because the command reports it.
         Some(value) => (Some(set(value)), format::setting(key, &queries::config_value(key, value).unwrap_or_default())),
         None => (None, html! {}),
     };

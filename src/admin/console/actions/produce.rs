@@ -1,4 +1,4 @@
-//! Writes one record. It has no preview: the form is all there is to see.
+//! The page that writes one record. It has no preview, because the form already shows everything that will be written.
 
 use maud::html;
 use model::batch::Header;

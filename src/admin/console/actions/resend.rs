@@ -21,7 +21,7 @@ struct Source {
     schemas: Schemas,
     /// The topic that it was first written to.
     home: String,
-    /// Its partition there, if that is known.
+    /// The record's partition in that topic, if known.
     home_partition: Option<i32>,
     explanation: Markup,
 }
@@ -71,7 +71,8 @@ async fn source(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Source, Failu
         return Ok(Source::at_home(place, record, schemas, html! { "A copy of the record below is written." }));
     };
     let mut explanation = html! { "The dead letter is written without the headers that describe its failure." };
-    // A share group's letter has no copy of its record by default, and a copy may lack the headers.
+    // Prefer the original record. By default, a share group's dead letter has no copy of the record, and even a copy
+    // may lack the headers.
     if let Some(first) = dead_letter::original(&record) {
         let lacks_copy = dead_letter::lacks_copy(&record);
         match original(visit, first).await? {
@@ -99,7 +100,8 @@ impl Source {
     }
 }
 
-/// Returns `None` if the record is gone, or the user may not read it. A leader that is down is an error.
+/// Reads the original record of a dead letter. Returns `None` if the record is gone, or if the user may not read it.
+/// Fails if the partition's leader is down.
 async fn original(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Option<(FoundRecord, Schemas)>, Failure> {
     match one::find(visit, place, usize::MAX).await {
         Ok(found) => Ok(Some(found)),
@@ -111,7 +113,7 @@ async fn original(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Option<(Fou
     }
 }
 
-/// Fails for what would keep the record from being written as it is. Returns the topic's number of partitions.
+/// Checks that the record can be written to the topic unchanged. Returns the topic's number of partitions.
 async fn check(visit: &mut Visit<'_>, record: &FoundRecord, topic: &str) -> Result<i32, ToolError> {
     if record.headers.len() < record.header_count {
         return Err(ToolError::Usage("the record has too many headers for the console".to_owned()));
@@ -136,7 +138,7 @@ async fn write<'a>(
     partitions: i32,
 ) -> Result<Place<'a>, ToolError> {
     let record = NewRecord {
-        // Clients differ in how they partition keys, so a record returns to the partition that its producer chose.
+        // Use the original partition, because clients differ in how they map keys to partitions.
         partition: source.home_partition.filter(|index| topic == source.home && (0..partitions).contains(index)),
         key: source.record.key.as_deref(),
         value: source.record.value.as_deref(),

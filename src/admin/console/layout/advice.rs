@@ -1,10 +1,10 @@
-//! Messages that were written for a terminal, where commands stand between backticks.
+//! Renders messages that were written for a terminal. In those messages, commands are enclosed in backticks.
 
 use std::fmt::Display;
 
 use maud::{Markup, html};
 
-/// How commands and options begin. Other backticks may be part of a name, and stay.
+/// The prefixes that identify a command or an option. Any other backtick may be part of a name, so it is left as it is.
 const COMMANDS: [&str; 4] = ["ottla ", "kafka-", "df ", "--"];
 
 /// Renders a message, with its commands as code.
@@ -24,7 +24,8 @@ pub fn advice(message: impl Display) -> Markup {
     html! { @for part in parts { (part) } (rest) }
 }
 
-/// Returns the position of the closing backtick, if `text` begins with a command. One in a quoted name does not count.
+/// Returns the position of the closing backtick, if `text` begins with a command. A backtick inside a quoted name does
+/// not count.
 fn command_end(text: &str) -> Option<usize> {
     if !COMMANDS.iter().any(|start| text.starts_with(start)) {
         return None;

@@ -32,7 +32,8 @@ pub fn chart(title: &str, unit: Unit, times: &[Timestamp], lines: &[Line]) -> Ma
     let span = times.first().map_or(0, |start| end - start.0).max(MIN_SPAN_MS);
     let xs: Vec<f64> = times.iter().map(|time| WIDTH - (end - time.0) as f64 / span as f64 * WIDTH).collect();
     let text = |value: &Option<f32>| format::known(value.map(f64::from), unit.format);
-    // For the script, which shows the values under the pointer: position, time and values of each point.
+    // Encode the position, time and values of each point for the script, which shows the values under the mouse
+    // pointer.
     let points = xs.iter().zip(times).enumerate().map(|(at, (x, time))| {
         let values = lines.iter().map(|(_, values)| text(values.get(at).unwrap_or(&None)));
         format!("{x:.0}|{}|{}", clock(time.0, 8), values.collect::<Vec<_>>().join("|"))

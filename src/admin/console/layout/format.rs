@@ -132,7 +132,8 @@ pub fn ids(ids: &[i32]) -> String {
     ids.iter().map(i32::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Says what the value of a configuration or quota means, from the unit in its key; `None` if it speaks for itself.
+/// Converts the value of a configuration or quota to a readable form, using the unit in its key. Returns `None` if
+/// there is nothing to convert.
 pub fn meaning(key: &str, value: &str) -> Option<String> {
     let number: i64 = value.parse().ok()?;
     let is_rate = key.ends_with("byte_rate") || key.ends_with(".bytes.per.second") || key.ends_with("throttled.rate");
@@ -140,7 +141,7 @@ pub fn meaning(key: &str, value: &str) -> Option<String> {
     let unit = [(".ms", 1), (".seconds", 1_000), (".minutes", 60_000), (".hours", 3_600_000)];
     let unit = unit.into_iter().find(|(suffix, _)| key.ends_with(suffix)).map(|(_, ms)| ms);
     match number {
-        // Elsewhere -1 may mean a default or "off", so only the description can explain it.
+        // In other keys, -1 may mean a default or "off", so only the key's description can explain it.
         -1 if key.contains("retention.") => Some("unlimited".to_owned()),
         ..=0 => None,
         i64::MAX => Some("unlimited".to_owned()),

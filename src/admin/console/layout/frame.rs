@@ -6,7 +6,7 @@ use web::{Page, StatusCode};
 use super::{Tone, View, notice};
 use crate::Console;
 
-/// An entry of the navigation: its name, its address, and its icon as a path on a grid of 24.
+/// An entry of the navigation: its name, its address, and its icon as an SVG path on a grid of 24 by 24.
 type Section = (&'static str, &'static str, &'static str);
 
 /// The sections for all users.
@@ -43,9 +43,9 @@ pub struct Header<'a> {
     pub has_session: bool,
     pub sees_cluster: bool,
     pub has_mirrors: bool,
-    /// True if the node knows of no active controller, which alone updates the metadata.
+    /// True if the node knows of no active controller. Its metadata may then be out of date.
     pub is_stale: bool,
-    /// What the page lacks, because a node did not respond.
+    /// The parts of the page that are missing because a node did not respond.
     pub missing: Vec<String>,
 }
 

@@ -1,4 +1,5 @@
-//! Tables that sort, filter and page. The state is in the parameters `sort`, `page` and that of the filter.
+//! Tables that can be sorted, filtered and paged. Their state is kept in the URL, in the parameters `sort` and `page`
+//! and in the filter's parameter.
 
 use std::ops::Range;
 
@@ -66,7 +67,7 @@ impl<'a, T> Table<'a, T> {
         self.with_key(Box::new(move |row| Key::Text(key(row).to_owned())))
     }
 
-    /// Leaves the last column out on a phone.
+    /// Hides the last column on narrow screens, such as a phone's.
     pub fn wide(mut self) -> Self {
         if let Some(heading) = self.frame.headings.last_mut() {
             heading.is_wide = true;
@@ -74,7 +75,8 @@ impl<'a, T> Table<'a, T> {
         self
     }
 
-    /// On a phone, lets the cells of a row wrap, without titles. For cells that explain themselves.
+    /// On narrow screens, lets the cells of a row wrap, and hides the column titles. Use it when the cells are clear
+    /// without their titles.
     pub fn stacked(mut self) -> Self {
         self.frame.is_stacked = true;
         self
@@ -136,7 +138,7 @@ impl Frame<'_> {
         }
         let head = |heading: &Heading| {
             let is_sorted = heading.name() == name && heading.is_sortable;
-            // The first click shows the largest numbers, or the first names.
+            // The first click on a column sorts numbers in descending order, and text in ascending order.
             let descends_next = if is_sorted { !is_descending } else { heading.is_number };
             let next = format!("{}{}", if descends_next { "-" } else { "" }, heading.name());
             let order = is_sorted.then_some(if is_descending { "descending" } else { "ascending" });
@@ -210,7 +212,8 @@ pub fn page(request: &Request, rows: usize) -> Range<usize> {
     first..rows.min(first + ROWS)
 }
 
-/// Returns the indexes of the rows whose details must be looked up: sorting needs those of all rows.
+/// Returns the indexes of the rows whose details must be looked up. These are the rows of the requested page, or all
+/// rows if the table is sorted by a column.
 pub fn needed(request: &Request, rows: usize) -> Range<usize> {
     if request.parameter("sort").is_some() { 0..rows } else { page(request, rows) }
 }
@@ -232,7 +235,8 @@ fn pager(request: &Request, shown: &Range<usize>, rows: usize) -> Markup {
     }
 }
 
-/// Keeps the rows whose text contains the value of `parameter`, ignoring case. Returns the form that sets it.
+/// Keeps the rows whose text contains the value of `parameter`, ignoring case. Returns the form in which the user
+/// enters that value.
 pub fn filter<T>(request: &Request, parameter: &str, rows: &mut Vec<T>, text: impl Fn(&T) -> String) -> Markup {
     let wanted = request.parameter(parameter).unwrap_or_default();
     if !wanted.is_empty() {

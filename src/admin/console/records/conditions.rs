@@ -1,5 +1,5 @@
-//! The conditions of a search: their form, and what its parameters mean. Each is named like an option of
-//! `ottla consume`.
+//! The conditions of a search: the form in which they are entered, and the meaning of its parameters. Each parameter is
+//! named like an option of `ottla consume`.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -54,7 +54,8 @@ pub fn decoders(request: &Request) -> Result<Decoders, ToolError> {
 fn decoder(request: &Request, name: &str) -> Result<Decoder, ToolError> {
     let is_internal = request.parameter("topic").is_some_and(is_internal);
     match parsed(request, name)?.unwrap_or_default() {
-        // A broker's own records begin with a version number, which looks like the start of a schema id.
+        // The records of internal topics begin with a version number, which would be mistaken for the start of a schema
+        // id.
         Decoder::Auto | Decoder::Raw if is_internal => Ok(Decoder::Text),
         decoder => Ok(decoder),
     }

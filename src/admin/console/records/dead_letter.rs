@@ -6,10 +6,10 @@ use super::one::Place;
 
 /// The header with the original topic in the dead letters of share groups (KIP-1191).
 const SHARE_TOPIC: &str = "__dlq.errors.topic";
-/// The same for Spring, whose numbers are binary.
+/// The header with the original topic in Spring's dead letters. Spring encodes the numbers in its headers in binary.
 const SPRING_TOPIC: &str = "kafka_dlt-original-topic";
-/// That header, and the prefix of all that describe the failure: for share groups, Kafka Connect, Kafka Streams and
-/// Spring.
+/// The conventions of share groups, Kafka Connect, Kafka Streams and Spring. Each pair has the header with the original
+/// topic, and the prefix of all headers that describe the failure.
 const CONVENTIONS: [(&str, &str); 4] = [
     (SHARE_TOPIC, "__dlq.errors."),
     ("__connect.errors.topic", "__connect.errors."),
@@ -32,7 +32,7 @@ pub fn partition(letter: &FoundRecord) -> Option<i32> {
     header(letter, &number)?.parse().ok()
 }
 
-/// Returns where the record is that a share group has given up.
+/// Returns the location of the original record, if this is a share group's dead letter.
 pub fn original(letter: &FoundRecord) -> Option<Place<'_>> {
     Some(Place {
         topic: header(letter, SHARE_TOPIC)?,

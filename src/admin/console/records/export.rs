@@ -13,7 +13,7 @@ use crate::routes::Content;
 use crate::visit::Visit;
 
 const MAX_RECORDS: usize = 10_000;
-/// A file ends with the line that reaches this size. The broker holds it in memory.
+/// The size limit of an export, which the broker holds in memory. The line that reaches this size is the last one.
 const MAX_BYTES: usize = 16 << 20;
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {
@@ -103,7 +103,7 @@ fn command(request: &Request, topic: &str, until: Position, decoders: Decoders, 
         command = command.option(name, decoder);
     }
     if needs_url {
-        // The broker's address of the registry may contain a password.
+        // Show a placeholder, because the registry URL that the broker uses may contain a password.
         command = command.option("schema-registry", "URL");
     }
     command.argument(&conditions::partitions(request, topic))

@@ -15,7 +15,8 @@ use crate::visit::Visit;
 
 /// The maximum number of headers shown.
 const MAX_HEADERS: usize = 100;
-/// A record with more headers shows only the start of each. Dead letters have stack traces in theirs.
+/// If a record has more headers than this, only the start of each is shown. Headers can be long: those of dead letters
+/// contain stack traces.
 const MAX_LONG_HEADERS: usize = 20;
 
 /// Where a record is. It renders as a link to the record's page.

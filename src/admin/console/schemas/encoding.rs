@@ -8,7 +8,8 @@ use crate::layout::forms;
 use crate::records::conditions::parsed;
 use crate::visit::Visit;
 
-/// Renders the fields that choose schemas, if there is a registry. A new form proposes the topic's own subjects.
+/// Renders the fields that choose schemas, if there is a registry. A new form is filled in with the topic's own
+/// subjects.
 pub async fn fields(visit: &mut Visit<'_>, topic: &str) -> Markup {
     let (request, registry, mut rows) = (visit.request, visit.registry(), Vec::new());
     let deadline = host::clock::monotonic().plus(visit.console.timeout / 3);
