@@ -1,5 +1,6 @@
 //! Admission of expensive requests: limits the total size of the large requests in flight, and moves long-running
-//! requests to separate threads. Those with long responses also [take turns](crate::listings).
+//! requests to separate threads. Requests that may have long responses, called listings, also [wait in a
+//! queue](crate::listings).
 
 use std::sync::OnceLock;
 
@@ -23,7 +24,8 @@ pub const LONG_REQUEST_ENTRIES: usize = 250;
 pub struct Admission {
     /// Permits for large requests, one for each entry.
     entries: Semaphore,
-    /// Clients need metadata to go on, so it does not queue behind the listings of tools.
+    /// Metadata requests have a queue of their own. Clients cannot continue without metadata, so it must not wait
+    /// behind the listings that tools ask for.
     metadata: Listings,
     other_listings: Listings,
     response_memory: OnceLock<ResponseMemory>,
@@ -41,12 +43,12 @@ impl Default for Admission {
 }
 
 impl Admission {
-    /// Makes listings wait while this memory is exhausted. Only the first call counts.
+    /// Sets the response memory to watch: listings wait while it is exhausted. Later calls have no effect.
     pub fn watch(&self, memory: ResponseMemory) {
         self.response_memory.get_or_init(|| memory);
     }
 
-    /// Builds a response that may be long, when its turn has come.
+    /// Waits for a turn in the queue of listings, and then builds a response that may be long.
     pub async fn run_listing(&self, api: ApiKey, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
         let listings = if api == ApiKey::Metadata { &self.metadata } else { &self.other_listings };
         let is_memory_exhausted = || self.response_memory.get().is_some_and(ResponseMemory::is_exhausted);
@@ -72,15 +74,15 @@ impl Admission {
     }
 }
 
-/// Returns true if a request, with its header, asks for a listing that is of no use once its client has left. Metadata
-/// does not count, because it may create topics.
+/// Returns true if a request asks for a listing that may be abandoned once its client has disconnected. `request`
+/// includes the header. Metadata is never abandoned, because it may create topics.
 pub fn may_abandon(request: &[u8]) -> bool {
     let api = request.first_chunk().and_then(|key| ApiKey::try_from(i16::from_be_bytes(*key)).ok());
     api.is_some_and(|api| is_listing(api) || api == ApiKey::OffsetFetch)
 }
 
-/// Returns true if any request of this API may have a long response. The handlers of Metadata, OffsetFetch and
-/// DescribeCluster judge each request instead ([`wire::Handle::has_long_response`]).
+/// Returns true if any request of this API may have a long response. For Metadata, OffsetFetch and DescribeCluster, the
+/// handler decides for each request instead ([`wire::Handle::has_long_response`]).
 fn is_listing(api: ApiKey) -> bool {
     matches!(
         api,

@@ -63,8 +63,8 @@ pub fn api_versions_response(
     }
 }
 
-/// Returns true if the client expects another cluster or node at this address (KIP-1242). A client that has yet to log
-/// in is not told, because it could probe for the ids.
+/// Returns true if the client expects another cluster or node at this address (KIP-1242). Returns false for a client
+/// that has not logged in yet, because such a client could use the answers to guess the ids.
 pub fn is_mistaken_for_another(
     context: &Context,
     request: &ApiVersionsRequest,

@@ -1,6 +1,7 @@
 //! The audit log: a line for each change that a client makes or attempts, with its caller and the old and new values.
 //!
-//! Each value is a field of its own, which the logger quotes, so no text of a client can pass for another field or line.
+//! Each value is logged as a separate field, which the logger quotes. So text from a client cannot forge another field
+//! or another line.
 
 mod budget;
 mod recent;
@@ -22,13 +23,13 @@ pub use self::recent::recent;
 
 /// The name of the logger.
 pub const LOGGER: &str = "audit";
-/// The most bytes of a name, and of the values on one side of a change.
+/// The maximum sizes of a name, of the old or the new values of a change, and of the list of groups.
 const MAX_NAME_BYTES: usize = 300;
 const MAX_VALUES_BYTES: usize = 8 << 10;
 const MAX_GROUPS_BYTES: usize = 1 << 10;
-/// About what the time and the names of the fields take.
+/// The approximate size of a line without its values: the timestamp and the names of the fields.
 const LINE_BYTES: usize = 150;
-/// The time for which changes without a line of their own are summed up.
+/// The interval at which a summary is logged for the changes that did not get a line of their own.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(300);
 
 static BUDGETS: PerProcess<Mutex<Budgets>> = PerProcess::new(Mutex::default);
@@ -41,7 +42,7 @@ pub struct Caller {
     groups: model::UserGroups,
     address: IpAddr,
     client_id: String,
-    /// The budget that its changes are taken from.
+    /// The budget that this caller's lines count against (see `audit/budget.rs`).
     kind: Kind,
 }
 
@@ -57,7 +58,7 @@ pub enum Outcome<'a> {
 }
 
 impl Caller {
-    /// Returns the sender of a request. That of a forwarded request is the client, not the broker.
+    /// Returns the sender of a request. For a forwarded request, that is the client, not the forwarding broker.
     pub fn of(context: &Context) -> Self {
         Self::new(&format!("{:?}", context.key()), context.session(), context.client_id())
     }
@@ -75,7 +76,8 @@ impl Caller {
         }
     }
 
-    /// Returns the same caller, for changes that may be its ordinary work. Those cannot use up the budget of its others.
+    /// Returns the same caller, for changes that may be part of its routine work. These have a separate budget, so that
+    /// they cannot use up the budget for the caller's other changes.
     #[must_use]
     pub fn perhaps_routine(self) -> Self {
         Self { kind: Kind::PerhapsRoutine, ..self }
@@ -96,7 +98,7 @@ impl Caller {
         let (kind, outcome, reason) = match outcome {
             Outcome::Done => (self.kind, "done", None),
             Outcome::Unknown => (self.kind, "unknown", None),
-            // The message of any other error may quote a secret.
+            // Log the message only for a policy violation. The message of any other error may quote a secret.
             Outcome::Refused(error) if error.code == ErrorCode::PolicyViolation => {
                 (Kind::Refused, error.code.name(), error.message.as_deref())
             }
@@ -143,7 +145,8 @@ impl Caller {
         recent::keep(kind, &line, bytes);
     }
 
-    /// Counts a change of a kind that clients make all the time.
+    /// Counts a change of a kind that clients make all the time. It appears only in a summary, and gets no line of its
+    /// own.
     pub fn sum_up(&self, resource: &str) {
         self.count(Kind::Routine, &cut(resource, MAX_NAME_BYTES));
     }
@@ -163,7 +166,7 @@ impl Caller {
     }
 }
 
-/// Logs the counts of the changes that have had no line. Call it before the node stops.
+/// Logs the counts of the changes that did not get a line of their own. Also call it before the node stops.
 pub fn write_summaries() {
     let counts = BUDGETS.get().lock().take_counts();
     for (source, count) in counts {
@@ -183,7 +186,7 @@ pub fn write_summaries() {
     }
 }
 
-/// Returns true for the APIs whose every use is a change that the audit log should have, also if it is denied.
+/// Returns true if every request of this API is a change that belongs in the audit log, even if the request is denied.
 pub(crate) fn is_change(api: ApiKey) -> bool {
     matches!(
         api,
@@ -230,7 +233,7 @@ fn cut(text: &str, max_bytes: usize) -> String {
     format!("{}...", &text[..text.floor_char_boundary(max_bytes)])
 }
 
-/// A control character takes several bytes in the log.
+/// Returns the length of a text in the log, where a control character is escaped and takes several bytes.
 fn escaped_len(text: &str) -> usize {
     text.escape_debug().map(char::len_utf8).sum()
 }

@@ -32,7 +32,8 @@ use crate::{CredentialStore, FileSlice};
 /// at any time: the client may have connected with a credential that was about to expire.
 const MIN_REAUTHENTICATION_INTERVAL_MS: u64 = 1_000;
 
-/// The largest frame of a login that is handled on a thread that serves other clients, in bytes.
+/// The size in bytes up to which a login frame is handled on the thread that also serves other clients. Larger frames
+/// get a separate thread.
 const MAX_INLINE_BYTES: usize = 16 << 10;
 
 /// Authenticates the client of one connection.
@@ -85,7 +86,7 @@ struct Authenticated {
     expires: Option<Instant>,
 }
 
-/// Why a client is not authenticated. The message is logged, so it never quotes a login.
+/// Why a client is not authenticated. The message is logged, so it never quotes the credentials that the client sent.
 #[derive(Debug, thiserror::Error)]
 enum LoginError {
     #[error("no SASL mechanism was chosen")]
@@ -226,8 +227,8 @@ impl Authenticator {
     }
 }
 
-/// Runs a step of a login without holding up other clients. Anybody may send tokens, many at once or large ones, and
-/// each may cost the verification of a signature with every known key.
+/// Runs a step of a login without holding up other clients. Anybody can send many tokens at once, or large ones, and
+/// each token may require verifying a signature against every known key.
 async fn in_turn<T>(frame: &[u8], step: impl Future<Output = T>) -> T {
     host::task::yield_now().await;
     if frame.len() > MAX_INLINE_BYTES { Box::pin(host::task::cpu_bound(step)).await } else { step.await }
@@ -346,7 +347,8 @@ impl Handle<SaslAuthenticateRequest> for Authenticator {
             Err(error) => {
                 refusals::note(Refusal::Login, context.session(), context.client_id(), &error);
                 let reason = match error {
-                    // Clients take an error code as final, but retry after a closed connection.
+                    // Close the connection instead: clients treat an error code as final, but retry after a closed
+                    // connection.
                     LoginError::NoKeys => return HandlerResponse::Close,
                     LoginError::OtherAuthorizationId { for_client } => for_client,
                     error => error.to_string(),

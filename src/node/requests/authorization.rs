@@ -58,7 +58,7 @@ struct Rights {
     is_loaded: bool,
     client: Client,
     request: ApiKey,
-    /// Who is named in the audit log if the request is denied; `None` unless it is a change.
+    /// The caller to name in the audit log if the request is denied. `None` unless the request is a change.
     caller: Option<Box<Caller>>,
 }
 
@@ -207,8 +207,9 @@ impl Authorization {
         is_allowed
     }
 
-    /// Returns true if the client may get itself a delegation token or a password. These have no groups, so they would
-    /// free it of a DENY for one of its groups.
+    /// Returns true if the client may create a delegation token or a password for itself. Logins with those credentials
+    /// have no groups. So if a DENY applies to one of the client's groups, the client could use them to escape that
+    /// DENY.
     pub fn may_shed_groups(&self) -> bool {
         let Some(rights) = &self.0 else { return true };
         let Some(acl) = rights.authorizer.denial_by_group(&rights.acls, &rights.client) else { return true };

@@ -1,9 +1,10 @@
-//! What the `client.id` of a request tells.
+//! Reads and interprets the `client.id` of a request.
 
 use model::NodeId;
 
-/// Returns true if a frame starts with an API key and a version. Any other frame may be a login that came without a
-/// handshake, so nothing of it is shown. A login is text with single zeros between its parts, or a Kerberos ticket.
+/// Returns true if a frame starts with a plausible API key and version. Any other frame may hold credentials that a
+/// client sent without a SASL handshake, so no part of it may be shown. Credentials do not pass this check: they are
+/// either text whose parts are separated by single zero bytes, or a Kerberos ticket.
 pub(crate) fn is_request(frame: &[u8]) -> bool {
     matches!(frame, [_, _, 0, 0..b' ', ..] | [0, 0..b' ', 0, _, ..])
 }

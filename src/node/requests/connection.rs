@@ -35,7 +35,7 @@ pub struct Connection {
     authenticator: Option<Box<Authenticator>>,
     /// True if the client's certificate cannot be mapped to a principal.
     is_rejected: bool,
-    /// Of the first request.
+    /// The client id of the first request.
     client_id: Option<Box<str>>,
 }
 

@@ -14,7 +14,8 @@ use tracing::info;
 
 use crate::DelegationTokens;
 
-/// Anybody can have a login rejected, so only 100 reasons are logged in a minute.
+/// Returns true if the reason for a rejected login may be logged. Only 100 reasons are logged per minute, because
+/// anybody can cause rejections.
 fn may_log() -> bool {
     static MINUTE_AND_LINES: PerProcess<Mutex<(i64, u64)>> = PerProcess::new(Mutex::default);
     let minute = host::clock::uptime().0 / 60_000;
@@ -130,7 +131,8 @@ impl Credentials for ClientVerifier {
             name: KafkaPrincipal::parse(&token.owner).name,
             expires_at_ms: Some(expires.0),
             by_delegation_token: true,
-            // A delegation token would outlast its owner's membership. See `Authorization::may_shed_groups`.
+            // A token has no groups, because it could outlive its owner's membership in them. See
+            // `Authorization::may_shed_groups`.
             groups: Default::default(),
         };
         (expires > host::clock::now()).then_some((credential?, user))

@@ -13,7 +13,8 @@ use wire::Context;
 use crate::text::text;
 use crate::{Authorization, DelegationTokens, may_request_tokens};
 
-/// Lists the requested tokens that concern the client, or that it has the right to see.
+/// Lists the requested tokens that the client may see: those of which it is the owner, the requester or a renewer, and
+/// those that its ACLs allow.
 pub fn describe_delegation_tokens(
     context: &Context,
     rights: &Authorization,

@@ -1,4 +1,5 @@
-//! Checks the credentials of an HTTP client by playing both sides of a SASL exchange, so that the same rules apply.
+//! Checks the credentials of an HTTP client. It runs both sides of a SASL exchange in this process, so that HTTP
+//! clients are subject to the same rules as Kafka clients.
 
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use security::{Evaluation, Mechanism, SaslClient, SaslError};
 use crate::CredentialStore;
 use crate::credentials::ClientVerifier;
 
-/// Returns the user who has this password by PLAIN or SCRAM, or without `user`, this OAUTHBEARER token.
+/// Authenticates an HTTP client, and returns its user. With `user`, `secret` is a password for PLAIN or SCRAM. Without
+/// `user`, it is an OAUTHBEARER token.
 ///
 /// # Errors
 /// The credentials are invalid, or there are no keys to verify the token with yet.

@@ -1,7 +1,8 @@
-//! Turns for *listings*: responses that grow with the cluster, however small their requests are.
+//! Queues for *listings*: responses whose size grows with the cluster, however small their requests are.
 //!
-//! Only a few are built at a time, and none is begun while clients have yet to read too many responses. So a thousand
-//! such requests need no more memory than ten, and other long requests do not queue behind them.
+//! A listing needs a *turn*, which is one of a few permits. Even with a turn, it does not start while clients have too
+//! many responses left to read. So a thousand such requests need no more memory than ten, and other long requests do
+//! not queue behind them.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -13,9 +14,11 @@ use wire::{EncodedResponse, ServeResult, Work};
 
 use crate::FileSlice;
 
-/// A listing that takes longer probably waits for a coordinator or a peer. It goes on without its turn.
+/// The longest time that a listing keeps its turn. A listing that takes longer is probably waiting for a coordinator or
+/// a peer, so it gives the turn to the next one and continues.
 const MAX_TURN: Duration = Duration::from_secs(1);
-/// Clients that do not read are disconnected well within this time. Those that read slowly must not stop listings.
+/// The longest wait for response memory. Clients that do not read at all are disconnected well within this time, and
+/// clients that read slowly must not block listings for ever.
 const MAX_MEMORY_WAIT_MS: u64 = 10_000;
 const MEMORY_CHECK: Duration = Duration::from_millis(5);
 
@@ -31,7 +34,7 @@ impl Default for Listings {
 }
 
 impl Listings {
-    /// Builds a response when its turn has come. Later requests of its connection wait for it.
+    /// Waits for a turn, and then builds a response. Later requests on the same connection wait for that response.
     pub(crate) async fn run(
         &self,
         is_memory_exhausted: impl Fn() -> bool,

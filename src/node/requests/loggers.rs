@@ -45,7 +45,8 @@ const CRATES: [&str; 17] = [
     "tls",
     "web",
 ];
-/// The levels that can be set, sorted by name. What ends a node is logged as an error, so FATAL shows errors too.
+/// The levels that can be set, sorted by name. FATAL is the same as ERROR, because a failure that stops the node is
+/// logged as an error.
 const LEVELS: [Level; 6] = [
     Level("DEBUG", LevelFilter::DEBUG),
     Level("ERROR", LevelFilter::ERROR),
@@ -66,7 +67,7 @@ struct Level(&'static str, LevelFilter);
 type Apply = Box<dyn Fn(Vec<(String, LevelFilter)>) + Send>;
 
 struct Loggers {
-    /// The loggers that were ever given a level. `None` means that it was removed.
+    /// The loggers that have ever been given a level. `None` means that the level was removed.
     levels: BTreeMap<String, Option<Level>>,
     apply: Option<Apply>,
 }
@@ -100,8 +101,8 @@ pub(crate) fn describe(node: NodeId, name: &str) -> Result<Vec<DescribedConfig>,
     Ok(loggers.names().into_iter().map(describe).collect())
 }
 
-/// Handles the loggers in an IncrementalAlterConfigs request, which are never the active controller's business, and
-/// removes them from it.
+/// Handles the logger resources in an IncrementalAlterConfigs request, and removes them from the request. Log levels
+/// are local to a node, so they are never forwarded to the active controller.
 pub fn take(
     node: NodeId,
     context: &Context,
@@ -194,7 +195,7 @@ impl Loggers {
         self.levels.keys().map(String::as_str).chain(CRATES).chain([ROOT, AUTHORIZER, audit::LOGGER]).collect_set()
     }
 
-    /// Returns the level of the longest name that starts `name`, or else that of the root.
+    /// Returns the level of the longest logger name that is a prefix of `name`, or else the level of the root.
     fn effective(&self, name: &str) -> Level {
         let inherited = self.levels.iter().rev().find_map(|(prefix, level)| level.filter(|_| name.starts_with(prefix)));
         inherited.or_else(|| *self.levels.get(ROOT)?).unwrap_or(OFF)

@@ -20,7 +20,8 @@ pub fn note(refusal: Refusal, session: &Session, client_id: &str, reason: &dyn D
     );
 }
 
-/// Notes an invalid length prefix, which is how any other protocol looks.
+/// Records the refusal of an invalid length prefix. A client that speaks any other protocol also ends up here, because
+/// its first bytes are read as a length.
 pub fn of_size(connection: &Connection, received: &[u8], max_bytes: i32) {
     let session = connection.session();
     let Some((prefix, request)) = received.split_first_chunk::<4>() else { return };

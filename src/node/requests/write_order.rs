@@ -1,8 +1,9 @@
 //! Lets a request see the writes that were sent before it on the same connection.
 //!
-//! Apache Kafka handles one request of a connection at a time, so a ListOffsets that is sent right behind a Produce
-//! includes the new records, and an OffsetFetch behind an OffsetCommit returns the new offset. Ottla handles the next
-//! request while a write is still being replicated. To keep Kafka's guarantee, only writes of the same API overlap.
+//! Apache Kafka handles one request of a connection at a time. So a ListOffsets that is sent right after a Produce
+//! includes the new records, and an OffsetFetch after an OffsetCommit returns the new offset. Ottla, in contrast, can
+//! handle the next request while a write is still being replicated. To keep Kafka's guarantee, it does so only if that
+//! request is of the same API, or reads neither records nor offsets.
 
 use net::RequestOutcome;
 use tokio::sync::watch;
@@ -11,7 +12,8 @@ use wire::ApiKey;
 /// The unfinished writes of one connection.
 #[derive(Default)]
 pub struct WriteOrder {
-    /// The API of the writes. Each write holds a receiver of the channel.
+    /// The API of the unfinished writes, and a channel. Each write holds a receiver, so the channel closes when the
+    /// last write finishes.
     unfinished: Option<(ApiKey, watch::Sender<()>)>,
 }
 
@@ -28,7 +30,7 @@ impl WriteOrder {
 
     /// Makes requests of other APIs wait for `outcome`, if it is an unfinished write.
     pub fn track(&mut self, key: ApiKey, outcome: RequestOutcome) -> RequestOutcome {
-        // These requests wait for other clients, which may take minutes.
+        // Never make other requests wait for these: they wait for other clients, which may take minutes.
         let is_long_poll = matches!(key, ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
         match outcome {
             RequestOutcome::Later(response) if !is_long_poll && !ignores_writes(key) => {

@@ -1,13 +1,15 @@
-//! How much each client may write to the audit log, and the counts of what got no line.
+//! Limits how much each client may write to the audit log, and counts the changes that did not get a line.
 //!
-//! Each action has budgets of its own, for changes and for refusals. So a flood of one kind hides no other.
+//! Each action has its own budgets, one for changes and one for refusals. So a flood of one kind of line cannot hide
+//! any other kind.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use model::Timestamp;
 
-/// The number of sources that are told apart. All further ones share a budget and a count.
+/// The maximum number of sources that are tracked separately. Further clients share one budget and one count for each
+/// action and kind.
 const MAX_SOURCES: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,12 +17,12 @@ pub(super) enum Kind {
     Changed,
     PerhapsRoutine,
     Refused,
-    /// Only counted.
+    /// A routine change, which is only counted and never gets a line.
     Routine,
 }
 
 impl Kind {
-    /// Returns the bytes that may be written at once, and those that are added each second.
+    /// Returns the size of the budget in bytes, and the bytes by which it refills each second.
     fn allowance(self) -> (i64, i64) {
         match self {
             Self::Changed => (8 << 20, 1_000),
@@ -30,12 +32,12 @@ impl Kind {
     }
 }
 
-/// What a budget belongs to. It has no client id, which a client can change at will.
+/// The owner of a budget. The client id is not part of it, because a client can change its id at will.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Source {
     pub(super) action: String,
     pub(super) kind: Kind,
-    /// The principal and the address; `None` for all that the table has no room for.
+    /// The principal and the address. `None` stands for all clients that did not fit into the table.
     pub(super) client: Option<(String, IpAddr)>,
 }
 
@@ -48,14 +50,14 @@ pub(super) struct Count {
 
 #[derive(Default)]
 pub(super) struct Budgets {
-    /// The time at which each budget is whole again, in milliseconds.
+    /// The time at which each budget will be full again, in milliseconds.
     whole_at: BTreeMap<Source, i64>,
     next_sweep: i64,
     counts: BTreeMap<Source, Count>,
 }
 
 impl Budgets {
-    /// Takes `bytes` from a budget. Returns false if it has less.
+    /// Takes `bytes` from a budget. Returns false, and takes nothing, if the budget has less than that.
     pub(super) fn take(&mut self, source: &Source, bytes: usize, now: Timestamp) -> bool {
         if now.0 >= self.next_sweep {
             self.whole_at.retain(|_, whole_at| *whole_at > now.0);
@@ -71,7 +73,7 @@ impl Budgets {
         true
     }
 
-    /// Counts a change without a line. Returns true if it is the first since [`Budgets::take_counts`].
+    /// Counts a change that got no line. Returns true if it is the first such change since [`Budgets::take_counts`].
     pub(super) fn count(&mut self, source: Source, client_id: &str, resource: &str) -> bool {
         let is_first = self.counts.is_empty();
         let count = self.counts.entry(place_in(&self.counts, source)).or_default();

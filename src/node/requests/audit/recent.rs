@@ -11,12 +11,13 @@ use wire::schema::{Encoding, Value as _};
 
 use super::budget::Kind;
 
-/// The most bytes that each [`Lines`] may have taken in the log.
+/// The size limit of each [`Lines`], measured as the size of its lines in the log.
 const MAX_BYTES: usize = 512 << 10;
 /// How the lines are encoded in memory.
 const ENCODING: Encoding = Encoding { version: 0, flexible: true, nullable: false, tagged: false };
 
-/// The changes, and all other lines. Anybody can cause refusals, which must not push changes out.
+/// Two separate lists: the changes, and all other lines. Anybody can cause refusals, and those must not push changes
+/// out.
 static KEPT: PerProcess<Mutex<[Lines; 2]>> = PerProcess::new(Mutex::default);
 
 #[derive(Default)]
@@ -30,7 +31,8 @@ struct KeptLine {
     timestamp: Timestamp,
     /// Its size in the log.
     bytes: usize,
-    /// As an [`AuditLine`], with a block of memory for each field, it would take three times as much.
+    /// The encoded line. An [`AuditLine`] would take three times as much memory, because each of its fields is a
+    /// separate allocation.
     encoded: Box<[u8]>,
 }
 
@@ -61,7 +63,7 @@ pub(super) fn keep(kind: Kind, line: &AuditLine, bytes: usize) {
     KEPT.get().lock()[usize::from(kind != Kind::Changed)].push(line, bytes);
 }
 
-/// Returns the lines. They tell of all resources, so the caller must have the right to alter the cluster.
+/// Returns the recent lines. They cover all resources, so the client must have the right to alter the cluster.
 pub fn recent(node: NodeId) -> RecentAudit {
     let started = host::clock::now().plus_ms(-host::clock::uptime().0);
     let mut told = RecentAudit { node, since: started, ..RecentAudit::default() };
