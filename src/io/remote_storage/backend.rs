@@ -1,4 +1,4 @@
-//! What the layout needs from a place that stores objects.
+//! The operations that this crate needs from an object store or a folder.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::StoreError;
 
-/// Returns how long a store may be silent while it handles `bytes`: `timeout`, and a tenth of it for each MiB.
+/// Returns how long a store may be silent while it handles `bytes`: `timeout`, plus a tenth of `timeout` for each MiB.
 pub(crate) fn time_for(timeout: Duration, bytes: u64) -> Duration {
     timeout.saturating_add((timeout / 10).saturating_mul((bytes >> 20) as u32))
 }
@@ -22,7 +22,7 @@ pub(crate) trait Backend: Send + Sync {
     /// Stores the parts as one object, which appears whole or not at all, and is durable when this returns.
     async fn put(&self, key: &str, parts: &mut dyn Parts) -> Result<(), StoreError>;
 
-    /// Removes those of the objects that exist, and what unfinished uploads of them have left.
+    /// Removes the objects, if they exist, and anything that unfinished uploads of these objects have left.
     async fn delete(&self, keys: Vec<String>) -> Result<(), StoreError>;
 }
 

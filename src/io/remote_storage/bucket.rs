@@ -25,9 +25,9 @@ pub(crate) struct BucketStore {
     store: Arc<dyn ObjectStore>,
     /// The attributes of new objects.
     attributes: Attributes,
-    /// Only S3 keeps the parts of an unfinished upload for ever and can be asked for them.
+    /// Set only for S3, the only store that keeps the parts of an unfinished upload forever and can list them.
     unfinished: Option<s3::UnfinishedUploads>,
-    /// What no message may show.
+    /// The secrets that must be removed from error messages.
     secrets: Vec<String>,
 }
 
@@ -55,9 +55,10 @@ impl BucketStore {
         let mut causes = std::iter::successors(error.source(), |cause| (*cause).source());
         let is_late =
             causes.any(|it| it.downcast_ref().is_some_and(|it: &HttpError| it.kind() == HttpErrorKind::Timeout));
-        // Errors of bulk deletions, and the status 416, have no variant of their own.
+        // Errors of bulk deletions, and the status 416, have no variant in `Error`, so they are recognized by their
+        // text.
         let text = error.source().map_or_else(|| error.to_string(), ToString::to_string);
-        // The text has the key too. Each phrase has a space, which no topic's name can have.
+        // The text also contains the object's key. Each phrase contains a space, so a topic's name cannot match it.
         let says = |phrase: &str| text.contains(phrase);
         let has_code = |code: &str| says(&format!("404 Not Found: {code}")) || says(&format!("(code: {code})"));
         let kind = match error {
@@ -117,7 +118,8 @@ impl Backend for BucketStore {
         let count = paths.len();
         let paths = futures_util::stream::iter(paths.into_iter().map(Ok)).boxed();
         let results: Vec<_> = self.store.delete_stream(paths).collect().await;
-        // A failure of a bulk request as a whole has one result, and says nothing about the objects.
+        // If a bulk request fails as a whole, there is only one result. "Not found" then does not mean that the objects
+        // are gone.
         let is_of_each = results.len() == count;
         let mut errors = results.into_iter().filter_map(Result::err).map(|error| self.error(error));
         errors.find(|error| !(is_of_each && error.kind == ErrorKind::Missing)).map_or(Ok(()), Err)

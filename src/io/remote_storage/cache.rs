@@ -1,7 +1,7 @@
-//! The downloaded pieces of segments, within a limit of memory; the least recently used go first.
+//! Caches the downloaded pieces of segments within a memory limit, and evicts the least recently used.
 //!
-//! Each download is a task of its own, which all readers of its piece share. It goes on when they stop waiting, so a
-//! store that is slower than `remote.fetch.max.wait.ms` still serves the next fetch.
+//! Each download is a separate task, which all readers of its piece share. The download continues when the readers stop
+//! waiting. So a store that is slower than `remote.fetch.max.wait.ms` can still serve the next fetch.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -19,7 +19,8 @@ use crate::{ErrorKind, IndexKind, StoreError};
 
 const MAX_RUNNING: usize = 32;
 const MAX_WAITING: usize = 1024;
-/// How long a failure is the answer for its piece. Clients repeat a failed fetch at once.
+/// For how long a failed download is cached. Clients repeat a failed fetch at once, and each repetition would otherwise
+/// reach the store.
 const FAILURE_MS: u64 = 250;
 /// A piece that nobody uses for this long is dropped.
 const IDLE: Duration = Duration::from_secs(60);
@@ -134,8 +135,8 @@ impl Cache {
         })
     }
 
-    /// Starts the download of a piece that may be read soon. Such pieces get at most half of the memory and of the
-    /// connections, or many readers would push out each other's pieces before they are read.
+    /// Starts the download of a piece that may be read soon. Such pieces get at most half of the memory and half of the
+    /// connections. Otherwise many readers would evict each other's pieces before those are read.
     pub(crate) fn read_ahead(self: &Arc<Self>, key: Key, bytes: u64, download: impl FnOnce() -> Download) {
         let mut state = self.state.lock();
         let has_room = state.ahead + bytes <= self.capacity / 2 && state.downloads() < MAX_RUNNING / 2;
@@ -187,7 +188,7 @@ impl Cache {
             state.ahead -= std::mem::take(&mut entry.ahead);
         }
         state.touch(key);
-        // The new piece stays even if it alone is too large: its reader may come back for it.
+        // Keep the new piece even if it alone exceeds the limit, because its reader may come back for it.
         while let Some(oldest) = state.oldest().filter(|oldest| state.bytes > self.capacity && *oldest != key) {
             state.remove(&oldest);
         }

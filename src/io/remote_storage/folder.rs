@@ -1,5 +1,5 @@
-//! Objects as files in a folder. Unlike the folder of `object_store`, it goes through `host` and syncs what it writes:
-//! the local segment is deleted on its word.
+//! Stores objects as files in a folder. Unlike the local store of `object_store`, this one goes through `host` and
+//! syncs what it writes. The sync is needed because the local segment may be deleted once the upload has succeeded.
 
 mod stride;
 
@@ -19,7 +19,7 @@ use crate::backend::{Backend, Parts, time_for};
 use crate::{ErrorKind, StoreError};
 use stride::Stride;
 
-/// The most threads that a file system which hangs can hold.
+/// The maximum number of concurrent calls, and so of threads that a hanging file system can block.
 const MAX_CALLS: usize = 32;
 
 #[derive(Clone)]
@@ -40,7 +40,8 @@ struct Unfinished {
 
 impl Drop for Unfinished {
     fn drop(&mut self) {
-        // After the rename there is nothing to remove, and deleting the segment tries again.
+        // Ignore an error. After the rename there is nothing to remove, and in any other case deleting the segment
+        // tries again.
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -59,7 +60,7 @@ impl Folder {
         Self { root, timeout, calls: Arc::new(Semaphore::new(MAX_CALLS)), writes, reads }
     }
 
-    /// Makes a call that moves about `bytes`. After a timeout, it may still have its effect.
+    /// Runs a blocking call that transfers about `bytes`. After a timeout, the call may still take effect.
     async fn run<T: Send + 'static>(
         &self,
         bytes: u64,
@@ -67,7 +68,7 @@ impl Folder {
     ) -> Result<T, StoreError> {
         let folder = self.clone();
         let checked = move || {
-            // A folder that is gone must neither take new objects nor report old ones as gone.
+            // If the folder itself is missing, neither store new objects nor report old ones as missing.
             if !fs::exists(&folder.root) {
                 return Err(StoreError::new(ErrorKind::Unavailable, format!("{} is missing", folder.root.display())));
             }
@@ -101,7 +102,7 @@ impl Folder {
         read
     }
 
-    /// Appends and syncs, so that no call takes as long as the whole object does.
+    /// Appends one piece and syncs it, so that no single call has to sync the whole object.
     async fn append(&self, mut unfinished: Unfinished, piece: Bytes) -> Result<Unfinished, StoreError> {
         let (start, bytes) = (monotonic(), piece.len() as u64);
         let append = move |_: &Self| {
@@ -122,7 +123,7 @@ impl Folder {
 
     fn create(&self, name: &str) -> io::Result<Unfinished> {
         let path = self.root.join(name);
-        // An attempt that timed out may have left it.
+        // Remove any file that an earlier attempt left when it timed out.
         or_gone(fs::remove_file(&path))?;
         let create = || fs::create_dir_all(path.parent().unwrap_or(&self.root)).and_then(|()| File::create_new(&path));
         // Deleting another segment may remove the directory while it is empty.
@@ -173,7 +174,8 @@ impl Backend for Folder {
 
     async fn delete(&self, keys: Vec<String>) -> Result<(), StoreError> {
         self.run(0, move |folder| {
-            // The unfinished file goes first, so that a rename that is still under way either fails or is undone.
+            // Remove the unfinished file first. A rename that is still running then either fails, or its result is
+            // removed next.
             for name in keys.iter().flat_map(|key| [unfinished_name(key), key.clone()]) {
                 or_gone(fs::remove_file(folder.root.join(name)))?;
             }

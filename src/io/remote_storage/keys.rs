@@ -1,4 +1,4 @@
-//! The keys of a segment's three objects, and the custom metadata in which a copy may record them.
+//! The keys of a segment's three objects, and the custom metadata in which an upload may record those keys.
 
 use bytes::Bytes;
 use config::RemoteStoreConfig;
@@ -19,7 +19,8 @@ fn name(segment: &RemoteSegment) -> String {
     format!("{}-{topic_id}/{}/{:020}-{id}", partition.topic, partition.partition.0, start_offset.0)
 }
 
-/// Returns the key of one of a segment's objects. What the custom metadata records goes before the configuration.
+/// Returns the key of one of a segment's objects. A prefix or name in the custom metadata takes precedence over the
+/// configuration.
 pub(crate) fn key(prefix: &str, segment: &RemoteSegment, suffix: &str) -> Result<String, StoreError> {
     let name = name(segment);
     let recorded = match segment.custom_metadata.as_deref() {
@@ -48,7 +49,7 @@ fn recorded_key(mut bytes: &[u8]) -> Option<(Option<&str>, Option<&str>)> {
     Some((prefix, name))
 }
 
-/// Returns the custom metadata of a copy whose objects have `size` bytes together.
+/// Returns the custom metadata of an uploaded segment whose objects have `size` bytes together.
 pub(crate) fn custom_metadata(config: &RemoteStoreConfig, segment: &RemoteSegment, size: u64) -> Option<Bytes> {
     let text = |text: &str| [varint(text.len() as u64 + 1), text.as_bytes().to_vec()].concat();
     // The size is a signed number, in zigzag encoding.

@@ -87,7 +87,7 @@ impl Manifest {
         Some(Self { size, chunk_bytes, compressed_ends, indexes })
     }
 
-    /// The plug-in rejects fields that it does not know.
+    /// Returns the manifest as JSON. Add no fields: Aiven's plug-in rejects fields that it does not know.
     pub(crate) fn to_json(&self, segment: &RemoteSegment, data: &SegmentData) -> std::io::Result<String> {
         let mut chunks = json!({ "originalChunkSize": self.chunk_bytes, "originalFileSize": self.size });
         match &self.compressed_ends {
@@ -130,8 +130,9 @@ impl Manifest {
     }
 }
 
-/// Encodes the chunks' sizes: their count; if there are several, a base, a width, and each size but the last as its
-/// distance from the base; then the last size. The list is compressed with zstd, and written in Base64.
+/// Encodes the sizes of the chunks as a list. The list begins with the number of chunks. If there are several chunks, a
+/// base size and a width in bytes follow, and then each size except the last, as its difference from the base. The last
+/// size comes at the end. The list is compressed with zstd, and written in Base64.
 fn encode_ends(ends: &[u64]) -> std::io::Result<String> {
     let starts = [0].iter().chain(ends);
     let sizes: Vec<u32> = ends.iter().zip(starts).map(|(end, start)| (end - start) as u32).collect();

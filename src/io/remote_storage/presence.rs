@@ -1,4 +1,5 @@
-//! Asks the store itself, past the cache, whether it has a segment or a cluster's mark.
+//! Asks the store directly, bypassing the cache, whether it has a segment or a cluster's *mark*. The mark is a small
+//! object by which brokers recognize their store.
 
 use std::ops::Range;
 
@@ -10,7 +11,7 @@ use crate::manifest::Manifest;
 use crate::{ErrorKind, IndexKind, RemoteSegment, RemoteStore, StoreError};
 
 const MARK: &str = "ottla-store-";
-/// For whoever finds the object. Only its name counts.
+/// The content of a mark, which explains the object to anyone who finds it. Brokers look only at the object's name.
 const MARK_TEXT: &str = "Ottla's brokers know their store by this object. Keep it with the segments.\n";
 
 /// What earlier look-ups have shown of the store.
@@ -22,12 +23,13 @@ pub(crate) struct Lookups {
 }
 
 impl RemoteStore {
-    /// Returns true once a missing object was denied, as S3 does for a caller without `s3:ListBucket`.
+    /// Returns true once the store has answered "access denied" for a missing object, as S3 does for a caller without
+    /// `s3:ListBucket`.
     pub fn denies_missing_objects(&self) -> bool {
         self.0.lookups.lock().denies_missing_objects
     }
 
-    /// Returns true if the store has the object that an upload writes last.
+    /// Returns true if the store has the segment's manifest, which is the object that an upload writes last.
     ///
     /// # Errors
     /// The store failed.
@@ -114,8 +116,9 @@ impl RemoteStore {
         if error.kind == ErrorKind::Missing {
             return Ok(None);
         }
-        // Without `s3:ListBucket`, a missing object is denied too. If another one can still be read, the credentials are
-        // not the cause. A wrong guess is safe: nothing is deleted because an object is absent.
+        // Without `s3:ListBucket`, S3 answers "access denied" for a missing object. If another object can still be
+        // read, the credentials work, so assume that this one is missing. A wrong guess is safe, because a missing
+        // object never causes a deletion.
         let may_be_missing = error.kind == ErrorKind::Denied && error.message.contains("AccessDenied");
         if may_be_missing && self.can_still_read().await {
             self.0.lookups.lock().denies_missing_objects = true;

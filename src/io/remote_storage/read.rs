@@ -35,7 +35,8 @@ impl RemoteStore {
         let (first, last) = (start / manifest.block_bytes(), (end - 1) / manifest.block_bytes());
         let get = |block| self.0.cache.get((segment.id, Piece::Block(block)), || self.block(segment, &manifest, block));
         let blocks: Vec<Download> = (first..=last).map(get).collect();
-        // A look-up in the middle of a segment is no reason to download what follows.
+        // Read ahead only for a sequential reader. A single look-up in the middle of a segment does not need the
+        // following blocks.
         if last == 0 || self.0.cache.contains((segment.id, Piece::Block(last - 1))) {
             self.read_ahead(segment, &manifest, last + 1);
         }
@@ -43,7 +44,8 @@ impl RemoteStore {
         for (block, content) in (first..).zip(blocks) {
             let (bytes, whole) = (content.await?.into_bytes(), manifest.original(block));
             let wanted = (start.max(whole.start) - whole.start) as usize..(end.min(whole.end) - whole.start) as usize;
-            // A small slice would keep its whole block in memory after the cache has dropped it.
+            // Copy a small range instead of slicing it. A slice would keep its whole block in memory after the cache
+            // has dropped the block.
             if first == last && wanted.len() >= bytes.len() / 4 {
                 return Ok(bytes.slice(wanted));
             }
@@ -74,7 +76,7 @@ impl RemoteStore {
         }
         let (store, segment) = (self.clone(), segment.clone());
         host::task::spawn(async move {
-            // A failure shows when the segment is read.
+            // Ignore a failure here. It is reported when the segment is read.
             if let Ok(manifest) = store.manifest(&segment).await {
                 store.read_ahead(&segment, &manifest, 0);
                 let _ = store.index(&segment, IndexKind::Offset).await;

@@ -6,18 +6,18 @@ use bytes::Bytes;
 use host::fs::File;
 use model::{LeaderEpoch, NodeId, Offset, Timestamp, TopicId, TopicPartition, Uuid};
 
-/// Names one copy of a segment, and so its objects.
+/// Identifies one upload of a segment, and so its objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteSegment {
     /// The topic's name and the partition's index.
     pub partition: TopicPartition,
     /// The topic's id.
     pub topic_id: TopicId,
-    /// The id of this copy (`RemoteLogSegmentId`).
+    /// The id of this upload (`RemoteLogSegmentId`).
     pub id: Uuid,
     /// The segment's base offset.
     pub start_offset: Offset,
-    /// What the copy returned. It may name another prefix than the configured one.
+    /// The custom metadata that the upload returned. It may name a different prefix than the configured one.
     pub custom_metadata: Option<Bytes>,
 }
 

@@ -59,7 +59,7 @@ impl RemoteStore {
         Ok(Some(Self(Arc::new(Shared { config: config.clone(), backend, cache, lookups, pace, location }))))
     }
 
-    /// Checks the settings of the store, without changing or asking it.
+    /// Checks the settings of the store, without contacting or changing the store.
     ///
     /// # Errors
     /// An option is unknown or invalid, a file of credentials cannot be read, or the folder is unsuitable.
@@ -149,7 +149,8 @@ fn backend(node: &NodeConfig, config: &RemoteStoreConfig) -> Result<(Box<dyn Bac
         StoreLocation::ExistingFolder(root) if !fs::exists(root) => {
             return refuse(format!("the folder {root} does not exist (rsm.config.storage.root)"));
         }
-        // Beside a volume is the file system of the container, which is lost with the container.
+        // If the log directory is a mounted volume, a folder next to it would be on the container's own file system,
+        // which is lost with the container.
         StoreLocation::DefaultFolder(root)
             if !fs::exists(root) && node.log_dirs.iter().take(1).any(fs::is_mount_point) =>
         {

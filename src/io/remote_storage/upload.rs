@@ -89,7 +89,7 @@ async fn read(
     host::task::background(call).await?.map_err(|error| StoreError::new(ErrorKind::LocalFile, error))
 }
 
-/// The frame states its original size, which the plug-in needs.
+/// Compresses a chunk. The zstd frame includes the original size, which Aiven's plug-in needs.
 fn compress(chunk: Vec<u8>) -> io::Result<Vec<u8>> {
     let mut compressor = zstd::bulk::Compressor::new(zstd::DEFAULT_COMPRESSION_LEVEL)?;
     compressor.include_checksum(true)?;

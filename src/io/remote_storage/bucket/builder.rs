@@ -27,7 +27,8 @@ struct Options<K>(Vec<(K, String)>);
 
 impl<K: FromStr + AsRef<str>> Options<K> {
     fn read(bucket: &Bucket, variable_prefix: &str, secrets: &mut Vec<String>) -> Result<Self, SettingsError> {
-        // The options of the crate's own HTTP client would have no effect. The endpoint's scheme decides about HTTP.
+        // Reject the options of `object_store`'s own HTTP client, which is not used. `allow_http` is accepted, although
+        // the endpoint's scheme decides whether plain HTTP is used.
         let is_of_client = |key: &K| key.as_ref().parse::<ClientConfigKey>().is_ok() && key.as_ref() != "allow_http";
         let mut own = Vec::new();
         for (name, value) in &bucket.options {
@@ -64,7 +65,7 @@ impl<K: FromStr + AsRef<str>> Options<K> {
             if is_url && !is_switch && (value.contains('@') || !value.parse().is_ok_and(is_web)) {
                 return Err(SettingsError(format!("{}: expected http://HOST or https://HOST", key.as_ref())));
             }
-            // A very short value would be found in other words.
+            // Do not hide a very short secret in messages, because it would also match parts of ordinary words.
             secrets.extend((is_secret(key.as_ref()) && value.len() >= 8).then(|| value.clone()));
         }
         Ok(Self(all))

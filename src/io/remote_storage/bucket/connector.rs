@@ -17,7 +17,7 @@ use tokio::sync::OnceCell;
 
 /// The time after which the next address of a host is tried.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The bytes of an upload that may wait in the socket, where their progress cannot be seen.
+/// The maximum number of an upload's bytes that may wait in the socket. Their progress cannot be observed there.
 const MAX_UNSENT: u32 = 256 << 10;
 
 #[derive(Clone)]
@@ -65,7 +65,7 @@ impl hyper::rt::Write for Link {
         Pin::new(&mut self.0).poll_write_vectored(context, slices)
     }
 
-    /// Otherwise hyper would copy each part of an upload into its own buffer.
+    /// Without this method, hyper would copy each part of an upload into its own buffer.
     fn is_write_vectored(&self) -> bool {
         self.0.is_write_vectored()
     }
@@ -79,7 +79,8 @@ impl hyper::rt::Write for Link {
     }
 }
 
-/// Loads the trusted certificates for the first `https` URL, so that a system without any can use `http`.
+/// Opens connections. Loads the trusted certificates only at the first `https` URL, so that a system without
+/// certificates can still use `http`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Connector(Arc<OnceCell<WebTls>>);
 
@@ -99,7 +100,7 @@ impl Connector {
 }
 
 async fn open(host: &str, port: u16) -> io::Result<Stream> {
-    // The system sizes the buffers: fixed ones would limit the rate from a distant store.
+    // Let the system size the buffers. Fixed sizes would limit the throughput from a distant store.
     let options = SocketOptions { send_buffer_bytes: -1, receive_buffer_bytes: -1, ..SocketOptions::default() };
     let mut addresses = host::net::resolve(host, port).await?;
     let last = addresses.pop().ok_or(io::ErrorKind::NotFound)?;

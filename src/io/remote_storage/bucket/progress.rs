@@ -1,4 +1,4 @@
-//! Watches the body of a request leave, so that an upload is given up only when it stands still.
+//! Tracks how a request's body is being sent, so that an upload times out only if it stops making progress.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use host::sync::Mutex;
 use hyper::body::{Body, Frame, SizeHint};
 use object_store::client::{HttpError, HttpRequestBody};
 
-/// hyper takes 16 pieces at a time, and more only when the socket has accepted them.
+/// The size of the pieces in which hyper gets the body. hyper takes 16 pieces at a time, and takes more only when the
+/// socket has accepted those.
 const PIECE: usize = 16 << 10;
 
 /// When the connection last took a piece of a request's body.
@@ -35,8 +36,9 @@ impl Progress {
         WatchedBody { body, rest: Bytes::new(), progress: self.clone() }
     }
 
-    /// Waits for the response; `None` if nothing has moved for `patience`. The last bytes lie in buffers on the way, so a
-    /// body that was slow to leave gets as long again.
+    /// Waits for the response. Returns `None` if the body has made no progress for `patience`, plus the time that
+    /// sending has taken so far. The extra time is needed because the last bytes of a slow upload are still in network
+    /// buffers.
     pub async fn unless_stalled<T>(&self, patience: Duration, response: impl Future<Output = T>) -> Option<T> {
         let (start, mut response) = (monotonic(), pin!(response));
         loop {

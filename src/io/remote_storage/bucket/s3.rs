@@ -19,7 +19,7 @@ fn generic(source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error
     Error::Generic { store: "S3", source: source.into() }
 }
 
-/// The plug-in's `aws.credentials.file`. It is read for each request, so new keys count at once.
+/// The `aws.credentials.file` of Aiven's plug-in. The file is read for each request, so new keys take effect at once.
 #[derive(Clone, Debug)]
 pub(super) struct CredentialsFile(String);
 
@@ -38,7 +38,7 @@ impl CredentialsFile {
             named(&format!("rsm.config.storage.{key}")).or_else(|| named(key))
         };
         let required = |key: &str| value(key).ok_or_else(|| format!("{} has no {key}", self.0));
-        // These two go into headers.
+        // These two values are sent in HTTP headers, so they must be plain ASCII.
         let is_plain = |text: String| text.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"'".contains(&byte));
         if let Some(key) =
             ["aws.access.key.id", "aws.session.token"].iter().find(|key| !value(key).is_none_or(is_plain))
@@ -63,7 +63,8 @@ impl CredentialProvider for CredentialsFile {
     }
 }
 
-/// Finds the uploads that a killed broker could not abort. Their parts are invisible, and are paid for.
+/// Finds the multipart uploads that a killed broker could not abort. Their parts do not appear as objects, but are
+/// still billed.
 pub(super) struct UnfinishedUploads {
     pub(super) store: AmazonS3,
     pub(super) region: String,
@@ -71,7 +72,8 @@ pub(super) struct UnfinishedUploads {
 }
 
 impl UnfinishedUploads {
-    /// Aborts the uploads of an object. Does nothing if the store will not list them: the plug-in needs no such right.
+    /// Aborts the unfinished uploads of an object. Does nothing if the store refuses to list them: Aiven's plug-in does
+    /// not need that permission, so the credentials may lack it.
     pub(super) async fn abort(&self, path: &Path) -> Result<(), Error> {
         // A signed URL is the only way to learn the bucket's address from the crate.
         let object = self.store.signed_url(Method::GET, &Path::from("x"), Duration::from_secs(1)).await?;

@@ -24,7 +24,8 @@ use crate::backend::time_for;
 const MAX_DOCUMENT: u64 = 16 << 20;
 /// Amazon closes a connection after about 20 idle seconds.
 const IDLE: Duration = Duration::from_secs(15);
-/// For how many timeouts a store may be silent while it joins the parts of an upload. Amazon says that it takes minutes.
+/// A store may be silent for this many timeouts while it joins the parts of an upload. Amazon says that joining can
+/// take minutes.
 const COMPLETION_TIMEOUTS: u32 = 30;
 
 #[derive(Clone, Debug)]
@@ -88,8 +89,9 @@ fn is_error(xml: &str) -> bool {
     root.split(['>', ' ']).next() == Some("Error")
 }
 
-/// Returns the same document with two words escaped, except as an error's code. `object_store` takes a response for an
-/// error if it has one of them anywhere, and responses repeat the keys.
+/// Escapes the words `InternalError` and `SlowDown` in a document, except where they are an error code. `object_store`
+/// treats a response as an error if either word appears anywhere, and responses include object keys, which may contain
+/// these words.
 fn escape_error_words(xml: &str) -> String {
     let mut xml = xml.to_owned();
     for (word, escaped) in [("InternalError", "&#73;nternalError"), ("SlowDown", "&#83;lowDown")] {
@@ -104,7 +106,8 @@ fn failure(kind: HttpErrorKind, error: &(dyn Error + 'static)) -> HttpError {
     HttpError::new_boxed(kind, causes.map(ToString::to_string).collect::<Vec<_>>().join(": ").into())
 }
 
-/// Returns the code and the message of an error response. The rest may repeat the request with its session token.
+/// Returns only the code and the message of an error response. The rest of the response may repeat the request,
+/// including its session token.
 fn reason(body: &str) -> String {
     let json: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
     let of_json = [&json["error"], &json["error"]["message"], &json["error_description"]];

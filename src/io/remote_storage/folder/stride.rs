@@ -1,4 +1,5 @@
-//! How many bytes one call to a folder moves. A call shows no progress while it runs, so a slow share gets small ones.
+//! Adapts the number of bytes that one call to a folder transfers. A running call shows no progress, so on a slow
+//! network share the calls must be small enough to end before the timeout.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -17,7 +18,8 @@ impl Stride {
         self.0.load(Relaxed)
     }
 
-    /// Notes how long a call took to move `bytes`, or to time out. The aim is a quarter of the timeout.
+    /// Records how long a call took to transfer `bytes`, or to time out. The size is adjusted so that a call takes at
+    /// most a quarter of the timeout.
     pub fn note(&self, bytes: u64, took: Duration, timeout: Duration) {
         if took > timeout / 4 {
             self.0.fetch_min((bytes / 4).max(SHORTEST), Relaxed);
