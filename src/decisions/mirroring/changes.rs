@@ -1,4 +1,5 @@
-//! What brokers ask of the controller, in an AllocateProducerIds request. Each change can be repeated.
+//! The changes that brokers ask the controller to make. They travel in a tagged field of an AllocateProducerIds
+//! request. It is safe to repeat a change.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +7,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Definition, State};
 
-/// A change to the metadata. Its first field is the name of the mirror.
+/// A change to the metadata. The first field of each variant is the name of the mirror.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs)] // Each variant explains its fields.
 pub enum Change {
-    /// Creates a mirror, or with `replaces` gives one new settings.
+    /// Creates a mirror. With `replaces`, gives an existing mirror new settings instead.
     Define { mirror: String, definition: Box<Definition>, replaces: bool },
-    /// Forgets a mirror whose topics have all stopped.
+    /// Deletes a mirror whose topics have all stopped.
     Delete { mirror: String },
-    /// Creates topics, or changes their partitions and configs, as far as one batch of records goes.
+    /// Creates topics, or changes their partition counts and configs. The controller handles only as many topics as fit
+    /// in one batch of records.
     Copy { mirror: String, topics: Vec<TopicCopy> },
-    /// Raises the leader epochs of partitions, and the next producer id, above these.
+    /// Raises the leader epochs of partitions, and the cluster's next producer id, above the given values. Each entry
+    /// of `epochs` has a topic, a partition and an epoch.
     Raise { mirror: String, epochs: Vec<(String, i32, i32)>, producer_id: i64 },
-    /// Stores the offsets that partitions are about to skip to. `ends` has the end of each one's log.
+    /// Stores the offsets that partitions are about to skip to. `ends` has the log end offset of each of these
+    /// partitions.
     Skip {
         mirror: String,
         starts: Vec<(Leadership, i64)>,
@@ -29,24 +33,26 @@ pub enum Change {
     /// Stores a [`Mark::MayLackTombstones`](crate::Mark::MayLackTombstones).
     #[serde(rename = "doubt")]
     MayLackTombstones { mirror: String, by: Leadership, below: i64 },
-    /// Removes the marks that all replicas have dealt with.
+    /// Removes the `MayLackTombstones` mark of each partition whose replicas have all been compared with the source.
     Trust {
         mirror: String,
         #[serde(rename = "sieved")]
         compared: Vec<ComparedReplica>,
     },
-    /// Sets [`Tag::is_orphan`](crate::Tag::is_orphan) for the topics with these ids here.
+    /// Sets [`Tag::is_orphan`](crate::Tag::is_orphan) for the topics that have these ids in this cluster.
     Orphan { mirror: String, topic_ids: Vec<String> },
-    /// Sets [`Tag::is_second_hand`](crate::Tag::is_second_hand) for the topic with this id here, and marks what it has
-    /// copied so far.
+    /// Sets [`Tag::is_second_hand`](crate::Tag::is_second_hand) for the topic that has this id in this cluster. The
+    /// records that were copied so far are marked for a comparison with the source.
     SecondHand { mirror: String, topic_id: String },
-    /// Stores that a partition is about to pass a gap that may have held tombstones or markers.
+    /// Records that a partition is about to continue past a gap that may have held tombstones or markers, without a
+    /// later comparison with the source.
     SkipDeletes { mirror: String, by: Leadership },
-    /// Pauses, resumes or begins to stop `topics`; if that is empty, all of them and the mirror.
+    /// Pauses, resumes or begins to stop `topics`. If `topics` is empty, this applies to the mirror and all its topics.
     Move { mirror: String, topics: Vec<String>, to: State },
-    /// Opens topics that are stopping, if their partitions are still in the leader epochs in which they were sealed.
-    /// `ends` has the offsets at which their copied records end, and `aborted` the partitions that have a
-    /// [`Mark::Aborted`](crate::Mark::Aborted), each with that offset.
+    /// Opens stopping topics for writes. `topics` lists, for each partition, the leader epoch in which its stop record
+    /// was written. A topic is opened only if none of these epochs has changed since. `ends` has the offsets at which
+    /// the copied records end. `aborted` has the partitions that get a [`Mark::Aborted`](crate::Mark::Aborted), each
+    /// with the offset for that mark.
     Open {
         mirror: String,
         topics: Vec<(String, Vec<i32>)>,
@@ -60,22 +66,23 @@ pub enum Change {
 /// A replica that has been compared with the source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ComparedReplica {
-    /// The id of the topic here.
+    /// The id of the topic in this cluster.
     pub topic_id: String,
-    /// The index.
+    /// The partition index.
     pub partition: i32,
     /// The broker that has the replica.
     pub broker: i32,
-    /// Below this offset, it has no record that the source has compacted away.
+    /// Below this offset, the replica has no record that the source has compacted away.
     pub below: i64,
 }
 
-/// A partition as its leader knows it. The word of a deposed leader changes nothing.
+/// A partition, with the leader epoch of the broker that asks for a change. The controller ignores the change if that
+/// epoch is over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leadership {
-    /// The id of the topic here.
+    /// The id of the topic in this cluster.
     pub topic_id: String,
-    /// The index.
+    /// The partition index.
     pub partition: i32,
     /// The leader epoch.
     pub epoch: i32,
@@ -84,7 +91,7 @@ pub struct Leadership {
 /// The topics that could not be changed, each with the reason.
 pub type Changed = Vec<(String, String)>;
 
-/// A topic as it should be.
+/// The desired state of a mirrored topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicCopy {
     /// The name.
@@ -93,17 +100,18 @@ pub struct TopicCopy {
     pub source_id: String,
     /// The number of partitions.
     pub partitions: i32,
-    /// Only for a new topic.
+    /// The replication factor. It is used only for a new topic.
     pub replication_factor: i16,
-    /// The time, which a new topic keeps.
+    /// The current time. A new topic stores it as its creation time.
     #[serde(default)]
     pub now_ms: i64,
-    /// That time less its `delete.retention.ms` so far, which it keeps if that config changes.
+    /// The current time minus the topic's `delete.retention.ms` before this change. If that config changes, the topic
+    /// stores this value as its horizon (see `Backlog::horizon`).
     #[serde(default)]
     pub horizon_ms: i64,
     /// The configs to set or to remove.
     pub configs: BTreeMap<String, Option<String>>,
-    /// The id of the copy here, if an empty one is to take its place.
+    /// The id of the existing copy, if it is to be replaced by an empty topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
 }

@@ -6,29 +6,33 @@ use model::Offset;
 
 use crate::Contents;
 
-/// So many ranges of offsets, 16 MiB, are collected before they are removed.
+/// The maximum number of stale offset ranges that are collected before their records are removed. They take 16 MiB.
 const MAX_RANGES: usize = 1 << 20;
 
-/// The comparison of one replica with the source's log, from left to right.
+/// Compares one replica with the source's log, in offset order. A record is *stale* if the replica has it and the
+/// source has compacted it away.
 #[derive(Debug, Default)]
 pub struct Comparison {
-    /// Of the source's last response.
+    /// The contents of the source's last response.
     source: Contents,
     source_high_watermark: Option<Offset>,
-    /// What the replica has and the source lacks, in ascending order.
+    /// The offsets of the stale records, in ascending order.
     stale: Vec<Range<Offset>>,
     stale_count: u64,
 }
 
 impl Comparison {
-    /// Takes the source's next batches.
+    /// Sets the batches that were just read from the source.
     pub fn on_source(&mut self, contents: Contents, high_watermark: Offset) {
         self.source = contents;
         self.source_high_watermark = self.source_high_watermark.max(Some(high_watermark));
     }
 
-    /// Compares the replica's next record that has a value. Returns false if the source must be read from that offset
-    /// first: only a batch beyond it shows that the source has removed it. A log that ends earlier has lost it.
+    /// Compares the replica's next record that has a value. Returns false if the source must first be read from that
+    /// offset.
+    ///
+    /// Only a batch beyond the offset proves that the source has compacted the record away. If the source's log ends
+    /// earlier, the source has lost the record instead, and the replica must keep it.
     pub fn try_compare(&mut self, offset: Offset) -> bool {
         if self.source.end <= Some(offset) {
             return false;
@@ -48,7 +52,8 @@ impl Comparison {
         self.stale.len() >= MAX_RANGES
     }
 
-    /// Returns true once the replica has the records that have replaced the stale ones at the source.
+    /// Returns true if the stale records may be removed. The replica must first have copied the newer records that
+    /// replaced them at the source.
     pub fn may_remove(&self, high_watermark: Offset) -> bool {
         Some(high_watermark) >= self.source_high_watermark
     }
@@ -62,7 +67,7 @@ impl Comparison {
         &self.stale
     }
 
-    /// Returns the number of stale records that were found in all.
+    /// Returns the total number of stale records that were found.
     pub fn stale_count(&self) -> u64 {
         self.stale_count
     }

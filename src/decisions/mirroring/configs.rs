@@ -1,4 +1,4 @@
-//! Which configs of a topic follow the source.
+//! Decides which configs of a topic are copied from the source.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +6,13 @@ use config::{NodeConfig, Scope, Settings};
 use model::InternalTopic;
 use sorting::Collect as _;
 
-/// The starts of the keys that concern a cluster's own replicas and disks.
+/// The prefixes of the configs that are never copied, because they concern a cluster's own replicas and disks.
 const LOCAL: [&str; 7] = ["min.insync.", "unclean.", "leader.", "follower.", "flush.", "preallocate", "internal."];
-/// These are copied once, if this cluster has tiered storage.
+/// The prefixes of the configs for tiered storage. They are copied only when the topic is created, and only if this
+/// cluster has tiered storage.
 const TIERS: [&str; 2] = ["remote.", "local."];
-/// These are copied even from the source's defaults. Another default would delete records, or refuse them.
+/// The configs that are copied even if the source topic only inherits them from a default. A different default in this
+/// cluster would delete or reject records.
 const VITAL: [&str; 7] = [
     "cleanup.policy",
     "retention.ms",
@@ -21,7 +23,7 @@ const VITAL: [&str; 7] = [
     "message.timestamp.type",
 ];
 
-/// Together these decide which records a topic keeps.
+/// The configs that together decide which records a topic keeps.
 const RETENTION: [&str; 6] = [
     "cleanup.policy",
     "retention.ms",
@@ -31,11 +33,11 @@ const RETENTION: [&str; 6] = [
     "max.compaction.lag.ms",
 ];
 
-/// The effective configs of a topic at the source, each with true if the topic itself sets it.
+/// The effective configs of a topic at the source. The flag is true if the topic sets the config itself.
 pub type SourceConfigs = BTreeMap<String, (String, bool)>;
 
-/// Returns the configs to set or remove. `current` has the topic's own configs here, unless it is new. `defaults` has
-/// those that it would inherit.
+/// Returns the configs to set or remove. `current` has the configs that the topic sets in this cluster, and is `None`
+/// for a new topic. `defaults` has the configs that the topic would inherit here.
 pub fn config_changes(
     node: &NodeConfig,
     defaults: &Settings,
@@ -67,8 +69,8 @@ pub fn config_changes(
     changes
 }
 
-/// Splits changes of configs into those that may be made without each other. The retention stays whole: a mix of its old
-/// and new values could delete records that the source keeps under either.
+/// Splits config changes into parts that can be applied independently. All retention configs stay in one part, because
+/// a mix of old and new values could delete records that the source keeps under both its old and its new settings.
 pub fn independent_changes(changes: &BTreeMap<String, Option<String>>) -> Vec<BTreeMap<String, Option<String>>> {
     let mut retention = BTreeMap::new();
     let mut parts = Vec::new();

@@ -11,15 +11,17 @@ use crate::{Refusal, State, Tag};
 
 const MAX_NAME_BYTES: usize = 100;
 const MAX_PATTERNS: usize = 100;
-/// The longest value of a config.
+/// The maximum length of a config value, in bytes.
 const MAX_VALUE_BYTES: usize = i16::MAX as usize;
-/// The client's setting with the trusted certificates. A bundle of authorities is too long for one config.
+/// The client setting that holds the trusted certificates. A bundle of certificate authorities can be too long for one
+/// config value, and is then stored in several parts.
 const TRUSTED: &str = "ssl.truststore.certificates";
-/// Stands for them if they are stored in parts. An earlier release then fails to connect.
+/// The placeholder that replaces the trusted certificates if they are stored in parts. An earlier release cannot parse
+/// it as certificates, and so fails to connect.
 const IN_PARTS: &str = "in parts";
 const MAX_PARTS: usize = 32;
 
-/// The choices of a mirror's creator.
+/// The settings that the creator of a mirror has chosen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// The source's brokers, as `HOST:PORT,...`.
@@ -28,24 +30,25 @@ pub struct Settings {
     pub topics: Selection,
     /// The groups whose offsets are copied.
     pub groups: Selection,
-    /// True if the ACLs of those topics and groups are added here.
+    /// True if the ACLs of the selected topics and groups are copied too.
     pub copies_acls: bool,
     /// True if a copy that may have missed tombstones or markers is not compared with the source.
     pub skips_deleted: bool,
-    /// The limit for each broker.
+    /// The limit on the rate at which each broker fetches from the source.
     pub max_bytes_per_second: Option<u64>,
-    /// By default, the source's as far as there are brokers, and at least this cluster's default.
+    /// The replication factor of the copies. The default is the source's, capped at the number of brokers, but at least
+    /// this cluster's default replication factor.
     pub replication_factor: Option<i16>,
-    /// The pause between two looks at the source's topics and groups.
+    /// The pause between two checks of the source's topics and groups, in milliseconds.
     pub refresh_ms: u64,
 }
 
 /// Regular expressions that must match whole names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Selection {
-    /// Empty for all names.
+    /// The names to include. An empty list includes all names.
     pub include: Vec<String>,
-    /// These win.
+    /// The names to exclude, even if they match `include`.
     pub exclude: Vec<String>,
 }
 
@@ -55,25 +58,26 @@ pub struct Filter {
     exclude: Vec<Pattern>,
 }
 
-/// A mirror, stored as JSON in the cluster-wide broker config [`Definition::PREFIX`] and its name.
+/// A mirror. It is stored as JSON in a cluster-wide broker config, whose key is [`Definition::PREFIX`] followed by the
+/// mirror's name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Definition {
-    /// What was asked for.
+    /// The settings that the creator has chosen.
     pub settings: Settings,
-    /// The source's cluster id. Another cluster at its address is not copied.
+    /// The source's cluster id. If a different cluster answers at the source's address, nothing is copied from it.
     pub source_cluster_id: String,
     /// The client's settings for TLS and SASL, without the secrets.
     pub client: BTreeMap<String, String>,
     /// The secrets, encrypted; empty if there are none.
     pub sealed: String,
-    /// Never [`State::Stopping`].
+    /// The state of the mirror as a whole. It is never [`State::Stopping`].
     pub state: State,
 }
 
 /// Checks the name of a new mirror.
 ///
 /// # Errors
-/// It is empty, too long, or has other characters than a topic's name may.
+/// The name is empty, is too long, or has characters that are not allowed in a topic name.
 pub fn check_name(name: &str) -> Result<(), Refusal> {
     if (1..=MAX_NAME_BYTES).contains(&name.len())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
@@ -86,10 +90,10 @@ pub fn check_name(name: &str) -> Result<(), Refusal> {
 }
 
 impl Settings {
-    /// Checks the numbers.
+    /// Checks the numeric settings.
     ///
     /// # Errors
-    /// One is out of range.
+    /// A setting is out of range.
     pub fn check(&self) -> Result<(), Refusal> {
         let fault = if !(100..=3_600_000).contains(&self.refresh_ms) {
             "the refresh interval must be between 100 ms and an hour"
@@ -108,7 +112,7 @@ impl Selection {
     /// Compiles the patterns.
     ///
     /// # Errors
-    /// One is invalid, or there are too many.
+    /// A pattern is invalid, or there are too many patterns.
     pub fn filter(&self) -> Result<Filter, Refusal> {
         if self.include.len() + self.exclude.len() > MAX_PATTERNS {
             return Err(Refusal::invalid(format!("there may be {MAX_PATTERNS} patterns; join names with |")));
@@ -131,10 +135,10 @@ impl Filter {
 }
 
 impl Definition {
-    /// The start of the config's name.
+    /// The prefix of the config key. The mirror's name follows it.
     pub const PREFIX: &str = "ottla.mirrors.";
 
-    /// Returns the resource that has the configs.
+    /// Returns the config resource in which mirrors are stored: the defaults for all brokers.
     pub fn resource() -> ConfigResource {
         ConfigResource::new(ResourceType::BROKER, "")
     }
@@ -170,16 +174,17 @@ impl Definition {
         if let Some(trusted) = definition.client.get_mut(TRUSTED)
             && trusted == IN_PARTS
         {
-            // The definition itself has the shortest name, and comes first.
+            // Join the parts. Skip the first config: it is the definition itself, whose key is the shortest and so
+            // sorts first.
             *trusted = Self::stored(image, name).into_values().skip(1).collect();
         }
         Ok(definition)
     }
 
-    /// Returns the named topics of a mirror, or all if none is named.
+    /// Returns the topics of a mirror that are in `names`, or all its topics if `names` is empty.
     ///
     /// # Errors
-    /// One is not a topic of the mirror.
+    /// A name is not that of a topic of the mirror.
     pub fn topics<'a>(image: &'a Image, mirror: &str, names: &[String]) -> Result<Vec<(&'a Topic, Tag<'a>)>, Refusal> {
         let find = |name: &String| {
             let found = image.topic(name).zip(Tag::of(image, name)).filter(|(_, tag)| tag.mirror == mirror);
@@ -191,7 +196,7 @@ impl Definition {
     /// Returns the configs that store the mirror `name`.
     ///
     /// # Errors
-    /// It is too long.
+    /// The definition is too long to be stored.
     pub fn to_configs(&self, name: &str) -> Result<BTreeMap<String, String>, Refusal> {
         let key = format!("{}{name}", Self::PREFIX);
         let mut configs = BTreeMap::new();
@@ -213,7 +218,7 @@ impl Definition {
         Ok(configs)
     }
 
-    /// Returns it as JSON.
+    /// Returns the definition as JSON.
     pub fn to_text(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }

@@ -1,32 +1,35 @@
-//! Whether a copy has all the tombstones and markers that it needs.
+//! Decides whether a copy may have missed *deletes*: tombstones and transaction markers.
 //!
-//! Compaction removes them after `delete.retention.ms`, and a gap does not show what it has held. A copy that misses one
-//! keeps a deleted key, or takes aborted records for those of the producer's next transaction.
+//! Compaction at the source removes these records after `delete.retention.ms`, and the resulting gap does not show what
+//! was there. A copy that misses a tombstone keeps a deleted key. A copy that misses an abort marker treats the aborted
+//! records as part of the producer's next transaction.
 
 use model::batch::Batches;
 use model::{Offset, Timestamp};
 
-/// For clocks that differ, and for a deposed leader at the source, which still answers that there is nothing new.
+/// A margin that is added to a copy's lag. It covers clock differences, and a deposed leader at the source, which keeps
+/// answering that there are no new records.
 const MARGIN_MS: i64 = 60_000;
 
-/// The topic config.
+/// The name of the topic config.
 pub const DELETE_RETENTION: &str = "delete.retention.ms";
 
-/// What tells the age of the oldest delete that a partition needs, and has not copied.
+/// The inputs for estimating the age of the oldest delete that a partition needs and has not copied yet.
 #[derive(Clone, Copy, Debug)]
 pub struct Backlog {
-    /// When the topic was created here. What compaction had removed by then was never copied.
+    /// When the topic was created in this cluster. Deletes that compaction had removed by then do not matter, because
+    /// the records that they deleted were never copied.
     pub since: Timestamp,
-    /// Deletes from before this time have expired under an earlier `delete.retention.ms`.
+    /// Deletes from before this time may have been removed under an earlier value of `delete.retention.ms`.
     pub horizon: Timestamp,
-    /// The time since this leader has had all of the source's records, if it ever has.
+    /// The time since this leader last had all of the source's records; `None` if it never had them all.
     pub lag_ms: Option<u64>,
     /// The timestamp of the last copied records.
     pub latest: Option<Timestamp>,
 }
 
 impl Backlog {
-    /// Returns true if the source may have removed that delete.
+    /// Returns true if the source may already have removed a delete that the partition needs.
     pub fn is_overtaken(self, delete_retention_ms: i64, now: Timestamp) -> bool {
         let age = |time: Option<Timestamp>| time.filter(|it| *it <= now).map_or(i64::MAX, |it| now.ms_since(it));
         let lag_ms = self.lag_ms.map_or(age(self.latest), |ms| ms as i64);

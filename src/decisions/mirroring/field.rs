@@ -1,4 +1,4 @@
-//! Messages travel as JSON in a tagged field (KIP-482), which Apache Kafka ignores.
+//! The encoding of mirror messages. They travel as JSON in a tagged field (KIP-482), which Apache Kafka ignores.
 
 use std::collections::BTreeMap;
 
@@ -9,18 +9,19 @@ use sorting::Collect as _;
 
 use crate::{Answer, Change, Changed, Order};
 
-/// The tag. An empty field in a broker's registration says that it runs mirrors.
+/// The tag of that field. A broker also puts an empty field with this tag in its registration, to say that it can run
+/// mirrors.
 pub const TAG: i32 = own_tags::MIRROR;
 
 /// The tagged fields of a request or a response.
 pub type Fields = BTreeMap<i32, Bytes>;
 
-/// What a field can hold.
+/// A message that can be sent in the tagged field.
 pub trait Message: Sized {
-    /// Returns fields that consist of this message.
+    /// Returns tagged fields that contain only this message.
     fn to_fields(&self) -> Fields;
 
-    /// Returns `None` if there is no such field, or this release cannot read it.
+    /// Decodes the message. Returns `None` if the field is missing, or if this release cannot read it.
     fn from_fields(fields: &Fields) -> Option<Self>;
 }
 
@@ -55,7 +56,7 @@ impl Refusal {
         Self { code: code.code(), message: message.into() }
     }
 
-    /// Refuses what no retry can help.
+    /// Returns an INVALID_REQUEST refusal, for a request that no retry can fix.
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::new(ErrorCode::InvalidRequest, message)
     }

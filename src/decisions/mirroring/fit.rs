@@ -1,4 +1,4 @@
-//! Whether a copy fits its source.
+//! Checks whether a copy still matches the log of its source.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,11 +14,12 @@ const MAX_BYTES: usize = i32::MAX as usize;
 pub enum Misfit {
     /// The source has no topic of that name.
     TopicGone,
-    /// The source's topic of that name is another one.
+    /// The source's topic of that name was deleted and created again.
     Recreated,
     /// The source has lost records that the copy has.
     Diverged,
-    /// The same, or the topic was created again: the source has no topic ids.
+    /// The source has different records than the copy. Either it has lost records or the topic was created again, which
+    /// cannot be told apart without topic ids.
     OtherRecords,
     /// The source has message format 0 or 1.
     OldFormat,
@@ -43,7 +44,7 @@ impl std::error::Error for Misfit {}
 /// The offsets of the records in some batches, without transaction markers.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Contents {
-    /// Those with a value, in ascending order.
+    /// The offsets of the records that have a value, in ascending order.
     pub values: Vec<Offset>,
     /// The offset after the last whole batch, if there is one.
     pub end: Option<Offset>,
@@ -53,7 +54,7 @@ impl Contents {
     /// Reads the whole batches in `bytes`.
     ///
     /// # Errors
-    /// One is damaged.
+    /// A batch is damaged.
     pub fn of(bytes: &[u8]) -> Result<Self, BatchError> {
         let mut contents = Self::default();
         for batch in Batches::new(bytes) {
@@ -77,11 +78,12 @@ impl Contents {
     }
 }
 
-/// Returns true if the batches have different records at some offset. Either may have been compacted, and some sources
-/// put the same records into other batches for each fetch.
+/// Returns true if the two batches have different records at the same offset. They are compared record by record,
+/// because either batch may have been compacted, and some sources group the same records into different batches for
+/// each fetch.
 ///
 /// # Errors
-/// One is damaged.
+/// A batch is damaged.
 pub fn contradicts(own: &Batch<'_>, theirs: &Batch<'_>) -> Result<bool, BatchError> {
     let overlap = own.base_offset() <= theirs.last_offset() && theirs.base_offset() <= own.last_offset();
     if !overlap {

@@ -1,7 +1,9 @@
-//! The decisions of mirrors, which copy topics from another cluster with their offsets.
+//! The decision logic of mirrors. A mirror replicates topics from another cluster, its *source*, and keeps their
+//! offsets. The mirrored topic or partition is called a *copy*. In this crate, "here" means the cluster that holds the
+//! copies.
 //!
-//! A mirror's [`Definition`] and the [`Tag`] of each of its topics are configs in the metadata, so Apache Kafka can read
-//! it. The tools send an [`Order`] to a broker, and brokers send a [`Change`] to the controller.
+//! A mirror's [`Definition`] and the [`Tag`] of each of its topics are stored as ordinary configs, so Apache Kafka can
+//! still read the metadata. The tools send an [`Order`] to a broker, and brokers send a [`Change`] to the controller.
 
 mod changes;
 mod comparison;

@@ -1,4 +1,4 @@
-//! The numbers that the metadata keeps for the partitions of a copy, in topic configs.
+//! *Marks*: numbers that the metadata stores for each partition of a copy. They are kept in topic configs.
 
 use std::collections::BTreeMap;
 
@@ -6,27 +6,31 @@ use metadata::{ConfigResource, Image};
 use model::{Offset, TopicName, TopicPartition};
 use sorting::Collect as _;
 
-/// The start of all their names. Earlier releases protect and remove only the configs that begin so.
+/// The prefix of the config keys for all kinds of marks. Earlier releases protect and remove only the configs with this
+/// prefix, so every kind must use it.
 pub(crate) const PREFIX: &str = "ottla.mirror.starts.";
-/// A config has the numbers of so many partitions, as a JSON object.
+/// One config holds the marks of this many partitions, as a JSON object.
 const PER_KEY: i32 = 100;
 
-/// A kind of number.
+/// A kind of mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
-    /// Until the stop, the offset that the copy has skipped to, because the source's log starts there.
+    /// The offset that the copy has skipped to, because the source's log starts there. The mark is removed when the
+    /// topic has stopped.
     ///
-    /// A replica that starts over has no record, so no leader epoch shows whether it fits its leader. Therefore the
-    /// offset is stored before any replica moves, and no leader ends the copy below it.
+    /// A replica that starts over at this offset has no records, and so no leader epoch that could show a divergence
+    /// from its leader. Therefore the offset is stored before any replica skips to it, and no leader writes a stop
+    /// record below it.
     Start,
     /// How many offsets the source has deleted before they were copied.
     Skipped,
-    /// The offset below which the copy may have missed tombstones or markers, until all replicas have been compared
-    /// with the source.
+    /// The offset below which the copy may have missed tombstones or markers. The mark is removed once all replicas
+    /// have been compared with the source.
     MayLackTombstones,
-    /// From the stop on, the offset at which the copied records end.
+    /// The offset at which the copied records end. It is set when the topic stops.
     End,
-    /// From the stop on, the first offset of the transactions that it has aborted. The source may have committed them.
+    /// The first offset of the open transactions that the stop has aborted. The source may have committed them. The
+    /// mark is set when the topic stops.
     Aborted,
 }
 
@@ -52,17 +56,17 @@ impl Mark {
         format!("{}{}", self.prefix(), of.partition.0 / PER_KEY)
     }
 
-    /// Returns the number of a partition.
+    /// Returns a partition's mark of this kind.
     pub fn of(self, image: &Image, of: &TopicPartition) -> Option<i64> {
         stored(image, &of.topic, &self.key(of)).get(&of.partition.0).copied()
     }
 
-    /// Returns the numbers of a topic, by partition.
+    /// Returns a topic's marks of this kind, by partition.
     pub fn all_of(self, image: &Image, topic: &str) -> BTreeMap<i32, i64> {
         self.keys(image, topic).into_iter().flat_map(|key| stored(image, topic, key)).collect_map()
     }
 
-    /// Returns the names of the configs that have them.
+    /// Returns the keys of the configs that hold a topic's marks of this kind.
     pub fn keys<'a>(self, image: &'a Image, topic: &str) -> Vec<&'a str> {
         let prefix = self.prefix();
         let is_own = |key: &&str| key.strip_prefix(&prefix).is_some_and(|number| number.parse::<i32>().is_ok());
@@ -70,7 +74,7 @@ impl Mark {
         all.map(|(key, _)| key.as_str()).filter(is_own).collect()
     }
 
-    /// Returns the configs that set these numbers, or remove them.
+    /// Returns the config changes that set these marks. `None` removes a partition's mark.
     pub fn set(self, image: &Image, numbers: Vec<(TopicPartition, Option<i64>)>) -> Vec<MarkConfig> {
         let mut configs = BTreeMap::new();
         for (of, number) in numbers {

@@ -1,8 +1,8 @@
-//! What a mirror tells its operator, and who may read it.
+//! The problems and warnings that a mirror reports to its operator, and who may see each of them.
 
 use serde::{Deserialize, Serialize};
 
-/// What a line names. Only those who may describe that see the line.
+/// The topic or group that a notice names. Only users who may describe that topic or group see the notice.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
@@ -17,24 +17,24 @@ pub enum Subject {
 /// A problem or a warning.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Notice {
-    /// What it names.
+    /// The topic or group that the notice names.
     pub subject: Subject,
     /// The whole line.
     pub text: String,
 }
 
 impl Notice {
-    /// Returns a line that names nothing.
+    /// Returns a notice that names no topic or group.
     pub fn general(text: impl Into<String>) -> Self {
         Self { subject: Subject::Mirror, text: text.into() }
     }
 
-    /// Returns a line about a topic.
+    /// Returns a notice about a topic.
     pub fn topic(name: &str, text: impl std::fmt::Display) -> Self {
         Self { subject: Subject::Topic(name.to_owned()), text: format!("topic {name}: {text}") }
     }
 
-    /// Returns a line about a group.
+    /// Returns a notice about a group.
     pub fn group(id: &str, text: impl std::fmt::Display) -> Self {
         Self { subject: Subject::Group(id.to_owned()), text: format!("group {id}: {text}") }
     }

@@ -1,4 +1,4 @@
-//! Which offset of a group is copied.
+//! Decides which offset a mirror commits for a group in this cluster.
 
 use std::ops::Range;
 
@@ -11,26 +11,26 @@ pub struct GroupOffset {
     pub end: i64,
     /// The offset in this cluster.
     pub here: Option<i64>,
-    /// True if the mirror is known to have committed that one. Any other may be a consumer's, which must not read again
-    /// what it has read.
+    /// True if the offset in this cluster is known to have been committed by the mirror. Any other offset may be a
+    /// consumer's. It must not be moved back, or the consumer would read records again.
     pub is_copy: bool,
 }
 
-/// What to do about it.
+/// What to do with a group's offset in this cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetStep {
     /// Commit this offset.
     Commit(i64),
-    /// It is this one, as it should be.
+    /// The offset already has this value, which is the right one.
     Equal(i64),
-    /// It stays, and is not beyond the source's.
+    /// Keep the offset. It is not ahead of the source's.
     Keep,
-    /// It stays, and the operator is told that it is beyond the source's.
+    /// Keep the offset, and warn the operator that it is ahead of the source's.
     KeepAhead,
 }
 
 impl GroupOffset {
-    /// Decides.
+    /// Decides what to do. The wanted offset is the source's, capped at the end of the copy.
     pub fn step(self) -> OffsetStep {
         if self.at_source < 0 {
             return OffsetStep::Keep;

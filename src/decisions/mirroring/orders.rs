@@ -1,4 +1,4 @@
-//! What the tools ask of a broker, in a DescribeCluster request.
+//! The orders that the tools send to a broker, and their answers. They travel in a tagged field of DescribeCluster.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ComparedReplica, Notice, Settings, State, Subject};
 
-/// An order. Empty `topics` stand for the whole mirror. There is no `Debug`, because one has passwords.
+/// An order. If `topics` is empty, the order applies to the whole mirror. The type does not implement `Debug`, because
+/// `Create` contains passwords.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs)] // Each variant explains its fields.
 pub enum Order {
-    /// Creates a mirror, or with `replaces` gives one new settings, and gives an [`Answer::Plan`]. `client` has a Kafka
-    /// client's settings for TLS and SASL, which must name no file.
+    /// Creates a mirror. With `replaces`, gives an existing mirror new settings instead. The answer is an
+    /// [`Answer::Plan`]. `client` has a Kafka client's settings for TLS and SASL, which must not refer to any file.
     Create {
         mirror: String,
         settings: Box<Settings>,
@@ -20,28 +21,29 @@ pub enum Order {
         replaces: bool,
         is_dry_run: bool,
     },
-    /// Gives [`Answer::Mirrors`]. With `is_local`, the broker asks no other. With `asks_source`, it adds a
-    /// [`SourceView`].
+    /// Asks for [`Answer::Mirrors`]. With `is_local`, the broker reports only what it knows itself, without asking the
+    /// other brokers. With `asks_source`, it also asks the source, and adds a [`SourceView`].
     Describe {
         mirror: Option<String>,
         is_local: bool,
         #[serde(default)]
         asks_source: bool,
     },
-    /// Stops copying for now.
+    /// Suspends the copying until a `Resume`.
     Pause { mirror: String, topics: Vec<String> },
-    /// Copies again.
+    /// Resumes the copying after a `Pause`.
     Resume { mirror: String, topics: Vec<String> },
-    /// Tries once to begin the stop without a loss. Gives [`Answer::Waiting`] or [`Answer::Elsewhere`] if it has not.
+    /// Makes one attempt to begin a planned stop, which loses no records. If the stop has not begun, the answer is
+    /// [`Answer::Waiting`] or [`Answer::Elsewhere`].
     Promote { mirror: String, topics: Vec<String> },
-    /// Gives the [`Answer::Verdict`] of a promotion, and changes nothing. It is no field of `Promote`, because an earlier
-    /// release would ignore that.
+    /// Asks for the [`Answer::Verdict`] of a promotion, and changes nothing. This is a separate order rather than a
+    /// flag of `Promote`, because an earlier release would ignore the flag and really promote.
     Rehearse { mirror: String, topics: Vec<String> },
-    /// Empties these topics, and copies what the source has under their names.
+    /// Empties these topics, and copies the source's topics of the same names from the beginning.
     Refill { mirror: String, topics: Vec<String>, is_dry_run: bool },
-    /// Begins the stop without asking the source. The cluster then opens the topics by itself.
+    /// Begins the stop without asking the source. The cluster then opens the topics for writes by itself.
     Failover { mirror: String, topics: Vec<String> },
-    /// Forgets a mirror whose topics have all stopped or were deleted.
+    /// Deletes a mirror whose topics have all stopped or were deleted.
     Delete { mirror: String },
 }
 
@@ -55,7 +57,7 @@ pub enum Answer {
     Plan(Plan),
     /// The state of mirrors.
     Mirrors(Vec<MirrorStatus>),
-    /// Repeat the order: these things are still in its way.
+    /// The order must be repeated, because these obstacles remain.
     Waiting(Vec<String>),
     /// Send the order to this broker.
     Elsewhere(i32),
@@ -66,18 +68,18 @@ pub enum Answer {
 /// What an attempt to promote has found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
-    /// What it must wait for.
+    /// The obstacles that the promotion must wait for.
     pub obstacles: Vec<String>,
     /// What the operator should know.
     pub warnings: Vec<String>,
 }
 
-/// What the source has at this moment, and this cluster lacks.
+/// What the source has at this moment, but this cluster lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceView {
-    /// The selected topics that are not here with all their partitions.
+    /// The selected topics that are missing here, or that have fewer partitions here.
     pub uncopied: Vec<Uncopied>,
-    /// The records beyond the copies that have stopped.
+    /// The source's records that lie beyond the end of the copies that have stopped.
     pub remainders: Vec<Remainder>,
     /// Why the source could not be asked.
     pub problem: Option<String>,
@@ -97,13 +99,14 @@ pub struct Uncopied {
 pub struct Remainder {
     /// The topic.
     pub topic: String,
-    /// The index.
+    /// The partition index.
     pub partition: i32,
     /// The first offset.
     pub from: i64,
     /// The offset after the last.
     pub end: i64,
-    /// The end of the copy, if they begin before it because the stop has aborted transactions.
+    /// The end of the copy, if these offsets begin below it. That happens if the stop has aborted transactions, which
+    /// the source may have committed.
     pub repeats_below: Option<i64>,
 }
 
@@ -112,11 +115,11 @@ pub struct Remainder {
 pub struct Plan {
     /// The source's cluster id.
     pub source_cluster_id: String,
-    /// The selected topics that the login may see.
+    /// The selected topics that the mirror's login may see.
     pub topics: Vec<PlannedTopic>,
-    /// The same for groups.
+    /// The selected groups that the mirror's login may see.
     pub groups: Vec<String>,
-    /// What fails, apart from single topics.
+    /// The problems that do not concern a single topic.
     pub problems: Vec<String>,
 }
 
@@ -127,7 +130,7 @@ pub struct PlannedTopic {
     pub name: String,
     /// The number of partitions.
     pub partitions: usize,
-    /// Why it cannot be copied.
+    /// Why the topic cannot be copied, if it cannot.
     pub problem: Option<String>,
 }
 
@@ -140,24 +143,24 @@ pub struct MirrorStatus {
     pub settings: Settings,
     /// The source's cluster id.
     pub source_cluster_id: String,
-    /// Whether it takes on new topics.
+    /// The state of the mirror, which says whether it takes on new topics.
     pub state: State,
     /// Its topics, by name.
     pub topics: Vec<TopicStatus>,
-    /// What fails, apart from single partitions.
+    /// The problems that do not concern a single partition.
     pub problems: Vec<String>,
     /// The time since the offsets of all groups were last copied, if that is known.
     pub offsets_age_ms: Option<u64>,
-    /// What those of `problems` name that are about a topic or a group.
+    /// For each entry of `problems` that is about a topic or a group: that topic or group.
     #[serde(default)]
     pub subjects: BTreeMap<String, Subject>,
-    /// What will not be as at the source after a stop.
+    /// The ways in which this cluster will differ from the source after a stop.
     #[serde(default)]
     pub warnings: Vec<Notice>,
-    /// The replicas of marked partitions that have been compared with the source.
+    /// The replicas that have been compared with the source because their partition may have missed deletes.
     #[serde(default, rename = "sieved")]
     pub compared: Vec<ComparedReplica>,
-    /// Only if it was asked for.
+    /// What the source has and this cluster lacks. It is set only if the order had `asks_source`.
     #[serde(default)]
     pub at_source: Option<SourceView>,
 }
@@ -169,7 +172,7 @@ pub struct TopicStatus {
     pub name: String,
     /// The state.
     pub state: State,
-    /// By index; `None` if no leader has answered.
+    /// The partitions by index. An entry is `None` if no leader has answered for it.
     pub partitions: Vec<Option<PartitionStatus>>,
 }
 
@@ -184,9 +187,10 @@ pub struct PartitionStatus {
     pub start: i64,
     /// The offset up to which all in-sync replicas have the copy.
     pub end: i64,
-    /// True if they also have the end of the mirror, from this leader epoch.
+    /// True if all in-sync replicas also have a stop record from this leader epoch.
     pub is_sealed: bool,
-    /// The time since the copy was known to have all that the source has, or else the age of its last record.
+    /// The time since the copy last had all of the source's records. If that is not known, the age of the copy's last
+    /// record.
     pub lag_ms: u64,
     /// What this leader has seen.
     pub progress: Progress,
@@ -201,20 +205,20 @@ pub struct Progress {
     pub problem: Option<String>,
     /// True if the copy no longer fits the source.
     pub has_failed: bool,
-    /// As in the topic's [`Tag`](crate::Tag).
+    /// True if the copy may have missed tombstones or markers for good, as stored in the topic's [`Tag`](crate::Tag).
     pub may_lack_deletes: bool,
-    /// True while it has a [`Mark::MayLackTombstones`](crate::Mark::MayLackTombstones).
+    /// True while the partition has a [`Mark::MayLackTombstones`](crate::Mark::MayLackTombstones).
     #[serde(default)]
     #[serde(rename = "is_doubted")]
     pub awaits_comparison: bool,
-    /// Its [`Mark::Skipped`](crate::Mark::Skipped).
+    /// The number of offsets that the copy has skipped: its [`Mark::Skipped`](crate::Mark::Skipped).
     #[serde(default)]
     pub skipped: i64,
     /// The end of the log before the stop added its markers.
     pub copied_end: Option<i64>,
     /// The number of open transactions that the stop has aborted.
     pub aborted_transactions: usize,
-    /// Their first offset.
+    /// The first offset of those transactions.
     #[serde(default)]
     pub aborted_from: Option<i64>,
 }
@@ -225,7 +229,8 @@ impl PartitionStatus {
         self.progress.source_end.map(|end| end.saturating_sub(self.progress.copied_end.unwrap_or(self.end)).max(0))
     }
 
-    /// Says why this is not all that the source has, whose log ends at `end` and may have an open transaction.
+    /// Explains why the copy is not yet equal to the source, or returns `None` if it is. `end` is the source's end
+    /// offset, and `is_stable` is false if a transaction is open at the source.
     pub fn lack(&self, end: i64, is_stable: bool) -> Option<String> {
         Some(match &self.progress.problem {
             Some(problem) => problem.clone(),
@@ -250,7 +255,7 @@ impl MirrorStatus {
         self.problems.push(text);
     }
 
-    /// Removes all that names a topic or a group for which `may_see` is false.
+    /// Removes everything that names a topic or a group for which `may_see` returns false.
     pub fn keep_visible(&mut self, may_see: impl Fn(&Subject) -> bool) {
         let may_see_topic = |name: &String| may_see(&Subject::Topic(name.clone()));
         self.topics.retain(|topic| may_see_topic(&topic.name));

@@ -1,4 +1,4 @@
-//! What the rules for topics mean for a copy.
+//! Applies the cluster's rules for topics to a mirror's copies.
 
 use config::topic_rule::{TopicState, stored_rules};
 use config::{NodeConfig, Settings};
@@ -7,7 +7,8 @@ use sorting::Collect as _;
 
 use crate::{Definition, TopicCopy};
 
-/// Says which rule forbids a new topic on this broker. The controller decides, with the defaults of every broker.
+/// Explains which rule forbids creating this topic, if one does. This is only a preview with this broker's defaults.
+/// The controller makes the real decision, with the defaults of every broker.
 pub fn forbidding_rule(image: &Image, node: &NodeConfig, topic: &TopicCopy) -> Option<String> {
     let mut rules = stored_rules(image.config(&Definition::resource()).into_iter().flatten());
     rules.retain(|_, rule| rule.covers(&topic.name));
@@ -28,7 +29,8 @@ pub fn forbidding_rule(image: &Image, node: &NodeConfig, topic: &TopicCopy) -> O
     None
 }
 
-/// Returns the name of a rule that keeps a topic from being trimmed. Such a copy does not follow its source's start.
+/// Returns the name of a rule that forbids deleting a topic's oldest records. The log start offset of such a copy does
+/// not follow the source's.
 pub fn protecting_rule(image: &Image, topic: &str) -> Option<String> {
     let rules = stored_rules(image.config(&Definition::resource()).into_iter().flatten());
     rules.into_iter().find(|(_, rule)| rule.forbids_trimming(topic)).map(|(name, _)| name)

@@ -1,17 +1,20 @@
-//! What a copy tells a mirror that copies it in turn.
+//! Supports chains of mirrors, in which the source of a mirror is itself a copy. The last copy is then *second-hand*.
 //!
-//! A copy that has missed a tombstone drops the record later, without one. Its own mirror sees only the gap where the
-//! tombstone was, however small its lag. So that mirror marks every gap, and compares when its source has.
+//! Suppose that cluster B mirrors A, and C mirrors B. If B has missed a tombstone, it later removes the deleted record
+//! without writing a tombstone. C sees only a gap where the tombstone would have been, however small its own lag is. So
+//! C treats every gap as a possibly missed delete, and compares its copy with B once B has finished its own comparison
+//! with A.
 
 use config::{ConfigSource, DescribedConfig};
 use metadata::Image;
 
 use crate::{Mark, SourceConfigs, State, Tag};
 
-/// The name of a config that is never stored. Its value lists the partitions that have a [`Mark::MayLackTombstones`].
+/// The name of a config that exists only in DescribeConfigs responses. Its value lists the partitions that have a
+/// [`Mark::MayLackTombstones`].
 const UNCOMPARED: &str = "ottla.mirror.doubted";
 
-/// Returns what DescribeConfigs adds for a mirror, if the topic is a copy that has not stopped.
+/// Returns the extra config that DescribeConfigs shows to a mirror, if the topic is a copy that has not stopped.
 pub fn describe_copy(image: &Image, topic: &str) -> Option<DescribedConfig> {
     if Tag::of(image, topic)?.state == State::Stopped {
         return None;
@@ -35,7 +38,7 @@ pub fn is_compacted_copy(configs: &SourceConfigs) -> bool {
     is_compacted && configs.contains_key(UNCOMPARED)
 }
 
-/// Returns true if a source's partition is a copy that may still drop records without a tombstone.
+/// Returns true if the source's partition is itself a copy, and may still remove records without writing tombstones.
 pub fn source_awaits_comparison(configs: &SourceConfigs, partition: i32) -> bool {
     configs.get(UNCOMPARED).is_some_and(|(list, _)| list.split(',').any(|index| index.parse() == Ok(partition)))
 }

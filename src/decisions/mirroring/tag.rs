@@ -6,17 +6,17 @@ use metadata::{Image, Topic};
 use model::{Timestamp, TopicId};
 use serde::{Deserialize, Serialize};
 
-/// The state of a mirrored topic. That of a mirror says whether it takes on new topics.
+/// The state of a mirrored topic. A mirror has such a state too, which says whether it takes on new topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// It is being copied.
+    /// The topic is being copied.
     Mirroring,
-    /// It is not being copied, and takes no writes.
+    /// The topic is not being copied, and accepts no writes.
     Paused,
-    /// Its leaders are aborting open transactions, and making the replicas forget the source's producers.
+    /// The topic's leaders are aborting open transactions, and making the replicas forget the source's producers.
     Stopping,
-    /// It is an ordinary topic.
+    /// The topic is an ordinary topic, and accepts writes.
     Stopped,
 }
 
@@ -45,17 +45,19 @@ pub struct Tag<'a> {
     pub mirror: &'a str,
     /// The state of the topic.
     pub state: State,
-    /// The id of the topic at the source; zero if that has no ids.
+    /// The id of the topic at the source; zero if the source has no topic ids.
     pub source_id: TopicId,
     /// When the topic was created here; 0 if that is not known.
     pub since: Timestamp,
-    /// See [`Backlog::horizon`](crate::Backlog::horizon).
+    /// The time before which deletes may have expired at the source. See [`Backlog::horizon`](crate::Backlog::horizon).
     pub horizon: Timestamp,
-    /// True if a partition has gone on behind a gap that may have held tombstones or markers.
+    /// True if a partition has continued past a gap that may have held tombstones or markers, and will not be compared
+    /// with the source.
     pub may_lack_deletes: bool,
-    /// True if a source without topic ids was seen to lack the topic. Any later one of that name is another.
+    /// True if the source has no topic ids, and was once seen without this topic. Any later topic of that name is then
+    /// known to be a different one.
     pub is_orphan: bool,
-    /// True if the source was seen to be a compacted copy itself. Any gap may then stand for a missed delete.
+    /// True if the source's topic was seen to be a compacted copy itself. Any gap may then stand for a missed delete.
     pub is_second_hand: bool,
 }
 
@@ -63,7 +65,7 @@ impl<'a> Tag<'a> {
     /// The name of the topic config.
     pub const KEY: &'static str = "ottla.mirror";
 
-    /// Returns the tag of a topic. A state of a later release counts as paused.
+    /// Returns the tag of a topic. An unknown state, written by a later release, counts as paused.
     pub fn of(image: &'a Image, topic: &str) -> Option<Self> {
         let mut parts = image.topic_config(topic, Self::KEY)?.split(',');
         let (mirror, state) = (parts.next()?, parts.next());
@@ -87,7 +89,7 @@ impl<'a> Tag<'a> {
         Self::all(image).filter(|(_, tag)| tag.mirror == mirror).collect()
     }
 
-    /// Returns true if the source's topic with this id is known to be another one.
+    /// Returns true if the source's topic with this id is known not to be the one that was copied.
     pub fn is_replaced_by(self, id: TopicId) -> bool {
         self.is_orphan || (!self.source_id.is_zero() && !id.is_zero() && id != self.source_id)
     }

@@ -1,6 +1,8 @@
-//! Whether a topic has been still for longer than it usually is.
+//! Checks whether a topic has had no writes for longer than its usual pauses. If not, a producer that writes only now
+//! and then may still be running.
 //!
-//! Its past is sampled at ages that double, so a burst of many records counts no more than a single one.
+//! The topic's past is sampled at ages that double: 1 s, 2 s, 4 s and so on. So a burst of many records counts no more
+//! than a single record.
 
 use std::collections::BTreeMap;
 
@@ -12,31 +14,33 @@ pub fn sampled_ages_ms() -> impl Iterator<Item = i64> {
     (0..19).map(|doublings| 1_000 << doublings)
 }
 
-/// A pause that each promotion waits for anyway.
+/// Pauses up to this length need no warning, because every promotion waits that long anyway.
 const AWAITED_MS: i64 = 1_000;
-/// With more samples than this, the longest pause is taken for an outage.
+/// If more pauses than this were sampled, the longest one is ignored as an outage.
 const FEW: usize = 4;
 
-/// A partition's first record from some time on, as ListOffsets returns it.
+/// A partition's first record at or after a given time, as ListOffsets returns it.
 #[derive(Clone, Copy, Debug)]
 pub struct FirstRecord {
-    /// Negative if there is none.
+    /// The record's offset; negative if there is no such record.
     pub offset: i64,
-    /// Its time, in milliseconds.
+    /// The record's timestamp, in milliseconds.
     pub timestamp: i64,
 }
 
 /// What the samples have shown of a topic.
 #[derive(Clone, Debug, Default)]
 pub struct WritePauses {
-    /// The partitions that have records, with the offsets of the oldest. Empty once the samples have passed those.
+    /// The partitions that have records, each with the offset of its oldest record. The list is cleared once the
+    /// samples reach back beyond all those records.
     oldest: Vec<(TopicPartition, i64)>,
     silent_ms: i64,
     pauses_ms: Vec<i64>,
 }
 
 impl WritePauses {
-    /// Takes the oldest record of a partition. After a compaction, the log starts earlier.
+    /// Adds a partition with its oldest record. The log start offset cannot serve instead, because after a compaction
+    /// it may lie below the oldest record.
     pub fn add_partition(&mut self, partition: TopicPartition, oldest: FirstRecord) {
         if oldest.offset >= 0 {
             self.oldest.push((partition, oldest.offset));
@@ -48,7 +52,7 @@ impl WritePauses {
         self.oldest.iter().map(|(partition, _)| partition)
     }
 
-    /// Takes the first records that are at most `age_ms` old.
+    /// Adds a sample. `found` has each partition's first record that is at most `age_ms` old.
     pub fn on_sample(&mut self, now_ms: i64, age_ms: i64, found: &BTreeMap<TopicPartition, FirstRecord>) {
         let mut next_ms = None;
         let mut has_earlier = false;
@@ -59,7 +63,7 @@ impl WritePauses {
                 next_ms = Some(next_ms.unwrap_or(now_ms).min(first.timestamp));
             }
         }
-        // The time before a topic's first record is no pause.
+        // The time before a topic's first record does not count as a pause.
         if !has_earlier {
             return self.oldest.clear();
         }
@@ -69,7 +73,8 @@ impl WritePauses {
         }
     }
 
-    /// Returns the usual pause, if the silence so far is not longer: a producer may be about to write again.
+    /// Returns the usual pause between records if it is longer than the current silence. In that case, a producer may
+    /// be about to write again.
     pub fn unproven_pause_ms(&self) -> Option<i64> {
         let mut pauses = self.pauses_ms.clone();
         pauses.order();
