@@ -1,7 +1,10 @@
-//! Adds the source's ACLs here. None is removed: before a move, producers may lose their rights at the source.
+//! Copies the source's ACLs to this cluster. No ACL is ever removed here, because an operator may take away the
+//! producers' rights at the source before moving them to this cluster.
 //!
-//! They may also be fenced there by a denial, which looks like any other. So a denial of Write is copied only while it
-//! takes nothing away here: with a new topic, or before the principal may write. The operator is told of the others.
+//! An operator may also stop producers at the source with a denial. Such a *fence* looks like any other denial, and
+//! copying it would block the producers here too. So a denial of Write is copied only if it takes no right away here:
+//! together with a new topic, or before the principal is allowed to write. The other denials are reported to the
+//! operator.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +18,7 @@ use sorting::{Collect as _, Order as _};
 
 use crate::{Mirror, Result, refused};
 
-/// The code that matches all in a filter.
+/// The code that matches anything in an ACL filter.
 const ANY: i8 = 1;
 const CHUNK: usize = 1_000;
 
@@ -70,9 +73,9 @@ fn is_about_writing(acl: &AclCreation, permission: AclPermissionType) -> bool {
     writes && acl.permission_type == permission as i8 && !is_on(acl, ResourceType::Group)
 }
 
-/// Returns true if `denial` would stop a producer that one of the `present` ACLs lets write.
+/// Returns true if `denial` would stop a producer that one of the `present` ACLs allows to write.
 fn may_be_fence(denial: &AclCreation, present: &[AclCreation]) -> bool {
-    // A denial of all operations also keeps records from being read here, so it cannot wait.
+    // A denial of all operations is always copied at once, because it also keeps records from being read here.
     if denial.operation != AclOperation::Write as i8 || !is_about_writing(denial, AclPermissionType::Deny) {
         return false;
     }
@@ -106,8 +109,8 @@ pub struct Differences {
 }
 
 impl Mirror {
-    /// Adds those that cover a mirrored topic or a selected group, and those of transactional ids. `new_topics` have
-    /// been created since the last pass.
+    /// Copies the ACLs that cover a mirrored topic or a selected group, and all ACLs of transactional ids. `new_topics`
+    /// are the topics that were created since the last pass.
     pub(crate) async fn copy_acls(
         &self,
         source: &mut Cluster,
@@ -163,7 +166,7 @@ impl Mirror {
                 missing.push(acl.clone());
             }
         }
-        // Denials have the lower code, and go first.
+        // Create the denials first. They have the lower permission code.
         missing.order_by_key(|acl| acl.permission_type);
         for chunk in missing.chunks(CHUNK) {
             let response = here.call(&CreateAclsRequest::default().with_creations(chunk.to_vec())).await?;

@@ -1,4 +1,5 @@
-//! Many requests to a cluster in few round trips: a source may be far away, and applications are down meanwhile.
+//! Sends many requests to a cluster in few round trips. This matters because a source may be far away, and applications
+//! are down while a promotion waits for the responses.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +14,10 @@ use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 
 use crate::{Result, TIMEOUT};
 
-/// So many requests follow each other on one connection before another is worth its handshakes.
+/// Up to this many requests are sent one after another on one connection. Only beyond that is another connection worth
+/// the time for its handshakes.
 const PER_CONNECTION: usize = 4;
-/// The limit for each broker.
+/// The maximum number of connections to each broker.
 const MAX_CONNECTIONS: usize = 16;
 /// From this version on, FindCoordinator takes many keys (KIP-699).
 const WITH_MANY_KEYS: i16 = 4;
@@ -65,7 +67,8 @@ async fn call_all_any(cluster: &mut Cluster, requests: &[(i32, &dyn AnyRequest)]
     Ok(responses.into_values().collect())
 }
 
-/// Sends requests on a connection of their own. After an error the others are not sent: each would wait as long.
+/// Sends requests one after another on a new connection. After an error, the remaining requests fail without being
+/// sent, because each of them would take as long to fail.
 async fn call_in_turn(
     dialer: &Dialer,
     broker: i32,
@@ -90,7 +93,7 @@ async fn call_in_turn(
 /// Returns the coordinator of each group, in the same order.
 pub async fn coordinators(cluster: &mut Cluster, groups: &[&str]) -> Result<Vec<Result<i32>>> {
     let Some(first) = groups.first() else { return Ok(Vec::new()) };
-    // This waits until the offsets topic is there. An error comes again below.
+    // This call waits until the offsets topic exists. Ignore its error, which the next call would return again.
     let _ = cluster.coordinator(CoordinatorType::Group, first).await;
     find_coordinators(cluster, CoordinatorType::Group as i8, groups).await
 }
@@ -113,7 +116,7 @@ pub async fn find_coordinators(cluster: &mut Cluster, key_type: i8, keys: &[&str
     Ok(keys.iter().map(|key| found.remove(*key).unwrap_or_else(|| Err(unanswered()))).collect())
 }
 
-/// The error for an entry that a response lacks.
+/// Returns the error for an entry that is missing from a response.
 pub fn unanswered() -> ClientError {
     ClientError::Connection("the response leaves it out".to_owned())
 }

@@ -1,8 +1,9 @@
-//! Makes a replica that may have missed tombstones or markers equal to a new copy, in place.
+//! Repairs a replica that may have missed tombstones or markers, so that it has the same values as a fresh copy would.
 //!
-//! It reads the source's whole log again, and removes each value that the source has compacted away. The replica goes on
-//! copying and serving meanwhile, so a source that is lost half-way costs nothing. Each replica does this by itself,
-//! since no leader epoch would tell a follower of the change. A restart begins again.
+//! The replica reads the source's whole log again, and removes each value that the source has compacted away. It goes
+//! on copying and serving in the meantime, so nothing is lost if the source fails halfway. Each replica does this on
+//! its own, because the removal does not change the leader epoch, and so followers would not learn of it. After a
+//! restart, the comparison starts over.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ use crate::source_configs::configs_at;
 use crate::{Mirror, RETRY_PAUSE};
 
 const READ_BYTES: usize = 4 << 20;
-/// How long a replica is waited for, before the others get their turn.
+/// How long to wait for one replica to become ready for a removal, before moving on to the other replicas.
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -88,7 +89,7 @@ pub async fn run(mirror: Mirror) {
             Some(cause) => Trouble::Mirror.keep(&mut trouble, &mirror.name, &cause.text),
             None => trouble = None,
         }
-        // Work that fails takes at most half of the time.
+        // After a failure, pause for as long as the attempt took, so that failing work takes at most half of the time.
         let pause = if problems.is_empty() { PAUSE } else { PAUSE.max(monotonic().duration_since(began)) };
         *mirror.notes.comparison_problems.lock() = problems;
         if !has_marks {
@@ -102,7 +103,8 @@ pub async fn run(mirror: Mirror) {
     }
 }
 
-/// Returns true if any running partition has a mark, and this broker's replicas of those, each with the mark.
+/// Finds the partitions that are being mirrored and may have missed deletes. Returns whether there are any, and this
+/// broker's replicas of them, each with the offset in its mark.
 fn marked<'a>(mirror: &Mirror, image: &'a Image) -> (bool, Vec<(Led<'a>, Offset)>) {
     let mut has_marks = false;
     let mut replicas = Vec::new();
@@ -120,7 +122,7 @@ fn marked<'a>(mirror: &Mirror, image: &'a Image) -> (bool, Vec<(Led<'a>, Offset)
     (has_marks, replicas)
 }
 
-/// Tells the controller which replicas are done. The next round does so again.
+/// Tells the controller which replicas have been compared. If that fails, the next round tries again.
 async fn report(mirror: &Mirror) {
     let compared = mirror.status().await.compared;
     if !compared.is_empty()
@@ -130,7 +132,8 @@ async fn report(mirror: &Mirror) {
     }
 }
 
-/// Returns the offset below which the replica has no value that the source lacks.
+/// Compares one replica with the source, and removes its stale records. Returns the offset below which the replica now
+/// has no value that the source lacks.
 async fn compare(mirror: &Mirror, source: &mut Option<Cluster>, replica: &Led<'_>) -> Result<Offset, ComparisonError> {
     let id = &replica.partition.id;
     let log = replica.partition.log();
@@ -202,7 +205,7 @@ async fn remove(log: &Arc<Log>, comparison: &mut Comparison) -> Result<(), Compa
     }
 }
 
-/// Reads the source's log from left to right.
+/// Reads the source's log in offset order.
 struct SourceLog {
     connection: Connection,
     topics: Topics,
@@ -217,7 +220,8 @@ impl SourceLog {
         let (leader, route) = route(&listing, replica).map_err(ComparisonError::Obstacle)?;
         let mut connection = source.connect_to(leader).await?;
         if replica.tag.is_second_hand {
-            // The leader has stored its mark before it has served the gap. Another broker may not know of it yet.
+            // Ask the partition's leader at the source. It stored its mark before it served the gap, whereas another
+            // broker may not know of the mark yet.
             let id = &replica.partition.id;
             let configs = configs_at(&mut connection, &id.topic).await?;
             if source_awaits_comparison(&configs, id.partition.0) {

@@ -1,4 +1,5 @@
-//! Gives each mirrored partition that this broker leads to the fetcher for its leader at the source.
+//! Assigns each mirrored partition that this broker leads to a fetcher. There is one fetcher for each broker that leads
+//! such partitions at the source.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,15 +20,16 @@ use crate::fetcher::{self, Assignment, Route, Shared};
 use crate::source::{Listing, Obstacle, sign_of_split};
 use crate::{Mirror, RETRY_PAUSE, Result};
 
-/// The longest pause between two lookups while a partition is not being copied.
+/// The longest pause between two lookups of the source's leaders, while some partition is not being copied.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
-/// The same while all are. A frozen leader gives no error.
+/// The longest pause between two lookups while all partitions are being copied. Lookups are needed even then, because a
+/// frozen leader returns no error.
 const MAX_AGE: Duration = Duration::from_secs(10);
 
 /// A partition that this broker leads.
 pub struct Led<'a> {
     pub partition: Arc<Partition>,
-    /// The leader epoch in the metadata that has the tag.
+    /// The leader epoch, taken from the same metadata image as `tag`.
     pub epoch: LeaderEpoch,
     pub tag: Tag<'a>,
 }
@@ -42,13 +44,14 @@ struct Copier {
     mirror: Mirror,
     source: Option<Cluster>,
     shared: Arc<Shared>,
-    /// By the id of the source's broker.
+    /// The running fetchers, by the id of the source's broker.
     fetchers: BTreeMap<i32, Running>,
     trouble: Option<Held>,
 }
 
 impl Mirror {
-    /// Returns the partitions in this state that the metadata has this broker lead, and whose logs are open.
+    /// Returns the partitions that this broker leads according to the metadata, whose topics are in `state`, and whose
+    /// logs are open.
     pub(crate) fn led<'a>(&self, image: &'a Image, state: State) -> Vec<Led<'a>> {
         let (me, mut led) = (self.all.metadata.id(), Vec::new());
         for (topic, tag) in Tag::all_of(image, &self.name).into_iter().filter(|(_, tag)| tag.state == state) {
@@ -80,7 +83,7 @@ pub async fn run(mirror: Mirror) {
 }
 
 impl Copier {
-    /// Returns true if some partition has a problem that may pass.
+    /// Updates the fetchers' assignments. Returns true if some partition has a temporary problem.
     async fn round(&mut self, image: &Image) -> bool {
         let (led, notes) = (self.mirror.led(image, State::Mirroring), self.mirror.notes.clone());
         if led.is_empty() {
@@ -115,7 +118,8 @@ impl Copier {
         let notes = self.mirror.notes.clone();
         for one in led {
             let (key, id) = (one.partition.key(), &one.partition.id);
-            // Without ids, a new topic of that name might seem to fit later on.
+            // Without topic ids, a failed partition stays failed. Otherwise a new topic of the same name might later
+            // appear to match the copy.
             let stays_failed = one.tag.source_id.is_zero() && notes.with(key, |it| it.progress.has_failed);
             match route(&listing, one) {
                 Err(Obstacle::Lasting(misfit)) => {
@@ -143,10 +147,12 @@ impl Copier {
         self.fail(&listing, unfit).await
     }
 
-    /// Fails partitions whose topics the listing lacks, unless it may be older than they are.
+    /// Marks partitions as failed because the source no longer has their topics. If the source may be split, the
+    /// listing may be outdated, so only a temporary problem is noted.
     async fn fail(&mut self, listing: &Listing, unfit: Vec<(&Led<'_>, Misfit)>) -> Result<()> {
         let notes = &self.mirror.notes;
-        // The next leader could not tell a new topic of that name from the old one.
+        // Without topic ids, store in the metadata that the topic was gone. Otherwise the next leader could not tell a
+        // new topic of that name from the old one.
         let orphans = unfit.iter().filter(|(led, _)| led.tag.source_id.is_zero() && !led.tag.is_orphan);
         let orphans = orphans.map(|(led, _)| led.partition.topic_id.to_string()).collect_set();
         let have_failed = unfit.iter().all(|(led, _)| notes.with(led.partition.key(), |it| it.progress.has_failed));
@@ -191,7 +197,7 @@ impl Copier {
     }
 }
 
-/// Returns the id of a partition's leader at the source, and the way to it.
+/// Returns the id of a partition's leader at the source, and the route for fetching from it.
 pub fn route(listing: &Listing, led: &Led<'_>) -> Result<(i32, Route), Obstacle> {
     let (id, no_leader) = (&led.partition.id, || Obstacle::Passing("it has no leader at the source".to_owned()));
     let topic = listing.original(&id.topic, led.tag)?;

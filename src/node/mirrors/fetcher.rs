@@ -1,7 +1,7 @@
-//! Fetches from one broker of the source, as a consumer with a fetch session, and appends.
+//! Fetches records from one broker of the source, as a consumer with a fetch session, and appends them to the copies.
 //!
-//! After any error, a partition rests until the copier has looked at the source again. So a topic that was created anew
-//! is noticed, even if the source's fetches have only names.
+//! After any error, a partition *rests*: it is not fetched until the copier has looked up the source's topics again.
+//! That lookup notices a recreated topic, even if the source's fetches identify topics only by name.
 
 mod continuity;
 mod removals;
@@ -30,12 +30,13 @@ use crate::source::Obstacle;
 use crate::{Mirror, Result, TIMEOUT};
 use requests::Position;
 
-/// How long an append waits for the followers to get the one before. A first copy must not run away from them.
+/// How long an append waits for the followers to replicate the previous one. Without this wait, the leader could outrun
+/// its followers during the initial copy.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// How long a partition rests whose records were fetched in vain, because a disk here has no room.
+/// How long a partition rests after its fetched records were discarded because a disk in this cluster is full.
 const ROOM_PAUSE: Duration = Duration::from_secs(5);
 
-/// A partition here and at the source.
+/// A partition of this cluster with its leader epoch, and its topic id and leader epoch at the source.
 #[derive(Clone)]
 pub struct Route {
     pub partition: Arc<Partition>,
@@ -54,10 +55,11 @@ pub struct Assignment {
 #[derive(Default)]
 pub struct Shared {
     pub is_stale: Notify,
-    /// The leader epochs of batches that were too high to be appended.
+    /// The leader epochs of batches that could not be appended, because the partition's own leader epoch was not above
+    /// them.
     epochs: Mutex<BTreeMap<Key, LeaderEpoch>>,
     highest_producer_id: Mutex<Option<i64>>,
-    /// When the throttle has paid for what was fetched.
+    /// The time at which the throttle allows the next fetch.
     free_at: Mutex<Option<Instant>>,
 }
 
@@ -82,11 +84,12 @@ struct Task {
     session: Fetcher,
     topics: requests::Topics,
     active: BTreeMap<Key, (Route, Position)>,
-    /// The partitions that have not fetched since they were added.
+    /// The partitions that were just added, and whose last batch may still have to be compared with the source's.
     unproven: BTreeSet<Key>,
-    /// Since when a partition rests.
+    /// The partitions that rest. Each is fetched again once the copier has made a lookup after the given time.
     resting: BTreeMap<Key, Instant>,
-    /// The source's log start offsets that wait for the high watermark here.
+    /// The source's log start offsets that have not been applied yet. Each waits until the copy's high watermark has
+    /// reached it.
     starts: BTreeMap<Key, Offset>,
     heard_at: Arc<Mutex<Instant>>,
     unreplicated: Vec<DelayedProduce<()>>,
@@ -146,13 +149,15 @@ impl Task {
             } else if self.active.contains_key(key)
                 && self.job.mirror.notes.with(*key, |it| it.progress.problem.is_some())
             {
-                // Only a response that lists the partition clears what another task has noted.
+                // Another task has noted a problem, which only a response that lists the partition can clear. A new
+                // session makes the source list all partitions.
                 self.session.restart_session();
             }
         }
     }
 
-    /// Begins a new session too: only its first response lists a partition of which the source has no news.
+    /// Starts to fetch a partition. This also begins a new session, because only the first response of a session lists
+    /// a partition that has no new records.
     fn add(&mut self, route: Route, position: Position) {
         debug_assert!(
             position.from == position.log_end || position.last_epoch.is_none(),
@@ -200,7 +205,8 @@ impl Task {
         let count = self.active.len();
         self.prove_continuity(connection).await?;
         if self.active.len() < count {
-            // The request has partitions that must not be copied.
+            // The request contains partitions that have just failed the check, and must not be copied. Build a new
+            // request.
             self.session.restart_session();
             return Ok(());
         }
@@ -268,7 +274,8 @@ impl Task {
         }
         self.check_batches(&route, bytes)?;
         self.check_deletes(&route, &position, data).await?;
-        // An empty response may only be full. The first batch decides where the log starts.
+        // A response may be empty only because other partitions have filled it. So skip ahead without a batch only if
+        // the source really has no records there. Otherwise the first batch decides where the log starts.
         if !bytes.is_empty() || (position.from != position.log_end && data.high_watermark <= position.from.0) {
             if let Err(full) = self.job.mirror.all.partitions.room.admit(partition, Writer::Mirror) {
                 self.wait_for_room(key, data, full).await;
@@ -295,7 +302,8 @@ impl Task {
         Ok(())
     }
 
-    /// Lets a partition rest for lack of space. It still deletes what the source has deleted, which may free some.
+    /// Lets a partition rest because a disk is full. The partition still deletes what the source has deleted, which may
+    /// free some space.
     async fn wait_for_room(&mut self, key: Key, data: &PartitionData, DiskFull(broker): DiskFull) {
         self.starts.insert(key, Offset(data.log_start_offset));
         self.follow_starts().await;
@@ -303,7 +311,8 @@ impl Task {
         self.resting.insert(key, monotonic().plus(ROOM_PAUSE));
     }
 
-    /// Tells the copier of leader epochs and producer ids that this cluster must stay above.
+    /// Tells the copier about leader epochs and producer ids in the batches that this cluster must raise its own above.
+    /// Fails if the batches cannot be appended yet because of their leader epoch.
     fn check_batches(&self, route: &Route, bytes: &[u8]) -> Result<(), Obstacle> {
         let (shared, batches) = (&self.job.shared, || Batches::new(bytes).map_while(Result::ok));
         let producer_id = batches().map(|batch| batch.producer_id().0).filter(|id| *id < i64::MAX / 2).max();
@@ -318,7 +327,8 @@ impl Task {
         }
         drop(highest);
         match batches().map(|batch| batch.leader_epoch()).max() {
-            // No checksum covers it.
+            // The checksum does not cover a batch's leader epoch, so an epoch that the source has not reached may be
+            // damage.
             Some(epoch) if route.source_epoch.0 >= 0 && epoch > route.source_epoch => Err(Obstacle::Passing(format!(
                 "the source sends a batch of leader epoch {epoch}, which it has not reached"
             ))),
@@ -348,7 +358,8 @@ impl Task {
     }
 }
 
-/// A broker that is cut off from its controller still leads in an old epoch. Its shorter log proves no divergence.
+/// Returns true if the source names a leader whose epoch is older than that of the last copied batch. A broker that is
+/// cut off from its controller still leads in such an old epoch, and its shorter log does not prove a divergence.
 fn is_deposed(route: &Route, position: &Position) -> bool {
     !route.source_id.is_zero() && route.source_epoch.0 >= 0 && Some(route.source_epoch) < position.last_epoch
 }

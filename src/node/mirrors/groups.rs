@@ -30,9 +30,9 @@ type ByGroup = BTreeMap<String, Result<Offsets>>;
 pub struct Position {
     offset: i64,
     metadata: String,
-    /// In this cluster, true if it is known to be the mirror's, and no consumer's.
+    /// For an offset in this cluster: true if it is known to have been committed by the mirror, and not by a consumer.
     is_copy: bool,
-    /// Only for a share group with a lag, which may have finished records beyond the offset.
+    /// Set only for a share group with a lag. Such a group may have finished some records beyond the offset.
     backlog: Option<share_state::Backlog>,
 }
 
@@ -43,11 +43,11 @@ const MAY_REPEAT: &str = "it may get acknowledged records again, unless it finis
 /// What a pass is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Another pass follows.
+    /// A regular pass, which will be followed by others.
     Follow,
-    /// No pass follows. It takes no offset that a transaction is about to change.
+    /// The last pass, during a promotion. It accepts no offset that an open transaction is about to change.
     Promote,
-    /// Nothing is changed.
+    /// A dry run of the last pass, which changes nothing.
     Rehearse,
 }
 
@@ -56,8 +56,8 @@ pub struct Pass<'a> {
     pub source: &'a mut Cluster,
     pub here: &'a mut Cluster,
     pub ends: &'a Ends,
-    /// The partitions in which unchanged offsets are committed again. That keeps them from expiring, and marks as the
-    /// mirror's those that an earlier release has copied.
+    /// The partitions in which unchanged offsets are committed again. That keeps the offsets from expiring. It also
+    /// marks offsets as the mirror's if an earlier release copied them without that mark.
     pub renewals: &'a BTreeSet<TopicPartition>,
     pub purpose: Purpose,
 }
@@ -68,7 +68,7 @@ pub struct Outcome {
     pub warnings: Vec<Notice>,
     /// The groups with offsets in the mirrored partitions.
     pub groups: BTreeSet<String>,
-    /// The lowest offset in each partition at the source, and its group.
+    /// For each partition, the lowest committed offset at the source, and the group that has it.
     pub slowest: BTreeMap<TopicPartition, (i64, String)>,
 }
 
@@ -102,7 +102,8 @@ impl Mirror {
         groups.order_by(|a, b| a.1.group_id.cmp(&b.1.group_id));
         let mut distinct = Vec::new();
         for same in groups.chunk_by(|a, b| a.1.group_id == b.1.group_id) {
-            // A coordinator that was replaced may still list the group, and has older offsets.
+            // If several brokers list the group, ask which is its coordinator. A replaced coordinator may still list
+            // the group, with older offsets.
             let broker = match same {
                 [(only, _)] => *only,
                 _ => source.coordinator(CoordinatorType::Group, &same[0].1.group_id).await?,
@@ -112,7 +113,8 @@ impl Mirror {
         Ok(distinct)
     }
 
-    /// Returns the groups here that the source has not listed: their coordinators may be offline, or have just moved.
+    /// Returns the groups that were copied to this cluster, but are missing from the source's list, each with its
+    /// coordinator at the source. Their coordinators may be offline, or may just have moved.
     async fn unlisted(
         &self,
         source: &mut Cluster,
@@ -128,7 +130,8 @@ impl Mirror {
             }
         }
         let mut found = Vec::new();
-        // Asking for a coordinator could make the source create its offsets topic.
+        // Look up coordinators only if the source has an offsets topic. Otherwise the lookup could make the source
+        // create that topic.
         if missing.is_empty() || !source.has_coordinators(CoordinatorType::Group).await? {
             return Ok(found);
         }
@@ -169,7 +172,7 @@ impl Mirror {
         for group in &shared {
             if let Err(error) = pass.copy_share_group(&self.all.metadata, group, &mut outcome).await {
                 outcome.note_failure(group.there, &error);
-                // Each further group might wait as long.
+                // Stop here, because each further group might take as long to fail.
                 if error.is_transient() {
                     break;
                 }
@@ -193,7 +196,7 @@ impl Outcome {
         if error.is(ErrorCode::UnknownMemberId) || error.is(ErrorCode::NonEmptyGroup) {
             self.problems.push(Notice::group(id, HAS_MEMBERS));
         } else if is_share(group) && error.is(ErrorCode::UnsupportedVersion) {
-            // Waiting cannot help.
+            // Report only a warning, because waiting cannot fix this.
             self.warnings.push(Notice::group(id, format!("the state of this share group is not copied: {error}")));
         } else {
             self.problems.push(Notice::group(id, error));
@@ -282,12 +285,13 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// Returns the offsets to commit for a group that has `own` here. Warns if it will not go on where it stops at the
-    /// source.
+    /// Returns the offsets to commit for a group whose offsets in this cluster are `own`. Adds a warning if the group
+    /// will not continue here from where it stops at the source.
     fn differences(&self, group: &Group<'_>, own: &Offsets, outcome: &mut Outcome) -> Offsets {
         let id = group.there.group_id.as_str();
         let is_final = self.is_final();
-        // A share group has its protocol type even if the mirror has created it, and its offsets do not expire.
+        // A group has a protocol type once a member has joined it here. Share groups are an exception: they have one
+        // even if the mirror created them. Their offsets do not expire.
         let was_joined = group.here.is_some_and(|here| !here.protocol_type.is_empty() && !is_share(here));
         let is_in_use = group.here.is_some_and(has_members);
         let mut commits = Offsets::new();
@@ -305,7 +309,8 @@ impl Pass<'_> {
                 OffsetStep::Equal(offset) => {
                     let renews = self.renewals.contains(partition) && !is_share(group.there);
                     let has_other_metadata = own.is_some_and(|own| own.metadata != there.metadata);
-                    // An earlier attempt may have written acknowledgements, and the source may have been reset since.
+                    // Commit again to clear the share state. An earlier promotion attempt may have written
+                    // acknowledgements here, and the group may have been reset at the source since.
                     let clears = self.purpose == Purpose::Promote && is_copy && there.backlog.is_some();
                     if clears || (!was_joined && (renews || has_other_metadata)) {
                         commits.insert(partition.clone(), Position { offset, ..there.clone() });

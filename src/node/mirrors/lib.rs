@@ -1,4 +1,20 @@
-//! Runs mirrors on one broker. `mirroring` has their state and their messages.
+//! Runs mirrors on one broker. The crate `mirroring` has their stored state and their messages.
+//!
+//! A mirror lets applications move to this cluster from another one, the *source*, without translating offsets. It
+//! copies each record to the same offset, and copies the offsets of groups too. Clients cannot write to a *copy* until
+//! its mirror has stopped. For example, broker 2 leads the copy of `orders-0`:
+//!
+//! 1. Broker 2 has copied offsets 0 to 999. The source's producer 7 has a transaction open since offset 990.
+//! 2. The source fails, and the operator orders a failover. The controller sets the topic to `stopping`.
+//! 3. Broker 2 aborts the open transaction with a marker at offset 1000, and appends a *stop record* at 1001. That
+//!    record makes each replica forget the source's producers. Otherwise a new producer that gets the id 7 in this
+//!    cluster could have its records dropped as duplicates.
+//! 4. Once all partitions have replicated their stop records, the controller sets the topic to `stopped`. If a leader
+//!    has changed in the meantime, the new leader must first append its own stop record.
+//! 5. Producers write from offset 1002 on, and consumers continue from their copied offsets.
+//!
+//! In comments, "here" means this cluster. The *steward* is the one broker that does the work that must be done only
+//! once. Each mirror runs these tasks:
 //!
 //! | task | runs on | does |
 //! |---|---|---|
@@ -47,18 +63,19 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 type Result<T, E = ClientError> = std::result::Result<T, E>;
 
-/// The way to the active controller, and to its metadata.
+/// The connection to the active controller, and to the metadata that it commits.
 pub trait Link: Send + Sync {
     /// Sends a request once.
     fn call(&self, request: AllocateProducerIdsRequest) -> BoxFuture<'_, Result<AllocateProducerIdsResponse>>;
 
-    /// Waits until this broker has published all that was committed before the call.
+    /// Waits until this broker has published all metadata that was committed before the call.
     fn catch_up(&self) -> BoxFuture<'_, Result<()>>;
 
     /// Waits until there is a mirror.
     fn until_any_mirror(&self) -> BoxFuture<'_, ()>;
 
-    /// Waits for some seconds at most, and checks `condition` whenever metadata was published.
+    /// Waits until `condition` is true, but at most for a few seconds. The condition is checked whenever metadata is
+    /// published.
     fn until_published<'a>(&'a self, condition: &'a (dyn Fn() -> bool + Sync)) -> BoxFuture<'a, ()>;
 }
 
@@ -87,7 +104,7 @@ fn refused(refusal: Refusal) -> ClientError {
 }
 
 impl Mirrors {
-    /// Starts no task.
+    /// Creates the mirrors of a broker, without starting any task.
     pub fn new(replicas: &ReplicaManager, channel: ChannelBuilder, link: Box<dyn Link>) -> Arc<Self> {
         let (metadata, partitions) = (replicas.metadata.clone(), replicas.partitions.clone());
         let peers = Pool::new(CLIENT_ID.to_owned(), channel.clone());
@@ -128,7 +145,7 @@ impl Mirrors {
         self.link.until_published(&|| self.metadata.published().offset != known.offset).await;
     }
 
-    /// Returns the broker that does what must be done only once.
+    /// Returns the steward: the broker that does the work that must be done only once in the cluster.
     fn steward(&self) -> NodeId {
         self.metadata.any_alive_broker()
     }
@@ -137,7 +154,7 @@ impl Mirrors {
         self.steward() == self.metadata.id()
     }
 
-    /// Has the controller make a change, and waits until this broker has it.
+    /// Asks the controller to make a change, and waits until this broker's metadata includes it.
     async fn change(&self, change: Change) -> Result<Changed> {
         let request = AllocateProducerIdsRequest::default()
             .with_broker_id(self.metadata.id().0.into())

@@ -19,32 +19,35 @@ pub struct OfMirror {
     pub partitions: Mutex<BTreeMap<TopicIdPartition, OfPartition>>,
     /// What has failed in the steward's last round.
     pub problems: Mutex<Vec<Notice>>,
-    /// What it has left as it is.
+    /// The differences from the source that the steward has left as they are.
     pub warnings: Mutex<Vec<Notice>>,
-    /// The replicas here that have been compared with the source, and the offsets below which they have.
+    /// This broker's replicas that have been compared with the source, each with the offset up to which it was
+    /// compared.
     pub compared: Mutex<BTreeMap<TopicIdPartition, Offset>>,
-    /// Why others have not.
+    /// Why the other replicas could not be compared.
     pub comparison_problems: Mutex<Vec<Notice>>,
     pub offsets_copied_at: Mutex<Option<Instant>>,
-    /// Held while offsets are read and committed, so that older ones do not overtake the last.
+    /// Held while group offsets are read and committed, so that older offsets cannot overwrite those of the final pass.
     pub copying_offsets: tokio::sync::Mutex<()>,
-    /// Held while partitions are sealed.
+    /// Held while stop records are appended.
     pub sealing: tokio::sync::Mutex<()>,
     pub bytes: Counter,
 }
 
 pub struct OfPartition {
     pub progress: Progress,
-    /// The leader epoch in which this broker has ended the copy, and the log's end after that.
+    /// The leader epoch in which this broker appended a stop record, and the log end offset after that record.
     pub sealed: Option<(LeaderEpoch, Offset)>,
-    /// Why it has failed.
+    /// Why the copy has failed, if it has.
     pub misfit: Option<Misfit>,
-    /// False while the lag counts only from the start of this leadership.
+    /// True once this leader has caught up with the source. Until then, the lag is measured only from the start of this
+    /// leadership.
     pub was_complete: bool,
-    /// When the copy last had all that the source had. While it stays so, this is shared with its fetcher: a response
-    /// does not list idle partitions.
+    /// When the copy last had all of the source's records. While the copy stays complete, this is the fetcher's own
+    /// time of its last response, because responses do not list idle partitions.
     complete_at: Arc<Mutex<Instant>>,
-    /// An end of the source that the copy has not reached, and when it was seen.
+    /// An end offset of the source that the copy has not reached yet, and when it was seen. Once the copy reaches that
+    /// offset, it counts as complete as of that time.
     goal: Option<(Offset, Instant)>,
 }
 
@@ -71,7 +74,7 @@ impl OfMirror {
         change(self.partitions.lock().entry(key).or_insert_with(new))
     }
 
-    /// Notes a problem that may pass. It does not hide a failure.
+    /// Notes a temporary problem. The problem of a partition that has failed is not overwritten.
     pub fn hinder(&self, key: TopicIdPartition, problem: &str) {
         self.with(key, |note| {
             note.freeze();
@@ -99,8 +102,8 @@ impl OfPartition {
         self.complete_at.lock().elapsed_ms()
     }
 
-    /// Returns the lag that users see. A leader that has never had all of the source's records also counts the time
-    /// before its leadership, from `last_copied` on.
+    /// Returns the lag that users see. If this leader has never had all of the source's records, the lag is at least
+    /// the age of the last copied record, `last_copied`. That covers the time before this leadership.
     pub fn whole_lag_ms(&self, last_copied: impl FnOnce() -> Timestamp) -> u64 {
         let age_ms = if self.was_complete { 0 } else { host::clock::now().ms_since(last_copied()) };
         self.lag_ms().max(age_ms.try_into().unwrap_or(0))
@@ -112,7 +115,8 @@ impl OfPartition {
         }
     }
 
-    /// Stops taking the fetcher's responses for news of this partition.
+    /// Detaches `complete_at` from the fetcher, so that further responses no longer count as proof that this partition
+    /// is complete.
     fn freeze(&mut self) {
         let at = *self.complete_at.lock();
         self.complete_at = Arc::new(Mutex::new(at));

@@ -11,8 +11,8 @@ use model::acl::AclOperation;
 use crate::{Mirror, Mirrors, Result, acls, refused, secrets};
 
 impl Mirrors {
-    /// Answers the order among the tagged fields of a request. `may` says whether its sender has a right on the cluster,
-    /// and `may_see` whether it may describe a topic or a group.
+    /// Carries out the order in the tagged fields of a request, and returns the answer. `may` says whether the sender
+    /// has a given right on the cluster, and `may_see` whether it may describe a topic or a group.
     pub fn answer<'a>(
         self: &'a Arc<Self>,
         fields: &'a Fields,
@@ -21,7 +21,8 @@ impl Mirrors {
     ) -> BoxFuture<'a, Fields> {
         Box::pin(async move {
             let mut result = async { self.carry_out(permitted(fields, may)?).await }.await;
-            // Who may alter the cluster can grant any right, and must see what a promotion opens.
+            // Hide nothing from a user who may alter the cluster. Such a user can grant itself any right, and must see
+            // which topics a promotion opens.
             if let Ok(Answer::Mirrors(all)) = &mut result
                 && !may(AclOperation::Alter)
             {
@@ -43,7 +44,8 @@ impl Mirrors {
         let change = match order {
             Order::Describe { mirror, is_local, asks_source } => {
                 if !is_local {
-                    // It should show what another broker has just confirmed, but must work without a controller.
+                    // Catch up with the metadata, so that the answer shows what another broker has just confirmed. Wait
+                    // only briefly, because describing must also work without a controller.
                     let _ = host::task::timeout(crate::TIMEOUT / 10, self.link.catch_up()).await;
                 }
                 let mut all = Vec::new();
@@ -89,7 +91,8 @@ impl Mirrors {
         }
     }
 
-    /// Returns false if the mirror is as wanted already. The controller cannot compare encrypted logins.
+    /// Returns false if the mirror already exists with the same settings. The broker checks this, because the
+    /// controller cannot compare encrypted logins.
     fn is_news(&self, name: &str, new: &Definition, replaces: bool) -> Result<bool> {
         let Ok(old) = self.metadata.with_image(|image| Definition::of(image, name)) else { return Ok(true) };
         let essence = |it: &Definition| {
@@ -146,7 +149,7 @@ impl Mirrors {
             other => other,
         })?;
         let listing = mirror.list(source, None).await?;
-        // Two clusters from the same image may have the same id.
+        // Compare the addresses too, because two clusters that were started from the same image may have the same id.
         if listing.cluster_id == self.metadata.cluster_id() && listing.brokers.values().any(|it| self.advertises(it)) {
             return Err(ClientError::Invalid("the source is this cluster itself".to_owned()));
         }

@@ -1,4 +1,5 @@
-//! The planned stop. It begins only if the source stands still, and the copy has all its records and offsets.
+//! Promotion: the planned stop of a mirror. The stop begins only if the source gets no more writes, and this cluster
+//! has all of the source's records and group offsets.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -46,7 +47,7 @@ pub async fn source_offsets(
 }
 
 impl Mirror {
-    /// Makes one attempt. Until its last step, the mirror goes on as before.
+    /// Makes one attempt to promote. The mirror keeps running as before, unless the attempt gets to its last step.
     pub(crate) async fn promote(&self, names: Vec<String>, is_dry_run: bool) -> Result<Answer> {
         let topics = self.left_to_promote(&names)?;
         if topics.is_empty() && (!names.is_empty() || self.definition.state.has_ended()) {
@@ -67,7 +68,8 @@ impl Mirror {
         let mut copies = self.status().await.topics;
         copies.retain(|topic| topics.contains(&TopicName::from(topic.name.as_str())));
         reasons.extend(lags(&copies, &ends, &stable)?);
-        // A dry run goes on, to find the warnings while the applications still run.
+        // A dry run continues despite obstacles, so that it finds the warnings while the applications are still
+        // running.
         if !reasons.is_empty() && !is_dry_run {
             return Ok(Answer::Waiting(shortened(reasons)));
         }
@@ -78,7 +80,8 @@ impl Mirror {
         let acls = self.copy_acls(source, here, &BTreeSet::new(), is_dry_run).await?;
         warnings.extend(texts(acls.withheld));
         warnings.extend(shortened(texts(acls.others)));
-        // The copies' starts were read first, and follow these.
+        // Read the source's start offsets after those of the copies. The copies follow the source, so in this order a
+        // copy starts later only if it has deleted records that the source still has.
         let starts = source_offsets(source, &partitions, EARLIEST, false).await?;
         host::task::sleep_until(still_since.plus(STILLNESS)).await;
 
@@ -94,7 +97,8 @@ impl Mirror {
                 reasons.push(format!("{partition}: producers still write to the source"));
             }
         }
-        // A leader that is cut off from its cluster stands still too. If it is back by now, the leaders have changed.
+        // A leader that is cut off from its cluster also gets no writes, so check for a split. If that leader has come
+        // back by now, the check of the leaders below notices the change.
         reasons.extend(sign_of_split(source, listing.received_at).await?);
         let last_listing = self.list(source, None).await?;
         let has_new_topics = names.is_empty() && !self.survey(source, &last_listing, false).await?.changes.is_empty();
@@ -118,7 +122,8 @@ impl Mirror {
         Ok(Answer::Done(warnings))
     }
 
-    /// Makes the topics and their configs equal to the source's. Says why they were not.
+    /// Makes the topics and their configs equal to the source's. Returns the reasons why the promotion must wait, if
+    /// they were not equal yet.
     async fn copy_topics(
         &self,
         source: &mut Cluster,
@@ -176,7 +181,7 @@ fn copy_of<'a>(copies: &'a [TopicStatus], partition: &TopicPartition) -> Option<
     copies[at].partitions.get(partition.partition.0 as usize)?.as_ref()
 }
 
-/// Says which copies are not complete.
+/// Returns a reason for each copy that is not complete. Fails if such a copy can never be completed.
 fn lags(copies: &[TopicStatus], ends: &Ends, stable: &Ends) -> Result<Vec<String>> {
     let mut reasons = Vec::new();
     for (partition, end) in ends {
@@ -194,7 +199,8 @@ fn lags(copies: &[TopicStatus], ends: &Ends, stable: &Ends) -> Result<Vec<String
     Ok(reasons)
 }
 
-/// Returns a warning for each copy that starts after its source. Refuses one whose missing records a group has not read.
+/// Returns a warning for each copy that starts at a higher offset than its source. Fails if a group has not yet read
+/// the records that such a copy lacks.
 fn compare_starts(copies: &[TopicStatus], starts: &Ends, groups: &Outcome) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     for (partition, start) in starts {

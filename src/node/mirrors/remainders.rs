@@ -1,4 +1,5 @@
-//! Asks the source what it has that is not here: topics that are not copied, and records beyond a stop.
+//! Asks the source what it has that this cluster lacks: topics that are not copied, and records that were not copied
+//! before a stop.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::promotion::source_offsets;
 use crate::source::Obstacle;
 use crate::{Mirror, Result, refused};
 
-/// The source may be gone for good.
+/// How long to wait for the source, which may be gone for good.
 const LIMIT: Duration = Duration::from_secs(5);
 
 impl Mirror {
@@ -54,7 +55,7 @@ impl Mirror {
             if !tag.state.has_ended() && count_here < Some(topic.partitions.len()) {
                 view.uncopied.push(Uncopied { topic: name.to_string(), is_name_taken: false });
             }
-            // An earlier release has not stored where it stopped.
+            // A topic that was stopped by an earlier release has no stored end offsets.
             let ends = Mark::End.all_of(image, name);
             if tag.state == State::Stopped && !ends.is_empty() {
                 let end_of = |partition: &TopicPartition| ends.get(&partition.partition.0).copied().unwrap_or(0);
@@ -66,7 +67,8 @@ impl Mirror {
         let longer = Vec::from_iter(partitions.into_iter().filter(|it| ends.get(it) > copied_ends.get(it)));
         for (partition, start) in source_offsets(source, &longer, EARLIEST, false).await? {
             let copied_end = copied_ends[&partition];
-            // A marker among the later records may commit what the stop has aborted here.
+            // Start at the transactions that the stop has aborted here, because a later marker at the source may commit
+            // them.
             let aborted_from = Mark::Aborted.of(image, &partition).unwrap_or(copied_end);
             let from = aborted_from.min(copied_end).max(start);
             let repeats_below = if from < copied_end { Some(copied_end) } else { None };

@@ -1,6 +1,8 @@
-//! Encrypts the secrets among a mirror's client settings, with AES-256-GCM and the SHA-256 of `ottla.mirror.secret`.
+//! Encrypts the secrets among a mirror's client settings. The cipher is AES-256-GCM, and the key is the SHA-256 hash of
+//! `ottla.mirror.secret`.
 //!
-//! The source's address and the other settings are authenticated with them, so they cannot be sent elsewhere.
+//! The source's address and the other client settings are authenticated together with the secrets. So nobody can change
+//! the address to have the secrets sent to another server.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -43,7 +45,8 @@ fn refuse_files(client: &Settings) -> Result<()> {
     }
 }
 
-/// Puts the settings for TLS and SASL into `definition`. Refuses those with which a broker would send its own files.
+/// Stores the settings for TLS and SASL in `definition`, with the secrets encrypted. Refuses settings that would make a
+/// broker use its own files.
 pub fn seal(node: &NodeConfig, definition: &mut Definition, mut client: Settings) -> Result<()> {
     client.retain(|name, _| {
         name == "client.id" || ["security.protocol", "ssl.", "sasl."].iter().any(|start| name.starts_with(start))
@@ -71,7 +74,7 @@ pub fn seal(node: &NodeConfig, definition: &mut Definition, mut client: Settings
     Ok(())
 }
 
-/// Returns all client settings.
+/// Returns all client settings, with the secrets decrypted.
 pub fn open(node: &NodeConfig, definition: &Definition) -> Result<Settings> {
     if definition.sealed.is_empty() {
         return Ok(definition.client.clone());
@@ -85,7 +88,7 @@ pub fn open(node: &NodeConfig, definition: &Definition) -> Result<Settings> {
         ClientError::Invalid(format!("broker {} has another {SECRET} than the login was encrypted with", node.node_id))
     };
     let client = secrets.ok_or_else(other)?.into_iter().chain(definition.client.clone()).collect_map();
-    // An earlier release may have stored it with a weaker check.
+    // Check again, because an earlier release may have stored these settings after a weaker check.
     refuse_files(&client)?;
     Ok(client)
 }

@@ -19,7 +19,7 @@ use crate::{Mirror, Result, TIMEOUT, secrets};
 /// From this version on, Metadata tells the client's rights on topics (KIP-430).
 const WITH_RIGHTS: i16 = 8;
 
-/// What the source says of itself.
+/// The source's brokers and topics, from a Metadata response.
 pub struct Listing {
     pub received_at: Instant,
     pub cluster_id: String,
@@ -30,7 +30,7 @@ pub struct Listing {
 /// Why a partition is not being copied.
 #[derive(Clone, Debug)]
 pub enum Obstacle {
-    /// It may pass.
+    /// A temporary problem.
     Passing(String),
     /// The copy no longer fits the source.
     Lasting(Misfit),
@@ -50,7 +50,7 @@ impl Obstacle {
 }
 
 impl Listing {
-    /// Returns the topic that the one with this tag is a copy of.
+    /// Returns the source's topic that the topic with this name and tag is a copy of.
     pub fn original(&self, name: &TopicName, tag: Tag<'_>) -> Result<&MetadataResponseTopic, Obstacle> {
         match self.topics.get(name).filter(|topic| topic.error_code != ErrorCode::UnknownTopicOrPartition.code()) {
             None => Err(Obstacle::Lasting(Misfit::TopicGone)),
@@ -67,13 +67,14 @@ impl Listing {
     }
 }
 
-/// Says why the source's answers from `since` on may be those of a broker that is cut off from the others.
+/// Returns a description of the evidence, if the source's answers from `since` on may come from a broker that is cut
+/// off from the rest of its cluster.
 pub async fn sign_of_split(source: &mut Cluster, since: Instant) -> Result<Option<String>> {
     Ok(source.sign_of_split(since).await?.map(|split| format!("the source may be split: {split}")))
 }
 
 impl Mirror {
-    /// Returns the client in `slot`, which is connected first if there is none.
+    /// Returns the client in `slot`. If the slot is empty, connects to the source first.
     pub(crate) async fn source<'a>(&self, slot: &'a mut Option<Cluster>) -> Result<&'a mut Cluster> {
         if let Some(cluster) = slot {
             return Ok(cluster);
@@ -82,7 +83,8 @@ impl Mirror {
             Address::parse_list(&self.definition.settings.source).map_err(|it| ClientError::Invalid(it.to_string()))?;
         let client = secrets::open(&self.all.metadata.config(), &self.definition)?;
         let client_id = client.get("client.id").map_or(CLIENT_ID, String::as_str).to_owned();
-        // With Strimzi's variables, whoever defines a mirror could have the node's secret sent anywhere.
+        // Do not use Strimzi's environment variables. Otherwise whoever defines a mirror could have the node's own
+        // secret sent to any server.
         let no_variables = config::Settings::new();
         for warning in channels::unused_oauth_settings(&client, &no_variables) {
             channels::warn_once(format!("mirror {}: {warning}", self.name));
@@ -94,7 +96,8 @@ impl Mirror {
         Ok(slot.insert(Cluster::start(addresses, dialer, TIMEOUT).await?))
     }
 
-    /// Lists these topics, or else all with the login's rights on them. Refuses another cluster than the mirror's.
+    /// Lists the given topics. Without `topics`, lists all topics, together with the login's rights on them. Fails if
+    /// the answer comes from a different cluster than the mirror's source.
     pub(crate) async fn list(&self, source: &mut Cluster, topics: Option<Vec<TopicName>>) -> Result<Listing> {
         let named = |name: &TopicName| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
         let has_rights = topics.is_none() && source.supports(MetadataRequest::KEY, WITH_RIGHTS);
@@ -110,7 +113,7 @@ impl Mirror {
                 "the source's address leads to the cluster {cluster_id}, not to {expected}"
             )));
         }
-        // A broker of a cluster with ZooKeeper knows nothing until its controller has called.
+        // In a cluster with ZooKeeper, a broker knows no metadata until its controller has contacted it.
         if response.brokers.is_empty() {
             return Err(ClientError::Connection("the source has no running broker".to_owned()));
         }

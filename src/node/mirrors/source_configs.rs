@@ -24,18 +24,18 @@ impl Described {
     }
 }
 
-/// Asks any broker.
+/// Reads the configs of topics from any broker of the source.
 pub async fn configs_of(source: &mut Cluster, topics: &[TopicName]) -> Result<Described> {
     Ok(described(source.call(&request(topics)).await?))
 }
 
-/// Asks one broker.
+/// Reads the configs of a topic from the given broker.
 pub async fn configs_at(broker: &mut Connection, topic: &TopicName) -> Result<SourceConfigs> {
     let response = client::cluster::call(broker, &request(std::slice::from_ref(topic)), TIMEOUT).await?;
     described(response).take(topic).map_err(ClientError::Invalid)
 }
 
-/// The tagged field makes an Ottla say whether the topic is a copy too.
+/// Builds the request. Its tagged field makes a source that runs Ottla also report whether each topic is itself a copy.
 fn request(topics: &[TopicName]) -> DescribeConfigsRequest {
     let all_keys = DescribeConfigsResource::default()
         .with_resource_type(ResourceType::TOPIC.0)

@@ -1,4 +1,4 @@
-//! How far a mirror has got: on this broker, on all, and as metrics.
+//! Reports the progress of a mirror: for this broker, for all brokers, and as metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use telemetry::{Page, metrics};
 
 use crate::{Mirror, Mirrors};
 
-/// A broker answers from its memory.
+/// The timeout for asking another broker. It is short, because the broker answers from memory.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 const LACKS_DELETES: &str = "the mirror may have skipped tombstones or markers, so deleted keys and aborted records may \
                              live on in the copy: `ottla mirror refill` copies it anew";
@@ -87,7 +87,7 @@ impl Mirror {
         }))
     }
 
-    /// Returns what all brokers know that answer.
+    /// Returns the combined status from all brokers that answer.
     pub(crate) async fn status(&self) -> MirrorStatus {
         let metadata = &self.all.metadata;
         let mut others = metadata.alive_brokers(&metadata.config().listeners.inter_broker);
@@ -132,7 +132,8 @@ impl Mirror {
     }
 }
 
-/// A copy with a hole is not complete, whatever its lag. The source may have the last good records.
+/// Adds any damage in the copy's log to `progress`. A copy with a hole is not complete, whatever its lag, and the
+/// source may have the last good copy of those records.
 fn with_damage(mut progress: Progress, log: &Log) -> Progress {
     if progress.has_failed || !log.repair().has_damage() {
         return progress;
@@ -146,7 +147,7 @@ fn with_damage(mut progress: Progress, log: &Log) -> Progress {
     progress
 }
 
-/// Names the topics that may lack deletes, and are not being compared with the source.
+/// Returns a notice for each running topic that may lack deletes, and is not being compared with the source.
 pub fn lacking_deletes(topics: &[TopicStatus]) -> impl Iterator<Item = Notice> {
     let may_lack = |topic: &&TopicStatus| {
         !topic.state.has_ended() && topic.partitions.iter().flatten().any(|it| it.progress.may_lack_deletes)
@@ -154,12 +155,13 @@ pub fn lacking_deletes(topics: &[TopicStatus]) -> impl Iterator<Item = Notice> {
     topics.iter().filter(may_lack).map(|topic| Notice::topic(&topic.name, LACKS_DELETES))
 }
 
-/// Names the topics that have skipped offsets.
+/// Returns a notice for each topic that has skipped offsets.
 pub fn skips(topics: &[TopicStatus]) -> Vec<Notice> {
     let mut notices = Vec::new();
     for topic in topics {
         let count = topic.partitions.iter().flatten().map(|it| it.progress.skipped).fold(0, i64::saturating_add);
-        // Kafka Streams deletes the records of those topics as soon as it has read them.
+        // Skips are normal in repartition topics, because Kafka Streams deletes their records as soon as it has read
+        // them.
         if count > 0 && !topic.name.ends_with("-repartition") {
             let text = format!("{count} offsets were skipped, because the source deleted them before they were copied");
             notices.push(Notice::topic(&topic.name, text));

@@ -1,4 +1,5 @@
-//! Copies all that is not records, in rounds, on one broker.
+//! The steward: the one broker that copies everything except records, that is, topics, configs, group offsets and ACLs.
+//! It works in rounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,8 @@ use crate::groups::{Ends, Pass, Purpose};
 use crate::source::Listing;
 use crate::{Mirror, RETRY_PAUSE, Result};
 
-/// Configs and ACLs are compared in one of so many rounds, unless there are problems.
+/// Configs and ACLs are compared once in this many rounds. Such a round is called *thorough*. The round after a problem
+/// or a change is thorough too.
 const THOROUGH_EVERY: u64 = 6;
 /// Unchanged offsets are committed again after this time, so that they do not expire.
 const RENEW_MS: u64 = 600_000;
@@ -26,11 +28,12 @@ struct Steward {
     here: Option<Cluster>,
     /// The topics that were created since the ACLs were last copied.
     new_topics: BTreeSet<String>,
-    /// For each partition, because the first passes leave out those that have not heard from the source yet.
+    /// When the unchanged offsets were last committed again. This is kept for each partition, because the first passes
+    /// leave out partitions that have not heard from the source yet.
     renewed_at: BTreeMap<TopicPartition, Instant>,
     problems: Vec<Notice>,
     offset_warnings: Vec<Notice>,
-    /// These two are from the last thorough round.
+    /// This field and the next hold the warnings of the last thorough round.
     acl_warnings: BTreeSet<Notice>,
     config_warnings: Vec<Notice>,
 }
@@ -69,7 +72,7 @@ pub async fn run(mirror: Mirror) {
 }
 
 impl Steward {
-    /// Returns true if topics have changed, and more may be left to change.
+    /// Runs one round. Returns true if it changed topics, in which case more changes may be left.
     async fn round(&mut self, mirror: &Mirror, is_thorough: bool) -> Result<bool> {
         let source = mirror.source(&mut self.source).await?;
         let listing = mirror.list(source, None).await?;
@@ -115,7 +118,8 @@ impl Steward {
     }
 }
 
-/// Leaves out the partitions that are not known to fit the source: its offsets may mean other records.
+/// Returns the end offsets of the copies. Leaves out the partitions that are not known to match the source, because the
+/// source's group offsets may refer to different records there.
 async fn ends(mirror: &Mirror, listing: &Listing) -> Ends {
     let (status, published, mut ends) = (mirror.status().await, mirror.all.metadata.published(), Ends::new());
     for topic in status.topics {

@@ -1,4 +1,5 @@
-//! Takes topics from stopping to stopped. After a crash, the next leader seals again.
+//! Takes topics from `stopping` to `stopped`. Each leader appends a stop record, and the steward then has the topics
+//! opened for writes. After a crash, the next leader appends another stop record.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +31,8 @@ pub async fn run(mirror: Mirror) {
     }
 }
 
-/// Seals once in each leader epoch: the topic may be opened at any time after that.
+/// Appends a stop record, but only once in each leader epoch. After the first one, the topic may be opened at any time,
+/// and a second one would make the replicas forget the new producers.
 async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>, skipped_to: Offset) {
     let (key, _sealing) = (partition.key(), mirror.notes.sealing.lock().await);
     if mirror.notes.with(key, |note| note.sealed.is_some_and(|(sealed_in, _)| sealed_in == *epoch)) {
@@ -60,16 +62,18 @@ async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>, skipped_t
     }
 }
 
-/// Returns the first offset of the transactions that were aborted after the copied records, also by an earlier leader.
+/// Returns the first offset of the transactions whose abort markers follow the copied records. This includes markers
+/// that an earlier leader wrote.
 fn aborted_from(log: &Log, copied_end: Offset) -> Option<Offset> {
     match log.aborted_txns(copied_end, log.end_offset()) {
         Ok(all) => all.iter().filter(|it| it.last_offset >= copied_end).map(|it| it.first_offset).min(),
-        // They may begin anywhere.
+        // The aborted transactions cannot be read, so assume that they begin at the log start.
         Err(_) => Some(log.start_offset()),
     }
 }
 
-/// Returns the end of the log without the seals of earlier leaders, each of which has a leader epoch of its own.
+/// Returns the end of the copied records: the log end offset without the markers and stop records of earlier leaders.
+/// Each such leader wrote them in a leader epoch of its own.
 fn copied_end(log: &Log) -> Offset {
     let start_of_seal = |end: &Offset| {
         let last = log.read(end.plus(-1), 0, *end, true).ok()?.boundaries(*end).ok()?.pop()?;

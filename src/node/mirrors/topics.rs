@@ -1,4 +1,4 @@
-//! Makes the topics here follow those of the source. Only an order to refill one removes its records.
+//! Keeps the topics in this cluster in line with those of the source. A copy is emptied only by an order to refill it.
 
 use client::ClientError;
 use client::cluster::Cluster;
@@ -25,7 +25,8 @@ const CHUNK: usize = 200;
 pub struct Survey {
     pub topics: Vec<PlannedTopic>,
     pub changes: Vec<TopicCopy>,
-    /// The names and the ids here of the copies that are yet to be marked as second-hand.
+    /// The copies that still have to be marked as second-hand (copies of a copy), each with its name and its id in this
+    /// cluster.
     pub second_hand: Vec<(String, TopicId)>,
 }
 
@@ -39,7 +40,8 @@ impl Survey {
 }
 
 impl Mirror {
-    /// With `is_thorough`, also compares the configs of topics that are here and complete.
+    /// Finds the differences between the source's topics and those in this cluster. The configs of topics that already
+    /// exist with all their partitions are compared only if `is_thorough` is true.
     pub(crate) async fn survey(&self, source: &mut Cluster, listing: &Listing, is_thorough: bool) -> Result<Survey> {
         let published = self.all.metadata.published();
         let (image, filter) = (&published.image, self.definition.settings.topics.filter().map_err(refused)?);
@@ -80,7 +82,8 @@ impl Mirror {
                 }
             }
         }
-        // An outdated retention would delete records.
+        // Before changing configs, make sure that the source is not split. An outdated retention from a cut-off broker
+        // could delete records.
         if survey.changes.iter().any(|it| !it.configs.is_empty() && image.topic(&it.name).is_some())
             && let Some(split) = sign_of_split(source, listing.received_at).await?
         {
@@ -89,7 +92,7 @@ impl Mirror {
         Ok(survey)
     }
 
-    /// Gives a problem to each new topic of a survey that a rule forbids.
+    /// Adds a problem to each new topic in the survey that a rule forbids.
     pub(crate) fn ask_rules(&self, survey: &mut Survey) {
         let published = self.all.metadata.published();
         let node = self.all.metadata.config();
@@ -110,7 +113,7 @@ impl Mirror {
         defaults.into_iter().filter_map(|it| Some((it.name, it.value?))).collect_map()
     }
 
-    /// Returns what the copy of a topic should be like, with the configs that must change for that.
+    /// Returns the desired state of a topic's copy, with the config changes that are needed to reach it.
     fn copy_of(
         &self,
         image: &Image,
@@ -124,7 +127,8 @@ impl Mirror {
         let current: Option<Settings> =
             current.map(|all| all.iter().map(|(key, value)| (key.clone(), value.clone())).collect_map());
         let at_source = topic.partitions.iter().map(|it| it.replica_nodes.len()).min().unwrap_or(1);
-        // In a new cluster, the topic waits for as many brokers as the default needs.
+        // Never go below the default replication factor. In a new cluster, the topic then waits until enough brokers
+        // have started.
         let usual = at_source.min(image.brokers.size()).max(node.topics.default_replication_factor as usize);
         let kept_ms = current.iter().chain([defaults]).find_map(|it| it.get(DELETE_RETENTION));
         let now_ms = host::clock::now().0;
@@ -140,8 +144,8 @@ impl Mirror {
         }
     }
 
-    /// Empties the copies of these topics, and ties them to what the source has under their names. Changes none unless
-    /// the source can give all.
+    /// Empties the copies of these topics, and makes them copies of the source's current topics with the same names. No
+    /// topic is changed unless the source can provide all of them.
     pub(crate) async fn refill(&self, names: &[String], is_dry_run: bool) -> Result<()> {
         if names.is_empty() {
             return Err(ClientError::Invalid("name the topics to refill".to_owned()));
@@ -199,7 +203,8 @@ impl Mirror {
         }
     }
 
-    /// Has the controller make the changes. Returns the topics with problems, and true if anything has changed.
+    /// Asks the controller to make the changes. Returns the problems of single topics, and whether anything has
+    /// changed.
     pub(crate) async fn apply(&self, source: &mut Cluster, survey: Survey) -> Result<(Vec<Notice>, bool)> {
         let mut problems =
             Vec::from_iter(survey.topics.into_iter().filter_map(|it| Some(Notice::topic(&it.name, it.problem?))));
@@ -213,7 +218,8 @@ impl Mirror {
             has_changed = true;
         }
         for chunk in survey.changes.chunks(CHUNK) {
-            // The configs were read by name. Those of a new topic, such as a short retention, must not reach this copy.
+            // The configs were read by name, so check that each topic still has the same id. The configs of a recreated
+            // topic, such as a short retention, must not be applied to this copy.
             let names = chunk.iter().map(|topic| topic.name.as_str().into()).collect();
             let (listing, mut topics) = (self.list(source, Some(names)).await?, chunk.to_vec());
             topics.retain(|it| {
@@ -229,7 +235,8 @@ impl Mirror {
         Ok((problems, has_changed))
     }
 
-    /// One config that is refused here, as by a rule, must not hold up the others. The next survey finds it again.
+    /// Retries the refused config changes in independent parts. One config that this cluster refuses, for example
+    /// because of a rule, must not hold up the others. The next survey finds the refused config again.
     async fn copy_configs_apart(&self, refused: Vec<TopicCopy>) -> Result<()> {
         let mut topics = Vec::new();
         for topic in refused {

@@ -1,4 +1,5 @@
-//! Finds the topics that have not been still for as long as they usually are, from the timestamps of their copies.
+//! Finds the topics whose current silence is shorter than their usual pauses between writes, so that a producer may
+//! still be running. It uses the record timestamps of the copies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use model::{TopicName, TopicPartition};
 
 use crate::Result;
 
-/// Applications are down meanwhile, and old records may be in a remote store.
+/// The time limit for the sampling. Applications are down while it runs, and old records may be slow to read from a
+/// remote store.
 const LIMIT: Duration = Duration::from_secs(2);
 
 /// Returns a warning for each such topic.

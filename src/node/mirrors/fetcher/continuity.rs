@@ -1,4 +1,5 @@
-//! Checks that the source still has the log that was copied, where topic ids and leader epochs do not show that.
+//! Checks that the source still has the log that was copied, in the cases where topic ids and leader epochs cannot show
+//! that.
 
 use client::Connection;
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -12,17 +13,18 @@ use super::{Key, Route, Task};
 use crate::Result;
 use crate::source::Obstacle;
 
-/// The number of last batches that are in memory at once.
+/// The number of partitions that are checked together. The last batch of each is held in memory.
 const CHUNK: usize = 64;
 
-/// Returns true if compaction may explain a diverging epoch: a replica that was filled from a compacted log knows only
-/// the epochs that still have a batch.
+/// Returns true if compaction may explain a diverging epoch. A source replica that was filled from a compacted log
+/// knows only the epochs that still had a batch, so it may not know the copy's last epoch.
 pub fn may_be_forgotten(route: &Route, position: &Position, data: &PartitionData) -> bool {
     let diverges = data.error_code == 0 && data.diverging_epoch.epoch >= 0;
     diverges && data.diverging_epoch.end_offset >= position.from.0 && route.partition.log().config().compact
 }
 
-/// Returns `None` if the log is empty, or its end is damaged: there is nothing to compare then.
+/// Returns the last batch of a log. Returns `None` if the log is empty or its end is damaged, because there is then
+/// nothing to compare.
 async fn last_batch(log: &Log) -> Option<Vec<u8>> {
     let _turn = log.disk().reads.take().await;
     let end = log.end_offset();
@@ -31,7 +33,8 @@ async fn last_batch(log: &Log) -> Option<Vec<u8>> {
 }
 
 impl Task {
-    /// Compares the last batch of each new partition with the source's. Those that differ, rest.
+    /// Compares the last batch of each newly added partition with the source's, unless topic ids and leader epochs make
+    /// that unnecessary. A partition whose batch differs is not fetched.
     pub(super) async fn prove_continuity(&mut self, connection: &mut Connection) -> Result<()> {
         let mut routes = Vec::new();
         for key in std::mem::take(&mut self.unproven) {
@@ -52,7 +55,8 @@ impl Task {
                 let wanted = Vec::from_iter(left.iter().map(|(route, last, own)| (*route, *last, own.len())));
                 let answers = self.topics.read(connection, &wanted).await?;
                 let has_records = |data: &PartitionData| Batch::first(data.records.as_deref().unwrap_or(&[])).is_ok();
-                // Only the first batch of a response is sure to fit.
+                // Only the first batch of a response is sure to fit. So if any partition got records, ask again for
+                // those that got none.
                 let may_be_full = answers.values().any(has_records);
                 for (route, last, own) in std::mem::take(&mut left) {
                     let key = route.partition.key();
@@ -72,8 +76,9 @@ impl Task {
         Ok(())
     }
 
-    /// Goes on if the source has no record in the epochs that it does not know, which are those above `known_epoch`.
-    /// The copy's own records there are then removed as compacted ones.
+    /// Handles a divergence that compaction may explain. The source does not know the copy's epochs above
+    /// `known_epoch`. If it has no records in those epochs, copying continues. The copy's own records in those epochs
+    /// are later removed by a comparison, as records that were compacted away.
     pub(super) async fn pass_forgotten_epoch(
         &mut self,
         connection: &mut Connection,
@@ -111,7 +116,7 @@ fn unanswered() -> Obstacle {
 
 fn compare(own: &[u8], answer: Option<&PartitionData>) -> Result<(), Obstacle> {
     let data = answer.ok_or_else(unanswered)?;
-    // The next fetch finds out at which end of the source's log it lies.
+    // The next fetch finds out whether the offset lies before the start or after the end of the source's log.
     if data.error_code == ErrorCode::OffsetOutOfRange.code() {
         return Ok(());
     }

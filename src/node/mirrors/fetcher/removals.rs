@@ -1,4 +1,4 @@
-//! What a fetcher does about records that the source has removed, at its log's start or by compaction.
+//! How a fetcher handles records that the source has removed, either from the start of its log or by compaction.
 
 use client::Connection;
 use client::cluster::Cluster;
@@ -43,7 +43,8 @@ impl Task {
         }
     }
 
-    /// Handles partitions whose next offset the source does not have. A copy goes on at the source's log start.
+    /// Handles partitions whose next offset is out of range at the source. If the source has deleted that offset, the
+    /// copy normally skips to the source's log start offset.
     pub(super) async fn realign(&mut self, connection: &mut Connection, outside: Vec<(Route, Position)>) -> Result<()> {
         if outside.is_empty() {
             return Ok(());
@@ -59,7 +60,8 @@ impl Task {
                 .unwrap_or(Err(ErrorCode::UnknownServerError.code()))
             {
                 Err(code) => Obstacle::of_code(code),
-                // Without a batch, the copy has no epoch that would show a deposed leader.
+                // The source's log is shorter than the copy. A copy without a batch has no leader epoch that would
+                // reveal a deposed leader, so check whether the source is split before calling this a divergence.
                 Ok(start) if start <= position.from && position.last_epoch.is_none() && !route.source_id.is_zero() => {
                     match &verdict {
                         None => verdict.insert(self.explain_shorter_log().await?).clone(),
@@ -67,7 +69,7 @@ impl Task {
                     }
                 }
                 Ok(start) if start <= position.from => diverged(),
-                // Such a copy may have the only records of what the source has lost.
+                // Never skip in a copy that has diverged. It may hold the only records of what the source has lost.
                 Ok(_) if self.has_diverged(&route) => diverged(),
                 Ok(_) if has_records && rule.is_some() => {
                     route.partition.log().set_source_start(position.log_end);
@@ -77,7 +79,8 @@ impl Task {
                         rule.unwrap_or_default()
                     ))
                 }
-                // The log start follows, so what lies below it would be deleted here too.
+                // Skip to the source's log start. The copy's log start follows the source's, so the records below it
+                // would be deleted here anyway.
                 Ok(from) => {
                     self.add(route, Position { from, last_epoch: None, ..position });
                     continue;
@@ -97,7 +100,8 @@ impl Task {
         Ok(sign_of_split(&mut leader, monotonic()).await?.map_or_else(diverged, Obstacle::Passing))
     }
 
-    /// Has the controller store where logs are about to start over. A partition for which it does not, rests.
+    /// Asks the controller to store the offsets that logs are about to skip to. A partition whose offset was not stored
+    /// rests, and so does not skip yet.
     pub(super) async fn announce_skips(&mut self, answered: &[(Key, PartitionData)]) {
         let confirmed = answered.iter().filter(|(_, data)| data.error_code == 0);
         let skips = confirmed.filter_map(|(key, _)| self.active.get(key));
@@ -124,7 +128,8 @@ impl Task {
         self.job.mirror.all.metadata.with_image(|image| skipped_to(image, &route.partition.id))
     }
 
-    /// Has the controller note that the gaps of these batches may have held a delete that the copy needs, if they may.
+    /// Checks whether the gaps in these batches may have held a tombstone or marker that the copy needs. If so, asks
+    /// the controller to record that before the batches are appended.
     pub(super) async fn check_deletes(
         &self,
         route: &Route,
@@ -139,7 +144,8 @@ impl Task {
         let tag = Tag::of(&published.image, &partition.id.topic).ok_or_else(|| unstored(&Ok(())))?;
         let lag_ms = mirror.notes.with(partition.key(), |note| note.was_complete.then(|| note.lag_ms()));
         let backlog = Backlog { since: tag.since, horizon: tag.horizon, lag_ms, latest: log.latest_timestamp() };
-        // The log may get a higher value before the metadata with its horizon is published.
+        // Take the value from the same metadata image as the horizon. The log's own config may already have a higher
+        // value, whose horizon is not published yet.
         let own_ms = published.image.topic_config(&partition.id.topic, DELETE_RETENTION).and_then(|ms| ms.parse().ok());
         let retention_ms = own_ms.unwrap_or(log.config().delete_retention_ms);
         let keeps_records = position.from == position.log_end && log.start_offset() < position.log_end;
@@ -161,8 +167,9 @@ impl Task {
         Ok(())
     }
 
-    /// Has the controller note that the copy may lack deletes below `end`, before it goes on. It notes the source's end,
-    /// so that one change does for the whole backlog.
+    /// Asks the controller to record that the copy may lack deletes below `end`, which must happen before copying
+    /// continues. The mark is set to the source's end offset if that is higher, so that one change covers the whole
+    /// backlog.
     pub(super) async fn require_comparison(
         &self,
         route: &Route,

@@ -1,4 +1,5 @@
-//! A fetcher's requests to the source, which knows a topic by its name or by an id of its own.
+//! A fetcher's requests to the source. The source identifies a topic by its name, or by an id that differs from the id
+//! in this cluster.
 
 use std::collections::BTreeMap;
 
@@ -18,26 +19,26 @@ use super::Route;
 use crate::{Result, TIMEOUT};
 
 const MAX_WAIT_MS: i32 = 500;
-/// With its headers, a response fits a buffer of 16 MiB.
+/// The size limit of a response. Together with its headers, a response then fits in a buffer of 16 MiB.
 const MAX_BYTES: u64 = 15 << 20;
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
 /// From this version on, the source compares the last leader epoch (KIP-595).
 const WITH_LAST_EPOCH: i16 = 12;
-/// The last version with the names of topics (KIP-516).
+/// The last Fetch version that identifies topics by name (KIP-516).
 const WITH_NAMES: i16 = 12;
 
-/// Returns true if the source tells where a copy diverges.
+/// Returns true if the source compares leader epochs, and so reports where a copy diverges.
 pub fn compares_epochs(connection: &Connection) -> bool {
     connection.serves(FetchRequest::KEY, WITH_LAST_EPOCH)
 }
 
-/// Returns a consumer's Fetch request with the mark of a mirror. A source that runs Ottla then sends the empty batches
-/// too, whose headers tell the copy where each leader epoch begins.
+/// Returns a consumer's Fetch request, with a tagged field that identifies the sender as a mirror. A source that runs
+/// Ottla then also sends empty batches, whose headers tell the copy where each leader epoch begins.
 fn mirrors_fetch() -> FetchRequest {
     FetchRequest::default().with_replica_id((-1).into()).with_unknown_tagged_field(mirroring::TAG, Default::default())
 }
 
-/// Where a copy goes on.
+/// The position from which a copy continues.
 #[derive(Clone, Copy)]
 pub struct Position {
     /// The end of the log.
@@ -54,7 +55,7 @@ impl Position {
     }
 }
 
-/// To the session it is a log that is never truncated.
+/// Presents the position to the fetch session as a log that is never truncated.
 impl LogView for Position {
     fn start(&self) -> Offset {
         Offset::NONE
@@ -95,7 +96,8 @@ impl Topics {
         self.by_source_id.insert(route.source_id, id);
     }
 
-    /// With an old `inter.broker.protocol.version`, a broker offers to fetch by id, although its topics have none.
+    /// Fetches by name if any topic has no id at the source. With an old `inter.broker.protocol.version`, a broker
+    /// offers to fetch by id although its topics have no ids.
     pub fn choose_version(&self, connection: &mut Connection) {
         if self.at_source.values().any(|(_, id)| id.is_zero()) {
             connection.pin_version(FetchRequest::KEY, WITH_NAMES);
@@ -140,7 +142,8 @@ impl Topics {
             .with_forgotten_topics_data(forgotten.collect())
     }
 
-    /// Fetches so many bytes from these offsets, at once and without a session.
+    /// Reads from each partition at the given offset, up to the given number of bytes. The fetch does not wait for new
+    /// records, and uses no session.
     pub async fn read(
         &self,
         connection: &mut Connection,

@@ -20,7 +20,7 @@ use crate::calls::{call_all, coordinators, unanswered};
 
 /// From this version on, OffsetFetch can refuse offsets that a transaction is about to change (KIP-447).
 const WITH_STABLE: i16 = 7;
-/// From this version on, it takes many groups (KIP-709).
+/// From this version on, OffsetFetch takes many groups (KIP-709).
 const WITH_MANY_GROUPS: i16 = 8;
 const GROUPS_PER_REQUEST: usize = 500;
 
@@ -29,9 +29,9 @@ const GROUPS_PER_REQUEST: usize = 500;
 pub enum Wish {
     /// The offsets as they are.
     Latest,
-    /// None that a transaction is about to change.
+    /// Only offsets that no open transaction is about to change.
     Stable,
-    /// The offsets, and which of them a mirror has committed. Only Ottla tells that.
+    /// The offsets, each with a flag that says whether a mirror has committed it. Only Ottla reports that flag.
     WithOwners,
 }
 
@@ -61,7 +61,8 @@ pub async fn fetch(cluster: &mut Cluster, groups: &[(i32, &str)], ends: &Ends, w
     Ok(found)
 }
 
-/// As [`fetch`], in this cluster. It waits for coordinators that are loading, as those of a new offsets topic are.
+/// Returns the offsets of groups in this cluster, as [`fetch`] does. It waits for coordinators that are still loading,
+/// for example because the offsets topic was just created.
 pub async fn fetch_here(here: &mut Cluster, groups: &[&str], ends: &Ends) -> Result<ByGroup> {
     let mut placed = Vec::new();
     let mut found = ByGroup::new();
@@ -80,7 +81,7 @@ pub async fn fetch_here(here: &mut Cluster, groups: &[&str], ends: &Ends) -> Res
         let request = fetch_request(&[group], Wish::WithOwners);
         let response = here.call_coordinator(CoordinatorType::Group, group, &request, code).await;
         *result = response.and_then(|mut it| offsets_in(it.groups.pop().ok_or_else(unanswered)?, ends));
-        // Each further group might wait as long.
+        // Stop here, because each further group might take as long to fail.
         if may_pass(result) {
             break;
         }
@@ -146,7 +147,8 @@ fn first_error(response: &OffsetCommitResponse) -> i16 {
     partitions.map(|it| it.error_code).find(|code| *code != 0).unwrap_or(0)
 }
 
-/// Commits without leader epochs: Java's consumer waits for ever on one that the partition has not reached.
+/// Builds a commit without leader epochs. Java's consumer would wait forever for an epoch that the partition has not
+/// reached.
 fn commit_request(group: &str, offsets: &Offsets) -> OffsetCommitRequest {
     let mut topics = BTreeMap::<&TopicName, Vec<_>>::new();
     for (partition, Position { offset, metadata, .. }) in offsets {

@@ -1,4 +1,5 @@
-//! Sets the configs that groups have at the source. None is removed: it may have been set here on purpose.
+//! Copies the configs that groups have at the source. No config is ever removed, because it may have been set in this
+//! cluster on purpose.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +26,8 @@ const GROUPS_PER_REQUEST: usize = 100;
 const WITH_GROUPS: i16 = 1;
 
 impl Mirror {
-    /// Returns warnings: a group works without its configs, if not as it did.
+    /// Copies the configs of `groups`. Permanent failures are returned as warnings, because a group still works without
+    /// its configs, although it may behave differently.
     pub(crate) async fn copy_group_configs(
         &self,
         source: &mut Cluster,
@@ -74,7 +76,7 @@ impl Mirror {
                 match ErrorCode::from_code(result.error_code) {
                     Some(ErrorCode::None) => changes.extend(change(&published.image, result, &mut warnings)),
                     Some(ErrorCode::GroupAuthorizationFailed) => denied += 1,
-                    // The source has no configs of groups.
+                    // The source does not support configs for groups.
                     Some(ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion) => {}
                     _ => warnings.push(uncopied(&result.resource_name, error::name(result.error_code))),
                 }
@@ -99,7 +101,8 @@ impl Mirror {
     }
 }
 
-/// Leaves out the groups without configs, if the source tells which they are. A description has all the defaults too.
+/// Returns the groups that have configs of their own, or all groups if the source cannot list them. Describing a group
+/// is expensive, because the response includes all defaults.
 async fn with_own_configs<'a>(source: &mut Cluster, groups: &'a BTreeSet<String>) -> Result<Vec<&'a String>> {
     if source.supports(ListConfigResourcesRequest::KEY, WITH_GROUPS) {
         let request = ListConfigResourcesRequest::default().with_resource_types(vec![ResourceType::GROUP.0]);
@@ -119,7 +122,7 @@ fn uncopied(group: &str, cause: impl std::fmt::Display) -> Notice {
     Notice::group(group, format!("its configs are not copied: {cause}"))
 }
 
-/// Returns the group's own configs that differ here, if there are any.
+/// Returns the change that copies those of a group's own configs that differ in this cluster, if there are any.
 fn change(image: &Image, group: DescribeConfigsResult, warnings: &mut Vec<Notice>) -> Option<AlterConfigsResource> {
     let id = group.resource_name.as_str();
     let current = image.config(&ConfigResource::new(ResourceType::GROUP, id));

@@ -27,7 +27,7 @@ pub async fn fetch(source: &mut Cluster, groups: &[(i32, &str)], ends: &Ends) ->
     Ok(found)
 }
 
-/// Returns those of one group in this cluster.
+/// Returns the start offsets of one group in this cluster.
 pub async fn fetch_here(here: &mut Cluster, group: &str, ends: &Ends) -> Result<Offsets> {
     let code = |response: &DescribeShareGroupOffsetsResponse| response.groups.first().map_or(0, |it| it.error_code);
     offsets_in(here.call_coordinator(CoordinatorType::Group, group, &request(group), code).await?, ends)
@@ -57,8 +57,9 @@ fn offsets_in(mut response: DescribeShareGroupOffsetsResponse, ends: &Ends) -> R
             let mut position =
                 Position { offset: it.start_offset.0, metadata: String::new(), is_copy: false, backlog: None };
             if it.lag == 0 {
-                // Apache Kafka's start offset is one acknowledgement behind. Without a lag, all that was there is
-                // finished, and the copy's end was read earlier.
+                // Apache Kafka's start offset is one acknowledgement behind. A lag of 0 means that the group has
+                // finished all records at the source. The copy's end was read before that, so the group has finished
+                // all records up to that end.
                 position.offset = position.offset.max(*end);
             } else {
                 position.backlog = Some(Backlog { topic_id: topic.topic_id, leader_epoch: it.leader_epoch });

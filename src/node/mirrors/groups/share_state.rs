@@ -1,5 +1,6 @@
-//! What only the share coordinators know: which records a group has finished beyond its start offsets, and whether its
-//! members have fetched. Their APIs need ClusterAction, so only a promotion asks those of the source.
+//! Reads and writes what only the share coordinators know: which records a group has finished beyond its start offsets,
+//! and whether its members have fetched. These APIs need the right ClusterAction, so the source's share coordinators
+//! are asked only during a promotion.
 
 use std::ops::Range;
 
@@ -22,11 +23,12 @@ const SHARE: i8 = 2;
 const ACKNOWLEDGED: i8 = 2;
 const ARCHIVED: i8 = 4;
 
-/// What it takes to read the state of a share partition.
+/// The values that are needed to read the state of a share partition.
 #[derive(Clone, Copy)]
 pub struct Backlog {
     pub topic_id: TopicId,
-    /// The leader epoch that the state has. A read in a higher one would be stored, and could fence the leader.
+    /// The leader epoch that is stored in the state. A read with a higher epoch would store that epoch, and could fence
+    /// the partition's leader.
     pub leader_epoch: LeaderEpoch,
 }
 
@@ -37,7 +39,8 @@ pub struct Finished {
     ranges: Vec<Range<i64>>,
 }
 
-/// Returns true if another attempt to [`read`] may succeed. A fence lasts until the partition gets another leader.
+/// Returns true if another attempt to [`read`] may succeed. FENCED_LEADER_EPOCH does not count, because it lasts until
+/// the partition gets another leader.
 pub fn may_pass(error: &ClientError) -> bool {
     error.is_transient() && !error.is(ErrorCode::FencedLeaderEpoch)
 }
@@ -79,8 +82,9 @@ pub async fn read(source: &mut Cluster, group: &str, offsets: &Offsets, ends: &E
 
 /// Returns true if a member of the group has fetched from the partition in this cluster.
 ///
-/// The partition's leader then has fenced all lower leader epochs, and a copy's is above 0. Otherwise the state is in the
-/// epoch 0, and reading it in that one changes nothing.
+/// On a member's first fetch, the partition's leader reads the state, which fences all lower leader epochs. A copy's
+/// leader epoch is always above 0, so a read with epoch 0 is then fenced. If no member has fetched, the state still has
+/// epoch 0, and such a read changes nothing.
 pub async fn was_fetched(
     here: &mut Cluster,
     metadata: &MetadataCache,
@@ -99,7 +103,7 @@ pub async fn was_fetched(
     Ok(false)
 }
 
-/// Marks records as acknowledged in this cluster. The group must have its start offsets.
+/// Marks records as acknowledged in this cluster. The group's start offsets must have been set before.
 pub async fn write(here: &mut Cluster, metadata: &MetadataCache, group: &str, finished: &[Finished]) -> Result<()> {
     for one in finished {
         let index = one.partition.partition;
