@@ -1,5 +1,5 @@
-//! The queue of coordinator events that their senders do not process themselves: expensive events, those of a
-//! replicated partition, and any event that arrives while the queue is being drained.
+//! The queue of coordinator events that are not processed by the task that sends them. These are expensive events, all
+//! events of a replicated partition, and any event that arrives while the queue is being drained.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -54,12 +54,12 @@ impl<M: CoordinatorShard> Backlog<M> {
         next
     }
 
-    /// Returns the next job if it is an event that `is_wanted`.
+    /// Returns the next job if it is an event for which `is_wanted` returns true.
     pub(super) fn next_event_if(&self, is_wanted: impl FnOnce(&M::Event) -> bool) -> Option<Job<M>> {
         self.jobs.lock().pop_front_if(|job| matches!(job, Job::Event(event, _) if is_wanted(event)))
     }
 
-    /// Marks the queue as idle if it has no job, and returns whether it has none.
+    /// If the queue has no job, marks it as idle and returns true.
     pub(super) fn end_if_empty(&self) -> bool {
         let jobs = self.jobs.lock();
         if jobs.is_empty() {

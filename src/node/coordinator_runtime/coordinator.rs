@@ -10,9 +10,9 @@
 //! When this broker stops leading the partition, the coordinator resigns, whatever its phase. From then on `send()`
 //! returns NOT_COORDINATOR.
 //!
-//! A decision is the state machine's handling of one event. Cheap decisions run on the task that handles the request,
-//! or on one of their own if the partition is replicated. Expensive ones run on a blocking thread, in the order of their
-//! arrival (see [`super::backlog`]), so that a large group cannot stall a network thread.
+//! A decision is the state machine's handling of one event. A cheap decision runs on the task that handles the request,
+//! or on a separate task if the partition is replicated. Expensive decisions run on a blocking thread, in the order of
+//! their arrival (see [`super::backlog`]), so that a large group cannot stall a network thread.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ use super::writer::{WriteError, Writer};
 /// decisions hold the lock for only microseconds, so a longer wait suggests that an expensive decision is running.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 
-/// The state machine's lock, and a turn to write the records of a decision.
+/// The state machine's lock, and a *turn*: a permit to use the disk, for writing the records of a decision.
 type Locked<'a, M> = (MutexGuard<'a, Core<M>>, Turn);
 
 /// The reply channels of the requests that have no reply yet, by token (the number that identifies a request).
@@ -61,7 +61,8 @@ pub struct Coordinator<M: CoordinatorShard> {
     partition: Arc<Partition>,
     pub(super) epoch: LeaderEpoch,
     core: Mutex<Core<M>>,
-    /// Shared with `core`, so that requests can be sent on while a write to a stalled disk holds that lock.
+    /// The requests that wait for a reply. The map is shared with `core`, so that they can be failed with
+    /// NOT_COORDINATOR even while a write to a stalled disk holds the lock of `core`.
     waiting: Waiting<M>,
     backlog: Backlog<M>,
     last_token: AtomicU64,
@@ -193,8 +194,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
     pub(crate) fn send(self: &Arc<Self>, request: M::Request) -> Result<PendingReply<M>, ErrorCode> {
         let token = self.last_token.fetch_add(1, Ordering::Relaxed) + 1;
         let event = M::request_event(token, request);
-        // A write may get stuck in the disk, and with it the connection. If another replica can take over, the client
-        // must learn of that, so the event gets a task of its own.
+        // A write to a stalled disk would block this task, and with it the client's connection. If another replica can
+        // take over, the client must be able to learn of that, so queue the event for a separate task.
         let is_replicated = self.partition.isr_size() > 1;
         let locked = if is_replicated { None } else { self.lock_if_idle(&event)? };
         let Some((mut core, turn)) = locked else {
@@ -219,15 +220,16 @@ impl<M: CoordinatorShard> Coordinator<M> {
     }
 
     /// Sends an event that has no reply. If the coordinator is still loading, the event is dropped. This is safe,
-    /// because the `initial_events` of [`Coordinator::load`] bring the state machine up to date afterwards.
-    /// The caller serves all coordinators, so it never waits for the disk of one.
+    /// because the `initial_events` of [`Coordinator::load`] bring the state machine up to date afterwards. The event
+    /// is always queued, because the caller serves all coordinators and must not wait for the disk of any one of them.
     pub fn notify(self: &Arc<Self>, event: M::Event) {
         if !self.has_resigned() {
             self.enqueue(Job::Event(event, None));
         }
     }
 
-    /// As [`Coordinator::notify`], on a task that serves only this coordinator.
+    /// Like [`Coordinator::notify`], but processes the event at once if it can. Call this only on a task that serves no
+    /// other coordinator.
     fn notify_directly(self: &Arc<Self>, event: M::Event) {
         match self.lock_if_idle(&event) {
             Ok(Some((mut core, turn))) => self.handle_event(&mut core, event, Some(turn)),
@@ -294,8 +296,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Processes the queued events: in this task while they are cheap, and from then on on a blocking thread. Returns
-    /// false if that thread has panicked.
+    /// Processes the queued events. They run in this task as long as they are cheap. From the first one that is not,
+    /// the rest run on a blocking thread. Returns false if that thread has panicked.
     async fn drain_backlog(self: &Arc<Self>) -> bool {
         while self.run_cheap_job() {
             host::task::consume_budget().await;
@@ -326,7 +328,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
 
     fn handle_queued(self: &Arc<Self>, core: &mut Core<M>, event: M::Event, token: Option<u64>, turn: Option<Turn>) {
         match (self.check_serving(core), token) {
-            // A reload has failed the request meanwhile.
+            // Skip the request, because a reload has already failed it.
             (Ok(()), Some(token)) if !self.waiting.lock().contains_key(&token) => {}
             (Ok(()), _) => self.handle_event(core, event, turn),
             (Err(error), Some(token)) => core.reply(token, Err(error)),
@@ -524,7 +526,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
     /// Fails all pending requests after the leadership has ended.
     pub(super) fn close(&self) {
         self.backlog.clear();
-        // A decision in progress may still add its request.
+        // Wait for a decision in progress, because it may still add its request to `waiting`.
         let _core = self.core.lock();
         self.waiting.lock().clear();
     }

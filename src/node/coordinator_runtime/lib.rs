@@ -70,7 +70,7 @@ pub struct Runtime<M: CoordinatorShard> {
     make: Box<dyn Fn() -> M::Machine + Send + Sync>,
     config: RuntimeConfig,
     /// Limits concurrent loads to one per CPU. Loading more partitions at once would need more buffers and would not be
-    /// faster. Each disk has its own limit, so that a stalled one holds up no other.
+    /// faster. Each disk has its own limit, so that a stalled disk does not hold up loads from the others.
     loads: Mutex<Vec<(Arc<Disk>, Arc<Semaphore>)>>,
     /// The services passed to [`CoordinatorShard::run_command`].
     services: Arc<M::Services>,

@@ -29,9 +29,10 @@ pub enum ShardEffect<M: CoordinatorShard> {
     Command(M::Command),
 }
 
-/// Connects a state machine to the partitions of an internal topic, with one instance for each (`CoordinatorShard`).
+/// Connects a state machine to the partitions of an internal topic. Each partition has its own instance of the state
+/// machine (`CoordinatorShard`).
 pub trait CoordinatorShard: Sized + 'static {
-    /// The state machine. The next four types are its own.
+    /// The state machine. The next four types repeat its associated types.
     type Machine: Machine<State = Self::State, Event = Self::Event, Record = Self::Record, Effect = Self::Effect> + Send;
     /// The state that the records build.
     type State: Clone + Default + Send;
