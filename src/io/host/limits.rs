@@ -29,15 +29,17 @@ pub fn open_files() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// What a descriptor may be used for. The system gives out the lowest free number, so a high one shows that all lower
-/// ones are in use.
+/// The purpose for which a file descriptor is reserved, by its number. The system always hands out the lowest free
+/// number, so a high number shows that all lower ones are in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reserved {
-    /// Anything, including a client's connection.
+    /// Not reserved. The descriptor may be used for anything, including a client's connection.
     No,
-    /// The connections of other nodes and of health checks: the first [`reserved_for_peers`] of the last eighth.
+    /// Reserved for connections from other nodes and from health checks. These are the first [`reserved_for_peers`]
+    /// descriptors of the last eighth of the limit.
     ForPeers,
-    /// Files that are open for a moment, and the node's own connections to others: the rest of it.
+    /// Reserved for files that are open only briefly, and for the node's own outgoing connections. These are the
+    /// remaining descriptors of the last eighth.
     ForOwnUse,
 }
 

@@ -24,7 +24,7 @@ pub(crate) fn is_portable() -> bool {
     !cfg!(target_os = "linux") || *IS_PORTABLE
 }
 
-/// Returns the result of the version of a function that is in use.
+/// Calls the Linux version or the portable version of a function, whichever is in use, and returns its result.
 macro_rules! either {
     ($($call:tt)*) => {{
         #[cfg(target_os = "linux")]

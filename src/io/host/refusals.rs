@@ -1,6 +1,7 @@
-//! The clients that this process has refused: a counter, a line in the log, and a list of the latest.
+//! Records the clients that this process has refused: in a counter, in the log, and in a list of the latest refusals.
 //!
-//! Such a client often sees only a closed connection. Anybody can cause refusals, so lines and memory are bounded.
+//! A refused client often sees only a closed connection, so the reason has to be found on the node. Anybody can cause
+//! refusals, so the log lines and the memory are bounded.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Display;
@@ -12,7 +13,7 @@ use crate::clock;
 use crate::sync::Mutex;
 use crate::system::PerProcess;
 
-/// The lines that a kind may write at once, and the time after which it may write one more.
+/// Each kind of refusal may log a burst of `BURST` lines, and after that one line every `LINE_MS`.
 const BURST: i64 = 20;
 const LINE_MS: i64 = 2_000;
 /// The number of clients that are listed for each kind.
@@ -44,7 +45,7 @@ pub enum Refusal {
     Records,
 }
 
-/// Who is refused. What is not known yet is empty.
+/// The client that is refused. Fields that are not known yet are empty.
 #[derive(Clone, Copy, Debug)]
 pub struct Client<'a> {
     /// The listener that it has connected to.
@@ -57,7 +58,7 @@ pub struct Client<'a> {
     pub client_id: &'a str,
 }
 
-/// The refusals of one kind that a client has met lately.
+/// The recent refusals of one kind for one client.
 #[derive(Clone, Debug)]
 pub struct Refused {
     /// The time of the last one.
@@ -78,7 +79,7 @@ pub struct Refused {
 struct OfKind {
     by_listener: BTreeMap<String, u64>,
     latest: VecDeque<Refused>,
-    /// The uptime at which the budget of lines is whole again.
+    /// The uptime at which a full burst of log lines is allowed again.
     whole_at: i64,
     unlogged: u64,
 }
@@ -135,7 +136,8 @@ impl Refusal {
             client_id: client_id.to_owned(),
             reason: reason.to_owned(),
         };
-        // Scripts read these lines: that of a login has the bare address, and that of a handshake the field `error`.
+        // Scripts parse these lines, so keep their format. A failed login has the address without the port, and a
+        // failed handshake has its reason in the field `error`.
         let is_login = matches!(self, Self::Login | Self::NoLogin);
         let peer: &dyn Display = if is_login { &client.peer.ip().to_canonical() } else { &client.peer };
         let error = (self == Self::Handshake).then_some(reason);
@@ -147,24 +149,25 @@ impl Refusal {
         );
     }
 
-    /// Returns how often it has happened on a listener.
+    /// Returns the number of refusals of this kind on a listener.
     pub fn count(self, listener: &str) -> u64 {
         REGISTER.get().lock().get(&self).and_then(|kind| kind.by_listener.get(listener).copied()).unwrap_or(0)
     }
 
-    /// Returns the clients that have met it last.
+    /// Returns the clients that were most recently refused for this reason.
     pub fn latest(self) -> Vec<Refused> {
         REGISTER.get().lock().get(&self).map(|kind| kind.latest.clone().into()).unwrap_or_default()
     }
 }
 
 impl OfKind {
-    /// If the refusal gets a line, returns how many have had none since the last one.
+    /// Records a refusal. If it should be logged, returns the number of refusals that were not logged since the
+    /// previous line.
     fn add(&mut self, listener: &str, mut new: Refused, uptime: Timestamp) -> Option<u64> {
         *self.by_listener.entry(listener.to_owned()).or_default() += 1;
         let is_same =
             |it: &Refused| (it.address, &it.principal, &it.client_id) == (new.address, &new.principal, &new.client_id);
-        // A client that keeps failing leaves half of the lines to others.
+        // A client that keeps failing may use only half of the burst, so that other clients still get logged.
         let burst = if self.latest.iter().any(is_same) { BURST / 2 } else { BURST };
         let words = |it: &Refused| it.reason.replace(|c: char| c.is_ascii_digit(), "");
         let earlier = self.latest.iter().position(|it| is_same(it) && words(it) == words(&new));

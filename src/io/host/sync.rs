@@ -1,5 +1,6 @@
-//! Locks whose holder may wait for a disk. A worker thread that waits for such a lock is replaced like one that waits
-//! for the disk itself ([`may_block`]). Use them also for a lock that is held while one of these is taken.
+//! Locks whose holder may wait for a disk. A worker thread that waits for such a lock is replaced by another thread,
+//! just as if it waited for the disk itself ([`may_block`]). Also use these types for any lock that is held while one
+//! of these locks is taken.
 
 mod sharded;
 
@@ -35,7 +36,7 @@ impl<T> Mutex<T> {
         self.0.try_lock()
     }
 
-    /// Waits for the lock, for a time that is short enough to keep the thread's other tasks waiting too.
+    /// Waits for the lock for at most `time`. The thread's other tasks wait too, so `time` must be short.
     pub fn try_lock_for(&self, time: Duration) -> Option<MutexGuard<'_, T>> {
         self.0.try_lock().or_else(|| contended_for(time, || self.0.try_lock(), || self.0.try_lock_for(time)))
     }
@@ -56,7 +57,7 @@ impl<T> From<T> for Mutex<T> {
 #[derive(Debug, Default)]
 pub struct RwLock<T> {
     lock: parking_lot::RwLock<T>,
-    /// The simulated steps that wait for exclusive access, of which `lock` does not know.
+    /// The number of simulated steps that wait for exclusive access. They poll, so `lock` does not know about them.
     #[cfg(feature = "simulation")]
     waiting_writers: AtomicUsize,
 }

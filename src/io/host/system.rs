@@ -89,8 +89,8 @@ impl System {
     }
 }
 
-/// A static that is made on first use, and of which each simulated process has its own. Use it for every static that
-/// changes or depends on the machine: simulated nodes must not affect each other through one.
+/// A static that is created on first use, with a separate value for each simulated process. Use it for every static
+/// that changes or that depends on the machine, so that simulated nodes cannot affect each other.
 #[derive(Debug)]
 pub struct PerProcess<T> {
     real: OnceLock<Arc<T>>,
@@ -103,7 +103,8 @@ impl<T: Send + Sync + 'static> PerProcess<T> {
         Self { real: OnceLock::new(), make }
     }
 
-    /// Returns the value of the calling process. The real process borrows it, so its threads share no counter.
+    /// Returns the value of the calling process. In a real process the value is borrowed, so threads do not contend for
+    /// its reference count.
     pub fn get(&'static self) -> Cow<'static, Arc<T>> {
         if_simulated!(process => Cow::Owned(process.value_of(std::ptr::from_ref(self).addr(), self.make)));
         Cow::Borrowed(self.real.get_or_init(|| Arc::new((self.make)())))

@@ -35,8 +35,8 @@ thread_local! {
     static IS_ONLY_CACHED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Calls `read`, in which reading from a [`File`] fails with `WouldBlock` instead of waiting for the disk. Where the
-/// system cannot tell, it waits.
+/// Calls `read`. During the call, reading from a [`File`] fails with `WouldBlock` instead of waiting for the disk. On a
+/// system that cannot tell whether a read would block, the read waits as usual.
 pub fn only_cached<T>(read: impl FnOnce() -> T) -> T {
     struct Restore(bool);
     impl Drop for Restore {
@@ -60,7 +60,7 @@ pub(crate) fn outside_only_cached(wait: impl FnOnce()) {
 #[derive(Debug)]
 pub struct File(Handle, Origin);
 
-/// What the report of a refused read needs.
+/// The information that is needed to report a read that the disk has refused.
 #[derive(Debug)]
 struct Origin {
     /// The path at the time of opening.
@@ -127,7 +127,7 @@ impl File {
         OPEN.load(Ordering::Relaxed)
     }
 
-    /// Returns true if the file that was opened last got one of the last few of `limit` descriptors.
+    /// Returns true if the most recently opened file got a reserved descriptor, one of the last few below `limit`.
     pub fn has_reached_reserve(limit: usize) -> bool {
         if_simulated!(_ => false);
         Reserved::of(NEWEST.load(Ordering::Relaxed), limit as u64) != Reserved::No
@@ -293,7 +293,7 @@ impl File {
         file.metadata().map(|metadata| metadata.dev())
     }
 
-    /// Extends the file by a range that takes disk space. Draws on no reserve.
+    /// Extends the file by a range, and allocates disk space for that range. Never uses the space of a reserve file.
     pub(super) fn occupy(&self, bytes: Range<u64>) -> io::Result<()> {
         let file = real_or!(Handle, &self.0, file => file.occupy(bytes));
         may_block(|| os::occupy(file, bytes))
@@ -319,8 +319,8 @@ impl File {
 
     /// Locks the file until this handle is closed; returns false if another handle or process holds the lock.
     ///
-    /// Apache Kafka is excluded too. That lock is released when the process closes *any* handle of the file, so open a
-    /// lock file only once.
+    /// The lock also excludes Apache Kafka, by means of a POSIX lock. That lock is released when the process closes
+    /// *any* handle of the file, so open a lock file only once.
     pub fn try_lock_exclusive(&self) -> io::Result<bool> {
         super::lock::try_exclusive(real_or!(Handle, &self.0, file => file.try_lock_exclusive()))
     }
@@ -351,8 +351,8 @@ impl File {
         is_cached_at(position) && (len < 2 || is_cached_at(position + len - 1))
     }
 
-    /// Makes reads go to the disk, and leave the page cache as it is, where the system can do that. Their positions,
-    /// lengths and buffers must then be multiples of [`UNCACHED_ALIGNMENT`].
+    /// Makes reads bypass the page cache, if the system supports that. The positions, lengths and buffer addresses of
+    /// reads must then be multiples of [`UNCACHED_ALIGNMENT`].
     pub fn bypass_cache(&self) {
         self.real().into_iter().for_each(os::bypass_cache);
     }
@@ -370,7 +370,7 @@ impl File {
     }
 }
 
-/// Reads a whole file past the page cache, which may hide damage.
+/// Reads a whole file directly from the disk, because the page cache may hide damage.
 pub fn read_uncached(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     let file = File::open_read(path)?;
     file.bypass_cache();

@@ -1,21 +1,23 @@
-//! Tells whether a file, and the page cache with its unsynced writes, are the ones that an earlier process used.
+//! Tells whether a file is the same one that an earlier process used, and whether the page cache still has that
+//! process's unsynced writes.
 
 use std::path::Path;
 
 use crate::os;
 use crate::task::may_block;
 
-/// Returns a word that changes when the machine boots, or the file system with `path` is mounted again. Returns `None`
-/// if the system cannot tell.
+/// Returns an identifier that changes when the machine boots, or when the file system with `path` is mounted again.
+/// Returns `None` if the system cannot tell.
 pub fn cache_identity(path: &Path) -> Option<String> {
     if_simulated!(process => process.files().mount_number(path).ok().map(|number| number.to_string()));
     may_block(|| os::cache_identity(path))
 }
 
-/// Returns a word that differs between a file or directory and its copies. Returns `None` if the system cannot tell.
+/// Returns an identifier that differs between a file or directory and any copy of it. Returns `None` if the system
+/// cannot tell.
 pub fn file_identity(path: &Path) -> Option<String> {
     if_simulated!(process => process.files().inode_number(path).ok().map(|number| number.to_string()));
-    // Inode numbers are used again.
+    // Include the creation time, because inode numbers are reused.
     let (inode, birth) = may_block(|| os::inode_and_birth(path))?;
     Some(format!("{inode}-{}", birth.as_nanos()))
 }

@@ -1,8 +1,8 @@
 //! Locks a file against Apache Kafka and every release of Ottla.
 //!
 //! Kafka's `FileLock` is a POSIX `fcntl` lock, which belongs to a process. An `flock` lock also excludes other handles
-//! within the process. On Linux's local file systems the two do not see each other. NFS and SMB turn `flock` into a lock
-//! on all bytes, so there they conflict, even in one process.
+//! within the same process. On Linux's local file systems the two kinds of lock are independent, so we take both. NFS
+//! and SMB turn `flock` into a lock on all bytes, so there the two kinds conflict, even within one process.
 
 use std::io;
 
@@ -18,7 +18,8 @@ pub(super) fn try_exclusive(file: &std::fs::File) -> io::Result<bool> {
     try_both(|how| rustix::fs::flock(file, how), || rustix::fs::fcntl_lock(file, NonBlockingLockExclusive))
 }
 
-/// Returns true only with the `fcntl` lock, so no order of events lets two processes in.
+/// Takes both locks if possible. Returns true only if the `fcntl` lock is held, so no order of events lets two
+/// processes in.
 fn try_both(flock: impl Fn(FlockOperation) -> Result<()>, fcntl: impl Fn() -> Result<()>) -> io::Result<bool> {
     if !is_granted(flock(NonBlockingLockExclusive))? {
         return Ok(false);
@@ -26,12 +27,13 @@ fn try_both(flock: impl Fn(FlockOperation) -> Result<()>, fcntl: impl Fn() -> Re
     if is_granted(fcntl())? {
         return Ok(true);
     }
-    // Either Kafka is in the way, or this handle's own first lock.
+    // Either Kafka holds the `fcntl` lock, or our own `flock` conflicts with it, as on NFS. Release ours to find out.
     flock(Unlock)?;
     if !is_granted(fcntl())? {
         return Ok(false);
     }
-    // This succeeds if it was a Kafka that has just ended. Otherwise the `fcntl` lock keeps out both kinds.
+    // This succeeds if the conflict was with a Kafka that has just exited. Otherwise the two kinds conflict here, so
+    // the `fcntl` lock alone keeps out both.
     is_granted(flock(NonBlockingLockExclusive))?;
     Ok(true)
 }

@@ -4,7 +4,7 @@
 //! Call [`Disk::watch`], run the code under test (with [`Disk::cut_in`] to choose the moment), then call
 //! [`Disk::leave`] to write out what survives.
 //!
-//! The changes are repeated in the simulation's file system, which decides that.
+//! Each change is also applied to a simulated file system, which decides what survives.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,8 +1,9 @@
-//! A file that holds disk space for the day on which something else fills the file system.
+//! A reserve file holds disk space back, for the case that something else fills the file system.
 //!
-//! When a call of [`crate::fs`] finds no space, a part of a reserve on that file system is given up, and the call is
-//! repeated. Only a part, because whatever has filled the disk may take the rest too. When the reserve is gone, a
-//! small write waits for space: a node outlives a stalled disk, but not one whose writes fail.
+//! When a call of [`crate::fs`] finds no space, a reserve file on that file system is shortened, and the call is
+//! repeated. Only a part is given up each time, because whatever has filled the disk may take the freed space too. When
+//! the reserve is used up, a small write waits for space instead of failing: a node survives a stalled disk, but not
+//! failed writes.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -15,18 +16,20 @@ use super::dir::{device, metadata_len, parent};
 use crate::sync::Mutex;
 use crate::system::PerProcess;
 
-/// What is given up besides the bytes of a write: the file system rounds up, and has its own records to keep.
+/// The extra bytes that are freed for a write, because the file system rounds up to blocks and needs space for its
+/// metadata.
 const OVERHEAD: u64 = 16 << 10;
 /// A write up to this size may use the last of a reserve.
 const SMALL_WRITE: u64 = 64 << 10;
-/// A larger one may use this part of what is left, so that a few batches of records cannot empty it.
+/// A larger write may use at most one part in this many of the remaining reserve, so that a few batches of records
+/// cannot empty it.
 const LARGE_WRITE_SHARE: u64 = 8;
 /// The pause between the attempts of a write that waits.
 const RETRY: Duration = Duration::from_millis(250);
 
 static RESERVES: PerProcess<Mutex<Vec<Weak<Reserve>>>> = PerProcess::new(Mutex::default);
 
-/// A reserve file. The process draws on it until this is dropped; the file stays.
+/// A reserve file. The process uses it for as long as this value exists. Dropping the value does not remove the file.
 #[derive(Debug)]
 pub struct Reserve {
     path: PathBuf,
@@ -73,7 +76,7 @@ impl Reserve {
 
     /// Makes the file hold `size` bytes. After an error it holds what it did before.
     pub fn resize(&self, size: u64) -> io::Result<()> {
-        // Before the lock, because the creation of the file may draw on a reserve.
+        // Open the file before taking the lock, because creating the file may itself take space from a reserve.
         let file = File::open_append_rw(&self.path)?;
         let _resizing = self.resizing.lock();
         let before = file.len()?;
@@ -159,7 +162,7 @@ pub(super) fn creating<T>(path: &Path, bytes: u64, call: impl FnMut() -> io::Res
     writing(|| device(parent(path)), bytes, call)
 }
 
-/// Returns the reserves of a file system on which a call has found no space.
+/// Records that a call has found no space on a file system, and returns the reserves of that file system.
 fn note_run_out(device: u64) -> Vec<Arc<Reserve>> {
     let mut reserves: Vec<_> = RESERVES.get().lock().iter().filter_map(Weak::upgrade).collect();
     reserves.retain(|reserve| reserve.device == device);
@@ -169,7 +172,8 @@ fn note_run_out(device: u64) -> Vec<Arc<Reserve>> {
     reserves
 }
 
-/// Returns false for a simulated process, which must get by on its reserve.
+/// Sleeps before the next attempt. Returns false instead in a simulated process, which must manage with its reserve
+/// alone.
 #[allow(clippy::disallowed_methods, reason = "the call blocks as it would on a slow disk")]
 fn pause() -> bool {
     if_simulated!(_ => false);

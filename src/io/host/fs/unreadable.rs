@@ -1,11 +1,12 @@
-//! Reads that a disk refuses, as at a bad sector. They say nothing about its other sectors, and may work again later.
+//! Handles reads that a disk refuses, for example at a bad sector. Such an error does not mean that other sectors are
+//! bad, and the same read may succeed later.
 
 use std::path::Path;
 use std::{fmt, io};
 
 use rustix::io::Errno;
 
-/// Learns of the refused reads of a [`File`](super::File), whoever makes them.
+/// Is told of every refused read of a [`File`](super::File), no matter which code made the read.
 pub trait ReadWatcher: fmt::Debug + Send + Sync {
     /// Takes an error for which [`is_unreadable`] is true. Must not wait for a disk.
     fn on_unreadable(&self, error: &io::Error);
@@ -22,7 +23,7 @@ impl fmt::Display for Unreadable {
 
 impl std::error::Error for Unreadable {}
 
-/// Returns true if the disk has refused to read a file's content. No failed write or sync counts.
+/// Returns true if the disk has refused to read a file's content. Returns false for a failed write or sync.
 pub fn is_unreadable(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|inner| inner.is::<Unreadable>())
 }
@@ -32,7 +33,8 @@ pub fn unreadable(message: String) -> io::Error {
     io::Error::other(Unreadable(message))
 }
 
-/// Besides EIO, Linux passes on the errors of the medium and of integrity checks, above all past the page cache.
+/// Returns true for the errors of a refused read. Besides EIO, Linux also reports errors of the medium and of integrity
+/// checks, mostly for reads that bypass the page cache.
 pub(super) fn is_refusal(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::NODATA | Errno::ILSEQ | Errno::BADMSG))
 }

@@ -1,4 +1,4 @@
-//! What the free bytes of a file system do not tell.
+//! Measures what the free bytes of a file system do not show: free inodes, and blocks that are allocated ahead.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;

@@ -11,8 +11,8 @@ pub(super) fn memory_limit(root: &Path) -> Option<u64> {
     directories(root, "memory").iter().filter_map(limit_of).min().filter(|limit| *limit < UNLIMITED)
 }
 
-/// Adds the processor that the standard library drops when it rounds a CPU quota down to `whole` processors. With a
-/// quota of 1.9, one worker could use only about half of it.
+/// Rounds a fractional CPU quota up. The standard library rounds the quota down to `whole` processors. With a quota of
+/// 1.9, for example, the single worker could then use only about half of the quota.
 pub(super) fn round_up_processors(root: &Path, whole: usize) -> usize {
     let quota = directories(root, "cpu").iter().filter_map(|group| cpu_quota(group)).min();
     let has_fraction = quota == Some(whole as u64 + 1);

@@ -103,8 +103,9 @@ impl Listener {
         }
     }
 
-    /// As [`Listener::accept`], but also returns a connection with a reserved descriptor. The caller must close it at
-    /// once if that is reserved for something else: a file that cannot be opened takes its log directory offline.
+    /// Like [`Listener::accept`], but also returns a connection that got a reserved descriptor. The caller must close
+    /// such a connection at once if the descriptor is reserved for another purpose. Otherwise a log could fail to open
+    /// a file, which takes its log directory offline.
     pub async fn accept_any(&self) -> io::Result<(Stream, Reserved)> {
         let listener =
             real_or!(Listening, &self.inner, port => Ok((Stream::simulated(port.accept().await?), Reserved::No)));

@@ -1,7 +1,9 @@
-//! Looks up the names that this process connects to, so that slow or failing DNS does not part it from its peers.
+//! Resolves the host names that this process connects to, so that slow or failing DNS does not cut the process off from
+//! its peers.
 //!
-//! Each new connection asks for a lookup, because a peer may have moved. A name has one lookup at a time, which runs to
-//! its end whoever still waits for it. If it is slow or fails, the caller gets the last good addresses.
+//! Each new connection requests a lookup, because a peer may have moved. Only one lookup per name runs at a time, and
+//! it runs to its end even if nobody waits for it any more. If the lookup is slow or fails, the caller gets the last
+//! good addresses.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,13 +19,14 @@ use crate::system::PerProcess;
 use crate::task::{self, compiled_once};
 use crate::troubles::Trouble;
 
-/// How long after the start of a lookup its answer is preferred to the last good one.
+/// How long after the start of a lookup a caller waits for the answer, before it uses the last good addresses.
 const PATIENCE_MS: u64 = 50;
 /// A lookup that takes this long is reported.
 const SLOW: Duration = Duration::from_secs(1);
-/// The last good addresses are dropped when lookups have failed for this long: they may be another machine's by then.
+/// The last good addresses are dropped when lookups have failed for this long, because they may belong to another
+/// machine by then.
 const MAX_FAILING_MS: u64 = 3_600_000;
-/// Lookups that are further apart say nothing about the time between them.
+/// If two lookups are further apart than this, the time between them does not count as a time of failing lookups.
 const MAX_GAP_MS: u64 = 600_000;
 /// The least time between two warnings about a name.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -56,8 +59,8 @@ struct Lookup {
     answer: watch::Receiver<Option<Answer>>,
 }
 
-/// Returns the addresses of a host, or its last good ones. The list is never empty. Waits for slow DNS only if there
-/// are none.
+/// Returns the addresses of a host, or its last good addresses. The list is never empty. Waits for slow DNS only if
+/// there are no last good addresses.
 #[compiled_once]
 pub async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse() {
@@ -87,8 +90,8 @@ pub fn look_up_ahead(host: &str) {
     }
 }
 
-/// Returns true if a host is known to have other addresses than `ip`. Does not wait: it starts a lookup now and then,
-/// whose answer a later call sees.
+/// Returns true if the host's known addresses no longer include `ip`. Does not wait. It starts a lookup from time to
+/// time, and a later call sees the answer.
 pub fn has_moved(host: &str, ip: IpAddr) -> bool {
     let started = NAMES.get().lock().get(host).and_then(Name::looked_up_at);
     if started.is_some_and(|at| at.elapsed_ms() >= RECHECK_MS) {
@@ -97,7 +100,8 @@ pub fn has_moved(host: &str, ip: IpAddr) -> bool {
     last_good(host).is_some_and(|known| known.iter().all(|address| address.ip() != ip))
 }
 
-/// Looks a host up, with growing pauses, until it has none of the `used` addresses. The lookups of others count too.
+/// Looks a host up repeatedly, with growing pauses, until it has none of the `used` addresses. Answers to other
+/// callers' lookups count too.
 pub async fn until_moved(host: &str, used: &[SocketAddr]) {
     if host.parse::<IpAddr>().is_ok() {
         return std::future::pending().await;

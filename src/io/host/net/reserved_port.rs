@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use super::{BoundSocket, SocketOptions};
 
-/// A port on 127.0.0.1 that the system gives to nobody who asks for a free one.
+/// A port on 127.0.0.1 that is kept bound, so that the system does not assign it to anyone who asks for a free port.
 #[derive(Debug)]
 pub struct ReservedPort {
     address: SocketAddr,
@@ -24,8 +24,9 @@ impl ReservedPort {
         self.address
     }
 
-    /// Lets a [`Listener`](super::Listener) of another process take the port. Linux permits that beside a socket that
-    /// does not listen, so the reservation outlasts that process. On other systems it ends here.
+    /// Lets a [`Listener`](super::Listener) of another process bind the port. Linux allows that while our socket is
+    /// bound but not listening, so the reservation stays even after that process ends. On other systems, this call ends
+    /// the reservation.
     pub fn hand_over(&mut self) {
         if crate::os::is_portable() {
             self.socket = None;

@@ -30,7 +30,7 @@ unsafe extern "C" {
 }
 
 pub(super) fn start_write_back(file: &File, bytes: Range<u64>) -> io::Result<()> {
-    /// Without a flag that waits: it would take a write error away from the next sync.
+    /// Use no flag that waits. A waiting call would consume a write error, and the next sync would not report it.
     const SYNC_FILE_RANGE_WRITE: u32 = 2;
     let (offset, len) = (bytes.start.cast_signed(), (bytes.end - bytes.start).cast_signed());
     if sync_file_range(file.as_fd(), offset, len, SYNC_FILE_RANGE_WRITE) == 0 {
@@ -39,12 +39,12 @@ pub(super) fn start_write_back(file: &File, bytes: Range<u64>) -> io::Result<()>
     let error = io::Error::last_os_error();
     match Errno::from_io_error(&error) {
         Some(Errno::IO | Errno::NOSPC | Errno::DQUOT | Errno::ROFS) => Err(error),
-        // The file system or a sandbox refuses the call, so the kernel chooses the time.
+        // The file system or a sandbox refuses the call. That is harmless: the kernel writes the data when it chooses.
         _ => Ok(()),
     }
 }
 
-/// With musl, the standard library knows no time of birth.
+/// Uses `statx` directly, because with musl the standard library does not report a file's creation time.
 pub(super) fn inode_and_birth(path: &std::path::Path) -> Option<(u64, std::time::Duration)> {
     use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
     let wanted = StatxFlags::INO | StatxFlags::BTIME;
@@ -55,8 +55,9 @@ pub(super) fn inode_and_birth(path: &std::path::Path) -> Option<(u64, std::time:
     Some((found.stx_ino, std::time::Duration::new(found.stx_btime.tv_sec.try_into().ok()?, found.stx_btime.tv_nsec)))
 }
 
-/// ext4 and xfs make a directory in sysfs when they are mounted, and sysfs numbers its inodes consecutively. A mount id
-/// would not do: it is used again, and changes when a container restarts.
+/// Identifies a mount by the boot id and the inode number of the mount's directory in sysfs. ext4 and xfs create that
+/// directory when they are mounted, and sysfs numbers its inodes consecutively. A mount id would not work: ids are
+/// reused, and change when a container restarts.
 pub(super) fn cache_identity(path: &std::path::Path) -> Option<String> {
     use rustix::fs::{major, minor};
     use std::os::unix::fs::MetadataExt;
@@ -73,7 +74,7 @@ pub(super) fn occupy(file: &File, bytes: Range<u64>) -> io::Result<()> {
     use std::os::unix::fs::MetadataExt;
     const BLOCK: u64 = 512;
     match retry_on_intr(|| fallocate(file, FallocateFlags::empty(), bytes.start, bytes.end - bytes.start)) {
-        // ZFS accepts the call, and allocates nothing.
+        // Check the allocated blocks, because ZFS accepts the call but allocates nothing.
         Ok(()) if file.metadata()?.blocks() * BLOCK >= bytes.end => Ok(()),
         Err(error) if !is_unsupported(error) => Err(error.into()),
         _ => portable::occupy(file, bytes),

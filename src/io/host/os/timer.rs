@@ -1,4 +1,5 @@
-//! A timer that one thread waits for, and that others set and stop. On Linux they do so without waking it (`timerfd`).
+//! A timer that one thread waits for, and that other threads set and stop. On Linux, setting or stopping the timer does
+//! not wake the waiting thread (`timerfd`).
 
 use std::time::Duration;
 
@@ -35,7 +36,7 @@ impl Timer {
         Self::Portable { due: Mutex::new(None), became_sooner: Condvar::new() }
     }
 
-    /// Has the timer expire after `time`, and forgets an earlier expiry.
+    /// Sets the timer to expire after `time`, and discards any earlier expiry.
     pub(crate) fn set(&self, time: Duration) {
         match self {
             #[cfg(target_os = "linux")]

@@ -30,7 +30,8 @@ pub struct DiskFaults {
     pub uncached_reads: f64,
     /// How long a sync lasts. At its end, what was written before its start is durable.
     pub sync_delay: Delay,
-    /// How long a write or another change lasts. It takes effect at its end, but a write may be seen in part before.
+    /// How long a write or another change lasts. A change takes effect at its end, but a part of a write may be visible
+    /// earlier.
     pub write_delay: Delay,
     /// How long a read lasts that misses the page cache.
     pub read_delay: Delay,
@@ -59,7 +60,8 @@ pub(super) struct Disk {
     pub(super) locks: BTreeSet<usize>,
 }
 
-/// Returns false for an inspection, even if it uses a file that the machine's process has opened.
+/// Returns true if faults apply to the calling code. They do not apply to an inspection, even if it uses a file that
+/// the machine's process has opened.
 pub(super) fn is_caller_exposed() -> bool {
     process().is_some_and(|process| !process.is_inspector)
 }
@@ -116,7 +118,7 @@ impl Disk {
         Some((capacity, capacity.saturating_sub(self.used())))
     }
 
-    /// Counts a change. Returns the crash that happens instead of it.
+    /// Counts a change towards a planned crash. Returns the crash if it is due now, in place of the change.
     pub(super) fn count_change(&mut self) -> Option<Crash> {
         let (left, crash) = self.crash_in.take()?;
         self.crash_in = left.checked_sub(1).map(|left| (left, crash));

@@ -8,7 +8,8 @@ use std::time::Duration;
 use super::Process;
 use crate::task;
 
-/// What goes wrong with a machine's lookups. Its own name is not affected: that is in its hosts file.
+/// What goes wrong with a machine's lookups. Lookups of the machine's own name are not affected, as if that name were
+/// in its hosts file.
 #[derive(Clone, Debug, Default)]
 pub struct DnsFaults {
     /// The time that each lookup takes.

@@ -85,7 +85,8 @@ pub(crate) struct FileSystem {
     journal: Vec<Entry>,
     /// The number of journal entries that are durable.
     durable: usize,
-    /// Names that were created since the last sync of their directory, each with the journal's length before.
+    /// Names that were created since the last sync of their directory, each with the journal's length before its
+    /// creation.
     unsynced_names: BTreeMap<Place, usize>,
     /// How often the page cache has been lost.
     pub(super) mounts: u64,
@@ -325,7 +326,7 @@ impl FileSystem {
         self.restart(|stored| content_after_cut(stored, surviving, &mut dice));
     }
 
-    /// Returns the names that are left if `surviving` entries of the journal are.
+    /// Returns the names that remain if only the first `surviving` entries of the journal survive.
     fn names_after_cut(&self, surviving: usize, rule: Names, dice: &mut Dice) -> Tree {
         let mut names = self.first.clone();
         self.journal[..surviving].iter().for_each(|entry| entry.apply(&mut names));

@@ -280,7 +280,8 @@ impl OpenFile {
         result
     }
 
-    /// Only waits or fails: a power cut may keep any of the unsynced pages anyway.
+    /// Only simulates the delay and the errors. Nothing else is needed, because a power cut may keep any unsynced page
+    /// anyway.
     pub(crate) fn start_write_back(&self) -> io::Result<()> {
         self.files.disk_for("write back", &self.path)?.check(&self.path, |faults| faults.write_errors)
     }

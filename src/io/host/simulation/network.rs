@@ -14,7 +14,8 @@ use rustix::io::Errno;
 use super::Timing;
 use super::dice::{Delay, Dice};
 
-/// The time between the first retransmissions. It doubles with each, so the next may take as long as all before it.
+/// The time between the first retransmissions. The time doubles with each retransmission, so the next one may take as
+/// long as all earlier ones together.
 const RETRANSMISSION_MS: u64 = 200;
 const FIRST_IP: u32 = Ipv4Addr::new(10, 0, 0, 1).to_bits();
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
@@ -23,7 +24,7 @@ pub(super) fn ip_of(host: usize) -> IpAddr {
     Ipv4Addr::from_bits(FIRST_IP + host as u32).into()
 }
 
-/// One end of a connection. The end that connected is even, and the other follows it.
+/// Identifies one end of a connection. The end that connected has an even id, and its peer has the next odd id.
 pub(super) type EndId = u64;
 
 fn peer_of(id: EndId) -> EndId {
@@ -42,7 +43,7 @@ pub(super) struct Network {
     next_end: EndId,
     /// When to look at the packets that an end has sent.
     arrivals: BTreeSet<(u64, EndId)>,
-    /// Sender and receiver.
+    /// The cut links, each as (sender, receiver).
     cuts: BTreeSet<(usize, usize)>,
     /// The host that connects, and the host and port that it cannot reach.
     port_cuts: BTreeSet<(usize, usize, u16)>,
@@ -180,7 +181,8 @@ impl Network {
         }
     }
 
-    /// Returns the bound address. A port has one socket, whichever of the machine's addresses that is bound to.
+    /// Binds a port, and returns the bound address. A port can have only one socket, even on different addresses of the
+    /// machine.
     pub(super) fn bind(&mut self, host: usize, address: SocketAddr) -> io::Result<SocketAddr> {
         let ip = address.ip();
         if !(ip.is_unspecified() || ip.is_loopback() || ip == ip_of(host)) {
@@ -349,7 +351,8 @@ impl Network {
         }
     }
 
-    /// Holds back what `from` sends on its present connections to a port of `to`, unless that is held already.
+    /// Delays what `from` sends on its existing connections to a port of `to` by `ms`. Connections that are already
+    /// held back are not changed.
     pub(super) fn hold(&mut self, from: usize, to: usize, port: u16, ms: u64) {
         let until = self.now + ms;
         for id in self.ends_of(from) {

@@ -31,7 +31,7 @@ pub(crate) fn process() -> Option<Arc<Process>> {
     system::current(|system| system.process.clone())
 }
 
-/// Reports a panic to the caller's world. What is left of a step after a crash may panic freely.
+/// Reports a panic to the caller's world. Panics are ignored in the rest of a step whose process has already crashed.
 pub(crate) fn note_panic(message: &str) {
     if let Some(process) = process().filter(|process| process.is_alive()) {
         let core = process.core();
@@ -82,7 +82,7 @@ impl Process {
         })
     }
 
-    /// Returns the task that stands for a blocking call: it makes the call after a drawn delay.
+    /// Returns a task that simulates a blocking call: it makes the call after a random delay.
     pub(crate) fn blocking<T: 'static>(&self, call: Box<dyn FnOnce() -> T + Send>) -> BoxFuture<'static, T> {
         let delay = self.machine.timing().blocking;
         let ms = self.core().dice.lock().delay(delay);

@@ -1,9 +1,9 @@
 //! Decides which task runs next.
 //!
 //! Tokio owns the tasks, so that join handles, aborts and timers are the real ones. But a task's future is polled only
-//! when it has the turn, and is given a waker of ours, which puts the task into an ordered set. The turn is drawn from
-//! that set. So the order of wake-ups has no effect: Tokio's `watch` channels wake their receivers in a random order
-//! that cannot be seeded.
+//! when the scheduler has given that task the turn. The future gets our own waker, which puts the task into an ordered
+//! set, and the next task is drawn from that set. So the order of wake-ups has no effect. This matters because Tokio's
+//! `watch` channels wake their receivers in a random order that cannot be seeded.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
@@ -40,7 +40,7 @@ pub(super) struct Scheduler {
     /// Wakes the loop that calls [`Scheduler::dispatch`].
     dispatcher: Option<Waker>,
     pub(super) steps: u64,
-    /// A millisecond, and the number of steps before it.
+    /// The current millisecond, and the number of steps that ran before it began.
     last_ms: (u64, u64),
 }
 
@@ -195,7 +195,8 @@ impl Scheduler {
         self.retry_locks(process);
     }
 
-    /// Only a step that has waited can release a lock that others wait for.
+    /// Lets the steps that wait for a lock try again. Only a step that has itself waited can hold such a lock, so this
+    /// is needed only after such a step has run.
     fn retry_locks(&mut self, process: u64) {
         self.ready.extend(self.locked_out.remove(&process).into_iter().flatten());
     }
@@ -305,7 +306,8 @@ impl<T> Drop for Scheduled<T> {
         let Stage::InStep(waiting) = std::mem::replace(&mut self.stage, Stage::Ended) else {
             return core.scheduler.lock().remove(self.id);
         };
-        // An abort does not interrupt a thread's call. Another task of Tokio takes this one's place until the step ends.
+        // On a real thread, an abort does not interrupt a call. So spawn another Tokio task that takes this one's place
+        // until the step ends.
         if let Some(task) = core.scheduler.lock().tasks.get_mut(&self.id) {
             task.waker = None;
         }

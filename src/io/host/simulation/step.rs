@@ -1,5 +1,6 @@
-//! Lets a step wait inside a call, as a thread does for a disk or a lock. Each step runs on a stack of its own, which is
-//! set aside while it waits. It keeps its locks meanwhile, and the other tasks go on.
+//! Lets a *step*, one poll of a task, wait inside a call, as a thread does for a disk or a lock. Each step runs on its
+//! own stack, which is suspended while the step waits. The step keeps its locks meanwhile, and the other tasks
+//! continue.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -83,7 +84,7 @@ fn run<T: 'static>(mut step: Step<T>) -> Progress<T> {
 /// Suspends the running step. Returns false at once if there is none, as in a destructor or an inspection.
 pub(super) fn wait(wait: Wait) -> bool {
     let Some(yielder) = YIELDER.get() else { return false };
-    // What belongs to the waiting thread must not apply to the steps that run meanwhile.
+    // The thread-local state of the waiting step must not apply to the steps that run meanwhile.
     crate::fs::outside_only_cached(|| {
         crate::task::outside_cpu_bound(|| {
             #[allow(unsafe_code, reason = "no safe type can carry the yielder through the calls of a node")]

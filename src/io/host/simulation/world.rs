@@ -82,8 +82,8 @@ impl World {
         self.run_until(time, || false);
     }
 
-    /// Runs until `is_done` returns true, or else for `limit`, and returns which it was. `is_done` is called between
-    /// any two steps, a step being one poll of one task.
+    /// Runs until `is_done` returns true, but at most for `limit`. Returns false if the limit was reached. `is_done` is
+    /// called between any two steps. A step is one poll of one task.
     pub fn run_until(&self, limit: Duration, mut is_done: impl FnMut() -> bool) -> bool {
         const YEAR: Duration = Duration::from_secs(365 * 86_400);
         let core = &*self.core;
@@ -170,7 +170,8 @@ impl World {
     }
 }
 
-/// A machine and its process refer to each other until the process is killed. A step that waits must end, too.
+/// Kills all processes, because a machine and its process refer to each other and would otherwise leak. Then lets the
+/// waiting steps end.
 impl Drop for World {
     fn drop(&mut self) {
         self.machines.get_mut().iter().for_each(Machine::kill);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 #[derive(Debug)]
 pub struct Sharded<T>(Box<[Aligned<T>]>);
 
-/// Processors fetch lines of 64 bytes in pairs.
+/// Aligns a value to 128 bytes, because processors fetch cache lines of 64 bytes in pairs.
 #[derive(Debug)]
 #[repr(align(128))]
 struct Aligned<T>(T);
@@ -53,7 +53,7 @@ fn thread_number() -> usize {
     NUMBER.with(|number| *number)
 }
 
-/// Multiplies word by word. Keys that are chosen to collide only share a shard.
+/// A fast hash that multiplies word by word. It need not resist attacks: colliding keys only share a shard.
 struct QuickHasher(u64);
 
 impl Hasher for QuickHasher {
@@ -65,7 +65,7 @@ impl Hasher for QuickHasher {
         }
     }
 
-    /// The upper half is the better mixed.
+    /// Returns the upper half of the state, whose bits are better mixed.
     fn finish(&self) -> u64 {
         self.0 >> 32
     }

@@ -51,22 +51,24 @@ where
 fn run_in(pool: &Pool, call: Call) -> JoinHandle<Output> {
     if_simulated!(process => super::spawn_erased(process.blocking(call)));
     let (runtime, call) = (Handle::current(), system::inherit_call(call));
-    // A single-threaded runtime may have a paused clock, as in tests. If it used another pool than its own, it would
-    // look idle during the call, and Tokio would advance its clock.
+    // A single-threaded runtime may have a paused clock, as in tests, so it uses its own pool. With another pool, the
+    // runtime would look idle during the call, and Tokio would advance its clock.
     match (runtime.runtime_flavor() != RuntimeFlavor::CurrentThread).then(|| pool.as_ref()).flatten() {
         Some(pool) => run_in_pool_or_task(pool.handle(), Box::new(call)),
         None => runtime.spawn_blocking(call),
     }
 }
 
-/// Runs a call as a task if the pool has no thread, and the operating system refuses one.
+/// Runs a call in `pool`. If the pool has no thread and the operating system refuses to start one, runs the call as a
+/// task instead.
 #[allow(clippy::disallowed_methods, reason = "the call has its clocks and random numbers already")]
 fn run_in_pool_or_task(pool: &Handle, call: Call) -> JoinHandle<Output> {
     let runtime = Handle::current();
     let slot = Arc::new(Mutex::new(Some(call)));
     let shared = slot.clone();
     let job = move || {
-        // The job was left in the queue, and nobody waits for it.
+        // The call is gone if a task has run it instead. This job then only stayed in the pool's queue, and nobody
+        // waits for its result.
         let Some(call) = shared.lock().take() else { std::panic::resume_unwind(Box::new(())) };
         let _entered = runtime.enter();
         call()

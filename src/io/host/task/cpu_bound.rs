@@ -19,9 +19,10 @@ use crate::system::PerProcess;
 
 /// Permits for long computations: one for every two processors, so that half the processors stay free for short tasks.
 static PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super::processors().div_ceil(2)));
-/// The control plane does not queue behind clients.
+/// The control plane has its own permit, so that it does not queue behind clients.
 static CONTROL_PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(1));
-/// Producers may use all processors. One more permit keeps them busy while a permit is passed on.
+/// Permits for produce requests, which may use all processors. One extra permit keeps the processors busy while a
+/// permit passes from one task to the next.
 static PRODUCE_PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super::processors() + 1));
 static CLIENT_HELLO_PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super::processors()));
 static HANDSHAKE_PERMITS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(super::processors().div_ceil(2)));
@@ -31,7 +32,7 @@ pub(super) fn max_computations() -> usize {
     3 * super::processors() + 2
 }
 
-/// Where a computation waits for its permit. It never waits for those of another queue.
+/// The queue in which a computation waits for its permit. A computation never waits for those in another queue.
 #[derive(Clone, Copy, Debug)]
 pub enum CpuQueue {
     /// Long requests, and all other work.
@@ -40,15 +41,17 @@ pub enum CpuQueue {
     Produce,
     /// The first step of TLS handshakes, in which the server signs.
     ClientHello,
-    /// Their other steps. A handshake that has cost a signature must not expire behind those that have cost nothing.
+    /// The later steps of TLS handshakes. They have their own queue, so that a handshake for which the server has
+    /// already signed does not time out behind new handshakes.
     Handshake,
 }
 
 impl CpuQueue {
-    /// Returns `None` if the work stays on its worker.
+    /// Returns the permits of this queue, or `None` if the work needs no permit and runs directly on its worker.
     fn permits(self) -> Option<&'static PerProcess<Semaphore>> {
         match (super::watchdog::plane(), self) {
-            // Votes and heartbeats wait for these handshakes, and a client's request may hold the plane's permit.
+            // Votes and heartbeats depend on these handshakes, so they must not wait for the control plane's permit,
+            // which a client's request may hold.
             (Plane::Control, Self::ClientHello | Self::Handshake) => None,
             (Plane::Control, Self::General | Self::Produce) => Some(&CONTROL_PERMITS),
             (Plane::Data, Self::General) => Some(&PERMITS),
@@ -74,7 +77,8 @@ impl HeldPermit {
         HELD.with(Arc::clone)
     }
 
-    /// Passes the permit on. A thread that waits for a disk needs no processor, and ends its poll without a permit.
+    /// Releases the permit early. A thread that waits for a disk needs no processor, so it finishes its poll without a
+    /// permit.
     pub(super) fn release(&self) {
         self.0.lock().take();
     }
@@ -109,8 +113,8 @@ pub async fn cpu_bound_in<F: Future>(queue: CpuQueue, work: F) -> F::Output {
     .await
 }
 
-/// As [`cpu_bound`], for some milliseconds of work that must not queue for a permit. Under a light load there is only one
-/// worker, so all other tasks would wait for such work.
+/// Like [`cpu_bound`], for a few milliseconds of work that must not queue for a permit. Even such short work has to
+/// leave the worker: under a light load only one worker is active, so all other tasks would wait for it.
 pub fn cpu_bound_at_once(work: &mut dyn FnMut()) {
     if IS_CPU_BOUND.get() {
         return work();

@@ -47,7 +47,7 @@ pub(super) fn call_within<T>(wrapper: impl FnOnce(&mut dyn FnMut()), call: impl 
 }
 
 pin_project! {
-    /// An `async` block would do the same, but has room for the future twice.
+    /// Boxes the output of a future. An `async` block could do the same, but would reserve memory for the future twice.
     struct BoxingOutput<F> {
         #[pin]
         future: F,

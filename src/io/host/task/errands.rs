@@ -40,7 +40,8 @@ impl Errands {
         }
     }
 
-    /// Blocks until all calls have ended, or else until one has lasted for `patience`. Returns true in the first case.
+    /// Blocks until all calls have ended, and returns true. Returns false as soon as one call has lasted for
+    /// `patience`.
     pub fn wait(&self, patience: Duration) -> bool {
         let mut state = self.0.state.lock();
         while let Some(since) = state.running_since {
@@ -63,7 +64,7 @@ impl Errands {
         if_simulated!(process => drop(super::spawn(process.blocking(Box::new(move || errands.run())))));
         let runtime = Handle::try_current().ok();
         let started = super::spawn_thread("errands", move || {
-            // The clock of a test may be its runtime's.
+            // Enter the caller's runtime, because in a test the clock may belong to that runtime.
             let _entered = runtime.as_ref().map(Handle::enter);
             errands.run();
         });
@@ -89,7 +90,8 @@ impl Errands {
     }
 }
 
-/// A simulated process ends its steps after its death, but starts no more errands.
+/// Returns true in a simulated process that has died. Such a process still finishes its running steps, but starts no
+/// more errands.
 fn is_process_dead() -> bool {
     if_simulated!(process => !process.is_alive());
     false

@@ -1,14 +1,21 @@
-//! Keeps a load on as few threads as it needs. Tokio wakes another worker whenever two tasks are ready, which costs more
-//! than most tasks do, and each thread that runs tasks keeps memory of its own.
+//! Runs a runtime's tasks on as few threads as the load needs. Tokio by itself wakes another worker whenever two tasks
+//! are ready. That wake-up costs more than most tasks do, and each thread that runs tasks also keeps its own memory.
 //!
-//! A worker is either *active* or a *spare*. A spare sleeps inside a task, so tokio takes it for busy.
+//! A worker is either *active* or a *spare*. A spare sleeps inside a task, so tokio considers it busy and does not wake
+//! it. The load is measured over a *period* of 64 ms, and at each *tick* of the watchdog.
+//!
+//! For example, a node with eight workers and a few clients runs on one worker, and the seven spares sleep. When a
+//! burst of requests keeps that worker busy for 8 ms, the load becomes heavy and a second worker wakes. If both stay
+//! busy, the next ticks raise the number to four and then eight. After a period in which all workers together were busy
+//! for less than 21 ms, seven become spares again.
 //!
 //! | load | active workers | [watchdog](super::watchdog) | ends when |
 //! |---|---|---|---|
 //! | light | one | sleeps on a timer | the worker has not parked for 8 ms, or was busy for half of a period; or a computation makes a file call |
 //! | heavy | double whenever they were busy for three quarters of a tick, or for half of a period | ticks | together they were busy for less than a third of a period |
 //!
-//! Tasks must never wait for good while a spare sleeps. They cannot: a worker that is stuck counts as busy.
+//! Tasks must never wait forever while a spare sleeps. That cannot happen, because a worker that is stuck counts as
+//! busy, which wakes the spares.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -20,15 +27,17 @@ use crate::os::Timer;
 
 /// The time over which the load is measured.
 pub(super) const PERIOD: Duration = Duration::from_millis(64);
-/// The timer is set to this time, unless [`MIN_PATIENCE`] is left of it. So a burst of wake-ups sets it once.
+/// The timer is set to this time when the worker wakes, unless at least [`MIN_PATIENCE`] is still left on it. So a
+/// burst of wake-ups sets the timer only once.
 const PATIENCE: Duration = Duration::from_millis(8);
 const MIN_PATIENCE: Duration = Duration::from_millis(7);
-/// At this distance between wake-ups, the timer is not worth stopping: the next one sets it again in time.
+/// If wake-ups are at most this far apart, the timer is not stopped in between, because the next wake-up sets it again
+/// before it expires.
 const SHORT_SLEEP: Duration = Duration::from_millis(6);
 
-/// Active workers that are busy for more than this share of a period are too few.
+/// If the active workers are busy for more than this share of a period, their number is doubled.
 const BUSY_PERIOD: f64 = 0.5;
-/// The same for a tick of the watchdog.
+/// The same threshold for one tick of the watchdog.
 const BUSY_TICK: f64 = 0.75;
 
 /// The load of one runtime.
@@ -45,7 +54,8 @@ struct State {
     is_closed: bool,
     /// The number of workers that should not be spares.
     active: usize,
-    /// What each spare waits for. The last to fall asleep wakes first, so that the same few threads run all tasks.
+    /// The signal that each spare waits for. The spare that fell asleep last is woken first, so that the same few
+    /// threads run all tasks.
     spares: Vec<Arc<OnceLock<()>>>,
     /// The workers that tokio has not parked. That includes the spares.
     unparked: usize,
@@ -131,14 +141,15 @@ impl Load {
     pub(super) fn on_tick(&self) {
         let mut state = self.state.lock();
         let now = state.count_busy_time();
-        // Workers that are about to become spares are awake, but not for the load.
+        // Compare with all workers that are not asleep as spares. Those that are about to become spares are still
+        // awake, but not because of the load.
         let available = self.workers - state.spares.len();
         if state.end_tick(now) > BUSY_TICK * available as f64 {
             self.double_workers(&mut state);
         }
     }
 
-    /// Ends a period of heavy load. Returns true if one worker would have done: the load is light from then on.
+    /// Ends a period of heavy load. If one worker would have been enough, switches to a light load and returns true.
     pub(super) fn try_to_lighten(&self, needs_ticks: impl FnOnce() -> bool) -> bool {
         let mut state = self.state.lock();
         let now = state.count_busy_time();
@@ -155,7 +166,8 @@ impl Load {
         true
     }
 
-    /// Blocks the watchdog while the load is light. Returns true if the worker has not parked for all of the timer's time.
+    /// Blocks the watchdog while the load is light. Returns true if the wait ended because the worker has not parked
+    /// before the timer expired.
     pub(super) fn wait_until_heavy(&self) -> bool {
         loop {
             self.timer.wait();
@@ -196,7 +208,7 @@ impl Load {
     }
 
     fn note_awake(&self, state: &mut State, now: Instant) {
-        // A second worker must not put off the timer of one that is stuck.
+        // Do not set the timer again when a second worker wakes, because the first worker may be stuck.
         if state.is_heavy || state.awake() > 1 {
             return;
         }
@@ -207,7 +219,8 @@ impl Load {
     }
 
     fn note_asleep(&self, state: &mut State, now: Instant) {
-        // A stand-in with a stale offer has taken over from a spare, and has parked. The spares are chosen anew.
+        // A stand-in has accepted a stale offer, taken over a spare's worker, and parked. The count of spares is wrong
+        // now, so wake them all, and let the watchdog choose new ones later.
         if state.unparked < state.spares.len() {
             return self.activate(state, self.workers);
         }
@@ -266,7 +279,7 @@ impl State {
         self.unparked.saturating_sub(self.spares.len()) as u32
     }
 
-    /// Returns the current time.
+    /// Adds the time since the last call to `busy`, once for each worker that is awake. Returns the current time.
     fn count_busy_time(&mut self) -> Instant {
         let now = monotonic();
         self.busy += now.duration_since(self.counted_at) * self.awake();

@@ -1,4 +1,4 @@
-//! Has a node's periodic work begin at the same instants, because waking a thread costs more than most such work.
+//! Aligns a node's periodic work to common instants, because waking a thread costs more than most such work does.
 //!
 //! These instants are multiples of 64 ms, counted from the start of the runtime. That is the width of a slot in the
 //! second level of tokio's timer wheel: for a later instant within a slot, tokio would wake twice.
@@ -9,13 +9,13 @@ use super::{Sleep, sleep_until};
 use crate::clock::{Instant, monotonic};
 
 const SLOT_MS: u64 = 64;
-/// All work with at least this period is due at its multiples.
+/// Work with at least this period is due only at multiples of this time.
 const LONGEST_STEP_MS: u64 = 512;
 /// Shorter periods are kept exactly.
 const SHORTEST_MS: u64 = 100;
 
-/// Returns when the next round of periodic work is due: after `period_ms`. On a node's runtime that may be 32 ms later,
-/// or up to half a second sooner, so it is no minimum for a wait.
+/// Returns when the next round of periodic work is due, about `period_ms` from now. On a node's runtime the result may
+/// be up to 32 ms later or up to half a second sooner, so do not use it where a minimum wait is required.
 pub fn next_round(period_ms: u64) -> Instant {
     let now = monotonic();
     match super::watchdog::runtime_start() {

@@ -1,9 +1,9 @@
 //! Stand-ins: parked threads, each ready to take over the tasks of one worker.
 //!
-//! `block_in_place` offers a worker's tasks to the blocking pool of the runtime that the thread has entered. Each stand-in
-//! is the only thread of a pool of its own. So a worker's offers take no lock that other workers take, and they wake
-//! nobody while the stand-in is parked. The worker normally takes its tasks back, which leaves a stale offer in the
-//! queue.
+//! Tokio's `block_in_place` *offers* a worker's tasks to the blocking pool of the runtime that the thread has entered.
+//! Each stand-in is the only thread of its own pool. So a worker's offers take no lock that other workers take, and
+//! they wake no thread while the stand-in is parked. Normally the call ends quickly and the worker takes its tasks
+//! back. The offer then remains in the pool's queue as a *stale offer*.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,17 +17,21 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use super::catch_panic;
 use crate::clock::{Instant, monotonic};
 
-/// After the operating system has refused a thread, the next is asked for this many milliseconds later.
+/// After the operating system has refused to start a thread, the next attempt waits for this many milliseconds.
 const RETRY_MS: u64 = 1_000;
-/// With this many woken threads that have not run yet, the processors are busy, and another thread would not help.
+/// If this many stand-ins were woken but have not run yet, the processors are busy, and starting another thread would
+/// not help.
 const MANY_WAKING: usize = 3;
-/// They get this many chances to run and become free, before one is started all the same.
+/// In that case the caller yields up to this many times, so that those threads can run and become free. Then it starts
+/// a new thread anyway.
 const YIELDS: usize = 16;
-/// A pool must not end its thread by itself: it may be unable to start another for an offer.
+/// The keep-alive time of a pool's thread. A pool must not end its thread by itself, because it might be unable to
+/// start another one for an offer.
 const FOR_EVER: Duration = Duration::from_secs(u32::MAX as u64);
 
-/// The stand-ins of one runtime. They are started when they are needed. One that stays free is ended, because its stack
-/// and its cache in the allocator take memory. There is no timer: a stand-in that becomes free ends the others.
+/// The stand-ins of one runtime, which are started on demand. A stand-in that stays free for too long is ended, because
+/// its stack and its cache in the allocator take memory. No timer is needed for that: whenever a stand-in becomes free,
+/// it ends those that have been idle for too long.
 pub(super) struct StandIns {
     state: Mutex<State>,
     limit: usize,
@@ -44,7 +48,7 @@ pub(super) struct StandIns {
 #[derive(Default)]
 struct State {
     pools: Vec<Runtime>,
-    /// The one that was parked first comes first.
+    /// The free stand-ins, in the order in which they were parked.
     free: VecDeque<Free>,
     refused_at: Option<Instant>,
     is_closed: bool,
@@ -57,7 +61,7 @@ struct Free {
     idle_until: Instant,
 }
 
-/// What a stand-in waits at. It opens once.
+/// A parked stand-in waits until its gate opens. A gate opens only once.
 #[derive(Debug, Default)]
 pub(super) struct Gate {
     opened: OnceLock<()>,
@@ -67,7 +71,7 @@ pub(super) struct Gate {
 /// One worker's use of a stand-in. When it is dropped, the stand-in discards the stale offers, and is free again.
 #[derive(Debug)]
 pub(super) struct Lease {
-    /// Enter it to make an offer.
+    /// The stand-in's pool. A worker enters this pool to make an offer.
     pub(super) pool: Handle,
     pub(super) gate: Arc<Gate>,
     stand_ins: Arc<StandIns>,
@@ -86,7 +90,7 @@ impl State {
 }
 
 impl Gate {
-    /// Has the stand-in accept the offer that is open.
+    /// Wakes the stand-in, so that it accepts the current offer.
     pub(super) fn open(&self) {
         self.opened.get_or_init(|| _ = self.waking.fetch_add(1, Relaxed));
     }
@@ -129,7 +133,7 @@ impl StandIns {
         Some(Lease { pool, gate, stand_ins: self.clone() })
     }
 
-    /// Ends the threads that are not leased, and the others once their gates open.
+    /// Ends all stand-ins: the free ones at once, and the leased ones when their gates open.
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
         state.is_closed = true;
@@ -191,7 +195,8 @@ impl StandIns {
 }
 
 impl Drop for Lease {
-    /// The job that parks the thread is queued behind all offers, so none is left waiting behind it.
+    /// Queues a job that parks the stand-in again. The job comes after all offers in the queue, so no offer is left
+    /// waiting while the thread is parked.
     #[allow(clippy::disallowed_methods, reason = "the job only parks its thread")]
     fn drop(&mut self) {
         let (stand_ins, pool) = (self.stand_ins.clone(), self.pool.clone());

@@ -1,4 +1,5 @@
-//! Bounds the threads that wait for one disk. Tasks beyond the bound wait without a thread.
+//! Limits the number of threads that wait for one disk. A task needs a *turn* to use the disk, and waits for its turn
+//! without occupying a thread.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::Relaxed, Ordering::SeqCst};
@@ -9,7 +10,7 @@ use crate::clock::uptime;
 use crate::sync::Sharded;
 
 const FREE: i64 = i64::MAX;
-/// Free for the task that holds a permit of `passed_on`.
+/// Marks a slot that is reserved for a task that gets a permit of `passed_on`.
 const PASSED_ON: i64 = i64::MAX - 1;
 
 /// A fixed number of turns. While nobody waits, each thread uses a slot of its own and takes no lock. Tasks that wait
@@ -23,7 +24,7 @@ pub struct Turns {
     passed_on: Semaphore,
 }
 
-/// The right to make calls that may block. Hold it across no `await`.
+/// The right to make calls that may block. Never hold a turn across an `await`.
 #[derive(Debug)]
 pub struct Turn {
     turns: Arc<Turns>,
@@ -53,8 +54,8 @@ impl Turns {
         Some(self.claim_passed_on())
     }
 
-    /// Takes a turn without waiting, for a thread that is there to block. If none is free, this one is not counted:
-    /// the calls that hold the others reveal a stall.
+    /// Takes a turn without waiting, for a thread that is dedicated to blocking work. If no turn is free, returns an
+    /// extra one that is not tracked. A stall is still detected, from the calls that hold the regular turns.
     pub fn take_or_exceed(self: &Arc<Self>) -> Turn {
         self.try_take().unwrap_or_else(|| Turn { turns: self.clone(), slot: usize::MAX })
     }
@@ -64,7 +65,8 @@ impl Turns {
         if let Some(turn) = self.try_take() {
             return turn;
         }
-        // Either a turn that ends sees this task waiting, or this task sees the free slot.
+        // Register as waiting, and then check again. Either a turn that ends sees this task waiting, or this task sees
+        // the free slot.
         let _waiting = Waiting::new(&self.waiting);
         if let Some(turn) = self.claim(FREE) {
             return turn;
@@ -88,7 +90,8 @@ impl Turns {
         Some(Turn { turns: self.clone(), slot })
     }
 
-    /// There is a slot for each permit, but it may be behind the search by the time that it is passed on.
+    /// Claims a slot that was passed on. One exists for each permit, but the search may need several passes: a slot can
+    /// be passed on just after the search has looked at it.
     fn claim_passed_on(self: &Arc<Self>) -> Turn {
         loop {
             if let Some(turn) = self.claim(PASSED_ON) {
@@ -100,7 +103,7 @@ impl Turns {
     fn end(&self, slot: usize) {
         let Some(slot) = self.slots.get(slot) else { return };
         slot.store(FREE, SeqCst);
-        // If another thread claims the slot first, that one passes it on.
+        // If another thread claims the free slot first, that thread passes the slot on when its own turn ends.
         if self.waiting.load(SeqCst) > 0 && slot.compare_exchange(FREE, PASSED_ON, SeqCst, SeqCst).is_ok() {
             self.passed_on.add_permits(1);
         }

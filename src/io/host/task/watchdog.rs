@@ -1,8 +1,20 @@
 //! A runtime with a watchdog, which replaces a worker thread that waits for a disk.
 //!
-//! A write to the page cache takes microseconds, less than it takes to pass it to another thread. But any write may
-//! take seconds, and nothing tells in advance. So [`may_block`] runs a call directly, and offers the worker's tasks to
-//! its [stand-in](super::stand_ins) meanwhile. A watchdog wakes the stand-in when a call lasts.
+//! A write to the page cache takes microseconds, less than it takes to hand the write to another thread. But any write
+//! may take seconds, which cannot be known in advance, and all other tasks of the worker would wait meanwhile. So
+//! [`may_block`] runs a call directly on the worker, and offers the worker's tasks to its [stand-in](super::stand_ins),
+//! a parked thread, during the call. A watchdog thread wakes the stand-in only if the call takes long.
+//!
+//! For example, on a busy broker the watchdog ticks at 0, 4 and 8 ms. Thread A is a worker, and thread B is its
+//! stand-in.
+//!
+//! 1. At 1 ms, A appends a batch in 20 microseconds, and takes its tasks back. B has not woken.
+//! 2. At 3 ms, A begins another append, and the disk stalls.
+//! 3. At 4 ms and again at 8 ms, the watchdog sees A in the same call, so it wakes B. From now on B is the worker, and
+//!    serves A's other connections.
+//! 4. While A is stuck, any other worker that begins a write wakes its own stand-in at once. [`Turns`](super::Turns)
+//!    limit how many threads can get stuck on this disk.
+//! 5. At 900 ms the write returns. A finishes polling its task, and is no longer a worker.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::io;
@@ -21,10 +33,11 @@ use super::stand_ins::{Gate, Lease, StandIns};
 use super::{MAX_IDLE, catch_panic};
 use crate::clock::{Instant, monotonic};
 
-/// A call that is in progress at two ticks in a row gets its worker replaced.
+/// The time between two checks by the watchdog. If the same call is in progress at two ticks in a row, its worker is
+/// replaced.
 const TICK: Duration = Duration::from_millis(4);
-/// Offers that were taken back stay queued. After this many, a worker takes another stand-in, and the old one discards
-/// them.
+/// Offers that were taken back stay in the stand-in's queue. After this many, a worker switches to another stand-in,
+/// and the old stand-in discards the offers.
 const STALE_OFFERS: u32 = 256;
 const SPARE_STAND_INS: usize = 64;
 
@@ -41,7 +54,8 @@ pub(super) enum Plane {
     Control,
 }
 
-/// What a call may wait for. If one call lasts, the next of its kind probably will too.
+/// The kind of operation that a call may wait for. If one call takes long, the next call of the same kind probably will
+/// too.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Wait {
     Read = 1,
@@ -63,15 +77,16 @@ struct Watchdog {
     plane: Plane,
     stand_ins: Arc<StandIns>,
     members: Mutex<Vec<Watched>>,
-    /// While no more calls than this last, their threads pass their permits to compute on. The next computation may
-    /// get stuck too, and threads must be left for the workers.
+    /// While at most this many calls are stuck, their threads release their permits to compute. Beyond that they keep
+    /// the permits, because the next computation may get stuck too, and some threads must be left for the workers.
     max_stuck: usize,
-    /// The bits of each [`Wait`] of which a call has outlasted a tick. Further such calls are relieved at once.
+    /// One bit for each kind of [`Wait`] in which a call has been stuck for a whole tick. Further calls of such a kind
+    /// wake their stand-in at once.
     stuck_kinds: AtomicU8,
     load: Arc<Load>,
     /// The pool of a runtime that has ended. Tasks that are offered to it stay with their worker.
     no_pool: Handle,
-    /// Less than a millisecond before tokio's timers count from.
+    /// The start of the runtime. Tokio's timers count from less than a millisecond later.
     started: Instant,
 }
 
@@ -90,9 +105,9 @@ struct Member {
 #[derive(Debug, Default)]
 #[repr(align(128))]
 struct Calls {
-    /// Counts their starts and ends, so it is odd during a call.
+    /// Incremented at the start and at the end of each call, so it is odd during a call.
     count: AtomicU64,
-    /// The [`Wait`] of the latest.
+    /// The [`Wait`] of the latest call.
     kind: AtomicU8,
     /// Where the thread's stand-in waits.
     gate: Mutex<Arc<Gate>>,
@@ -123,7 +138,8 @@ impl Runtime {
         let watchdog = Arc::new_cyclic(|watchdog: &Weak<Watchdog>| {
             let watchdog = watchdog.clone();
             let configure = move |builder: &mut Builder| adjust(with_members(builder, plane, watchdog.clone()));
-            // A worker without a stand-in cannot be relieved, so leave ample room for threads that are on their way back.
+            // A worker without a stand-in cannot be replaced, so leave plenty of room for threads that are about to
+            // become free again.
             let limit = 2 * (workers + threads) + SPARE_STAND_INS;
             Watchdog {
                 plane,
@@ -167,7 +183,7 @@ impl Drop for Runtime {
     }
 }
 
-/// Has the watchdog watch each thread that `builder` starts.
+/// Makes the watchdog watch each thread that `builder` starts.
 fn with_members(builder: &mut Builder, plane: Plane, watchdog: Weak<Watchdog>) -> &mut Builder {
     let join = move || {
         if let Some(watchdog) = watchdog.upgrade() {
@@ -178,9 +194,9 @@ fn with_members(builder: &mut Builder, plane: Plane, watchdog: Weak<Watchdog>) -
     builder.on_thread_start(join).on_thread_stop(leave)
 }
 
-/// Runs a call that is usually quick, but may wait for a disk, or for a lock whose holder does. If it lasts for a few
-/// milliseconds, another thread goes on with the other tasks. Callers bound the number of such calls with
-/// [`Turns`](super::Turns). Outside a node's runtimes, only runs the call.
+/// Runs a call that is usually quick, but may wait for a disk, or for a lock whose holder waits for a disk. If the call
+/// takes more than a few milliseconds, another thread takes over the worker's other tasks. Callers limit the number of
+/// such calls with [`Turns`](super::Turns). Outside a node's runtimes, this simply runs the call.
 pub fn may_block<T>(call: impl FnOnce() -> T) -> T {
     may_wait_for(Wait::Other, call)
 }
@@ -195,8 +211,8 @@ fn run_watched(kind: Wait, call: &mut dyn FnMut()) {
     offer_tasks(running.is_likely_to_last, call)
 }
 
-/// Runs a call that is known to last, while another thread goes on with the other tasks. Needs a runtime with several
-/// threads.
+/// Runs a call that is known to take long, while another thread takes over the worker's other tasks. Needs a
+/// multi-threaded runtime.
 pub(super) fn blocks(call: &mut dyn FnMut()) {
     if with_member(|_| ()).is_none() {
         return block_in_place(call);
@@ -206,8 +222,8 @@ pub(super) fn blocks(call: &mut dyn FnMut()) {
     with_member(|member| member.watchdog.load.add_computation(monotonic().duration_since(start)));
 }
 
-/// Runs a call while this thread's tasks are on offer. Without a stand-in, they wait for the call, unless other workers
-/// steal them.
+/// Runs a call while this thread's tasks are offered to its stand-in. If there is no stand-in, the tasks wait for the
+/// call, unless other workers steal them.
 fn offer_tasks(wakes_stand_in: bool, call: &mut dyn FnMut()) {
     let Some(offer) = with_member(Member::begin_offer).flatten() else { return call() };
     let entered = offer.pool.enter();
@@ -230,8 +246,8 @@ pub(super) fn runtime_start() -> Option<Instant> {
     with_member(|member| member.watchdog.started)
 }
 
-/// Returns the mean time for which the workers of the caller's runtime have been busy, with the computations that
-/// have left them; zero outside a node's runtimes.
+/// Returns the mean busy time per worker of the caller's runtime, including the computations that were moved off the
+/// workers. Returns zero outside a node's runtimes.
 pub fn busy_time() -> Duration {
     with_member(|member| member.watchdog.load.busy_time()).unwrap_or_default()
 }
@@ -241,7 +257,7 @@ fn end_lease() {
     with_member(|member| member.lease.take());
 }
 
-/// Has the watchdog forget the calling thread, which ends.
+/// Removes the calling thread, which is about to end, from the watchdog's list.
 fn leave() {
     end_lease();
     with_member(|member| member.watchdog.members.lock().retain(|it| !Arc::ptr_eq(&it.calls, &member.calls)));
@@ -265,7 +281,8 @@ impl Call {
             }
             calls.kind.store(kind as u8, Relaxed);
             calls.count.fetch_add(1, SeqCst);
-            // This thread computes, and is no worker meanwhile. So no timer runs for it, but it holds a permit.
+            // This thread is in a long computation and is not a worker meanwhile, so the light-load timer does not
+            // cover it. Start the ticks, so that its permit is released if this call gets stuck.
             if is_offering.get() {
                 watchdog.load.start_ticks();
             }
@@ -281,7 +298,7 @@ impl Drop for Call {
     }
 }
 
-/// The time for which this thread's tasks are on offer to the stand-in in `pool`.
+/// A guard that exists while this thread's tasks are offered to the stand-in in `pool`.
 struct Offer {
     pool: Handle,
 }
@@ -312,7 +329,8 @@ impl Member {
         lease.as_ref().map(|lease| Offer { pool: lease.pool.clone() })
     }
 
-    /// Gives up a stand-in that was woken, and may be a worker by now, or one that has too many stale offers.
+    /// Ends an offer. Gives up the stand-in if it was woken, since it may be a worker by now, or if it has too many
+    /// stale offers.
     fn end_offer(&self) {
         self.is_offering.set(false);
         let has_enough_offers = self.offers.get() >= STALE_OFFERS;
@@ -352,7 +370,7 @@ impl Watchdog {
             self.add_spares(runtime);
             let is_worker_overdue = self.load.wait_until_heavy();
             self.note_calls();
-            // The worker may have been in a call for all of the timer's time.
+            // Tick at once, because the worker may already have been in a call for the whole time of the timer.
             if is_worker_overdue {
                 self.tick();
             }
@@ -369,13 +387,16 @@ impl Watchdog {
     #[allow(clippy::disallowed_methods, reason = "the task does nothing")]
     async fn be_spare(self: Arc<Self>) {
         let entered = self.no_pool.enter();
-        // This moves all tasks of the worker to where others can steal them, also those that have yielded.
+        // `block_in_place` moves all tasks of this worker to where other workers can steal them, including the tasks
+        // that have yielded.
         block_in_place(|| {
             drop(entered);
-            // Another worker has to look for them, and to take over the sockets and timers.
+            // Spawn an empty task to wake another worker, which then finds those tasks and takes over the sockets and
+            // timers.
             tokio::spawn(async {});
         });
-        // Within `block_in_place`, any stale offer could take the worker away.
+        // Sleep outside `block_in_place`. Inside it, a stand-in that accepts any stale offer could take this worker
+        // over.
         self.load.sleep_as_spare();
     }
 
@@ -383,7 +404,7 @@ impl Watchdog {
         self.members.lock().iter().any(|member| !member.calls.count.load(SeqCst).is_multiple_of(2))
     }
 
-    /// Has the next tick relieve the calls that are in progress now, unless they end before.
+    /// Records the calls that are in progress now, so that the next tick treats them as stuck unless they have ended.
     fn note_calls(&self) {
         for member in &mut *self.members.lock() {
             member.seen = member.calls.count.load(SeqCst);
