@@ -23,7 +23,8 @@ use crate::{ACCEPT_PAUSE, CONNECTION_TIMEOUT, Credentials, HEAD_TIMEOUT, Page, S
 use connections::Connections;
 pub use connections::Slot;
 
-/// The maximum number of open connections. Each buffers up to [`MAX_HEAD_BYTES`], which makes 64 MB.
+/// The maximum number of open connections. Each buffers up to [`MAX_HEAD_BYTES`], so all together use at most about 64
+/// MB.
 const MAX_CONNECTIONS: usize = 2_048;
 const MAX_CONNECTIONS_PER_ADDRESS: usize = 1_024;
 /// The time after which a connection without a request is closed.
@@ -84,13 +85,15 @@ impl Request {
         scheme.eq_ignore_ascii_case("bearer").then_some(token.trim())
     }
 
-    /// Returns true if any web page could have had a browser send this POST. For JSON, a browser asks the server first.
+    /// Returns true for a POST that any web page could have made a browser send (cross-site request forgery). A JSON
+    /// request cannot be forged like this, because the browser first asks the server for permission.
     pub fn may_be_forged(&self) -> bool {
         let media_type = self.header(CONTENT_TYPE).and_then(|value| value.split(';').next()).unwrap_or_default();
         self.method() == "POST" && self.header(ORIGIN).is_some() && !media_type.trim().ends_with("json")
     }
 
-    /// Reads the body. `has_room` is asked with the size so far, so a length that is only declared reserves nothing.
+    /// Reads the body. `has_room` is called with the number of bytes received so far, so a length that a client only
+    /// declares reserves no memory.
     ///
     /// # Errors
     /// See [`BodyError`].
@@ -109,7 +112,8 @@ impl Request {
                 if length > max_bytes {
                     return Err(BodyError::TooLarge);
                 }
-                // The rest of a refused body is still read: a client that is cut off would not see the answer.
+                // Keep reading a refused body, and discard it. If the connection were closed instead, the client would
+                // not see the response.
                 match &mut body {
                     Some(body) if has_room(length) => body.extend_from_slice(&data),
                     _ => body = None,
@@ -149,7 +153,8 @@ pub async fn accept(listener: &Listener, serve: &ServeConnection<'_>) {
 
 /// Answers requests until the connection ends.
 pub fn answer<'a>(connection: Box<dyn Io>, slot: &'a Slot, api: &'a dyn Api) -> BoxFuture<'a, ()> {
-    // Have the client close the connection, well before its time limit could cut a request off.
+    // From this time on, responses ask the client to close the connection. That is well before the connection's time
+    // limit could interrupt a request.
     let last_request = host::clock::monotonic().plus(CONNECTION_TIMEOUT / 2);
     let service = service_fn(move |request| async move {
         slot.set_busy(true);

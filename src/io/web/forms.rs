@@ -25,8 +25,9 @@ pub async fn read(request: hyper::Request<Incoming>) -> Result<Vec<(String, Stri
     Ok(form_urlencoded::parse(&body.to_bytes()).into_owned().collect())
 }
 
-/// Browsers state the answer in `Sec-Fetch-Site`, but only over HTTPS and to localhost. Otherwise `Origin` must name
-/// the host that the browser called, which a proxy may have moved to `X-Forwarded-Host`. No site can forge these.
+/// Returns true if a request comes from a page of this site. Browsers say so in `Sec-Fetch-Site`, but send that header
+/// only over HTTPS and to localhost. Without it, `Origin` must name the host that the browser called: either `Host`, or
+/// `X-Forwarded-Host` behind a proxy. A web page cannot forge these headers.
 fn is_same_origin(headers: &HeaderMap) -> bool {
     let header = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     if let Some(site) = header("sec-fetch-site") {

@@ -84,7 +84,7 @@ pub struct Request {
     pub is_https: bool,
     /// The client's cookies.
     pub cookies: Cookies,
-    /// What a login proxy has sent. Nothing has verified it.
+    /// The token that a login proxy has sent. It has not been verified.
     pub token: Option<AccessToken>,
     /// True if the request has the header `X-Forwarded-Access-Token`.
     pub is_from_login_proxy: bool,

@@ -1,4 +1,5 @@
-//! The open connections of an API. At a limit, the one that has been idle longest makes room for a new one.
+//! Tracks the open connections of an API. When a limit is reached, the connection that has been idle longest is closed
+//! to make room for a new one.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
@@ -37,7 +38,8 @@ impl Connections {
         Self { max_in_all, max_per_address, open: Vec::new() }
     }
 
-    /// Returns a slot, which is free again once it is dropped; `None` if all that count against a limit are busy.
+    /// Returns a slot, which is freed when it is dropped. Returns `None` if a limit is reached and all connections that
+    /// count towards that limit are busy.
     pub fn admit(&mut self, address: IpAddr) -> Option<Arc<Slot>> {
         let mut open = Vec::from_iter(self.open.iter().filter_map(Weak::upgrade));
         let is_address_full = open.iter().filter(|slot| slot.address == address).count() >= self.max_per_address;
