@@ -26,7 +26,8 @@ use wire::{ApiKey, Context, ThrottleTime};
 
 pub use request_time::RequestTimer;
 
-/// Clients wait for each other only if their sensors are in the same shard.
+/// The number of shards of the measured rates. Two clients compete for a lock only if their rates are in the same
+/// shard.
 const SHARDS: usize = 16;
 
 /// Quotas of one type.
@@ -146,12 +147,13 @@ impl QuotaManagers {
         self.produce.is_enabled() || self.fetch.is_enabled() || self.request.is_enabled()
     }
 
-    /// Returns true if the pending response to a request may throttle its client. The next request must then wait for
-    /// it, as every request does in Kafka, or a burst would pass before the connection is muted.
+    /// Returns true if the pending response to a request may throttle its client. The connection's next request must
+    /// then wait for that response, as every request does in Kafka. Otherwise a burst of pipelined requests would get
+    /// through before the connection is muted.
     pub fn expects_throttle(&self, context: &Context) -> bool {
         let may_exceed_byte_rate = match context.key() {
             ApiKey::Produce => !self.produce.throttle_time(context).is_zero(),
-            // Its size is not known yet, and its records are sent even above the quota.
+            // The response's size is not known yet, and its records are sent even if they exceed the quota.
             ApiKey::ShareFetch => self.max_fetch_bytes(context) < i32::MAX,
             _ => false,
         };
@@ -170,8 +172,9 @@ impl QuotaManagers {
         Some(time)
     }
 
-    /// Charges a ShareFetch response to the consumer's quota, and returns the throttle time. The records are sent in
-    /// any case: they are acquired, and would otherwise come back only when their locks expire.
+    /// Charges a ShareFetch response to the consumer's quota, and returns the throttle time. The records are sent even
+    /// if the consumer is throttled. They have already been acquired, so otherwise nobody could receive them until
+    /// their locks expire.
     pub fn record_share_fetch(&self, context: &Context, bytes: usize) -> Duration {
         self.fetch.record(context, bytes as f64)
     }

@@ -1,7 +1,7 @@
 //! Watches the groups that this broker coordinates, for health, the console and the metrics.
 //!
-//! [`groups::watch`] decides. This module feeds it with the coordinators' state and with the answers of the partitions'
-//! leaders, which `leader.rs` gives.
+//! The decisions are made in [`groups::watch`]. In each round, this module gives it the state of the coordinators, and
+//! asks the partition leaders what follows each committed offset. `leader.rs` has the leaders' side.
 
 mod leader;
 
@@ -28,20 +28,21 @@ use crate::groups::GroupCoordinators;
 use crate::peers::Connector;
 use leader::Leader;
 
-/// The bounds of the time between two rounds, which is a tenth of `ottla.group.stall.ms`.
+/// The bounds of the time between two rounds. Within these bounds, that time is a tenth of `ottla.group.stall.ms`.
 const MIN_INTERVAL_MS: u64 = 200;
 const MAX_INTERVAL_MS: u64 = 10_000;
-/// The time that a leader has to answer, and the positions that it is asked for at once.
+/// The time that a leader has to answer, and (below) the number of positions in one query.
 const TIMEOUT: Duration = Duration::from_secs(3);
 const POSITIONS: usize = 20_000;
-/// Further warnings of a kind are only counted. Those about abandoned groups count apart.
+/// The maximum number of listed warnings of one kind. Further warnings are only counted. Warnings about abandoned
+/// groups have a separate limit of the same size.
 const MAX_WARNINGS: usize = 1_000;
 /// The most new warnings that a round logs.
 const MAX_LOGGED: usize = 10;
-/// A longer name of a group is cut.
+/// Group names are truncated to this length.
 const MAX_NAME_BYTES: usize = 1_000;
 
-/// The watch of a broker.
+/// Watches the groups of one broker, and holds the latest warnings about them.
 pub struct GroupWatch {
     replicas: Arc<ReplicaManager>,
     groups: Arc<GroupCoordinators>,
@@ -100,7 +101,7 @@ impl GroupWatch {
             } else {
                 let now = host::clock::now();
                 findings = self.round(&mut watch, events_after, stall_ms).await;
-                // The rounds overlap, so that no event falls between two.
+                // Let the rounds overlap by a second, so that no event is missed between two rounds.
                 events_after = now.plus_ms(-1_000);
             }
             self.publish(findings).await;
@@ -133,11 +134,11 @@ impl GroupWatch {
         host::task::cpu_bound(async { watch.update(&round) }).await
     }
 
-    /// Leaves out the groups of coordinators that are loading.
+    /// Returns the state of the groups that this broker coordinates, except those whose coordinator is still loading.
     async fn observe(&self, events_after: Timestamp) -> Vec<ObservedGroup> {
         let mut groups = Vec::new();
         for pending in self.groups.send_to_all(&ObserveGroups(events_after)) {
-            // A coordinator may be stuck in its disk.
+            // Use a timeout, because a coordinator may be blocked on its disk.
             if let Ok(Ok(observed)) = host::task::timeout(TIMEOUT, coordinator_result(pending)).await {
                 groups.extend(observed);
             }
@@ -151,7 +152,7 @@ impl GroupWatch {
         groups
     }
 
-    /// Asks all leaders at once. Those that run Apache Kafka or an earlier release give no answer.
+    /// Asks all leaders in parallel. A leader that runs Apache Kafka or an earlier release of Ottla gives no answer.
     async fn ask(&self, questions: BTreeSet<Question>) -> BTreeMap<Question, UnreadAnswer> {
         let metadata = &self.replicas.metadata;
         let published = metadata.published();
@@ -212,7 +213,7 @@ impl GroupWatch {
     }
 }
 
-/// A leader.
+/// A partition leader to ask: either this broker or another one.
 enum Source {
     Here(Leader),
     Peer(Arc<Pool>, Address),

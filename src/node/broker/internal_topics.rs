@@ -78,9 +78,9 @@ fn schemas_definition(replication_factor: i16) -> Definition {
     (1, replication_factor, configs)
 }
 
-/// Returns the replication factor and `min.insync.replicas` of `__share_group_state`. Unless its replication factor is
-/// set, it is as replicated as `__consumer_offsets`. So share groups work wherever other groups do, also on one node,
-/// and survive the same failures.
+/// Returns the replication factor and `min.insync.replicas` of `__share_group_state`. If its replication factor is not
+/// set, the topic gets that of `__consumer_offsets`. So share groups work wherever other groups do, even on a single
+/// node, and survive the same failures.
 fn share_state_replication(config: &NodeConfig) -> (i16, i16) {
     let is_set = |key: &str| config.settings().contains_key(key);
     let share = &config.share_groups;

@@ -1,4 +1,4 @@
-//! What mirrors need of the controller.
+//! Gives mirrors access to the controller.
 
 use std::sync::Arc;
 

@@ -30,7 +30,7 @@ use crate::share::Share;
 use crate::storms::Storms;
 use crate::transactions::TransactionCoordinators;
 
-/// The components that request handlers use. None of them knows the node.
+/// The components that request handlers use. None of them holds a strong reference to the node.
 pub struct Node {
     me: Weak<Node>,
     pub metadata: Arc<MetadataCache>,
@@ -57,7 +57,8 @@ pub struct Node {
 pub struct Fetches {
     /// The fetch sessions (KIP-227).
     pub sessions: Arc<FetchSessions>,
-    /// The alarms of the sessions, by session id.
+    /// The alarm of each fetch session, by session id. An idle partition that is left out of the session's fetches
+    /// rings the alarm when it changes.
     pub alarms: Sharded<Mutex<BTreeMap<i32, Arc<Alarm>>>>,
     /// The limit on fetches that are parked while they wait for records.
     pub delayed_limit: DelayedFetchLimit,

@@ -14,11 +14,12 @@ use security::Mechanism;
 use wire::client::{AnyRequest, AnyResponse, ClientRequest};
 use wire::own_fields::InterBrokerLogin;
 
-/// How often an unanswered request is checked for a new leader. A former leader that works responds sooner, so an
-/// ordinary election repeats no request.
+/// How often we check whether the partition of an unanswered request has a new leader. A former leader that is still
+/// working responds sooner than this, so an ordinary election does not cause a request to be repeated.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns true if the metadata shows that a request, or one that waits behind it, belongs to another broker.
+/// A callback that returns true if, according to the metadata, a request should now go to another broker. The same goes
+/// for a request that is queued behind it.
 pub type HasMoved<'a> = &'a (dyn Fn(&Image) -> bool + Sync);
 
 /// Returns true if a broker leads a partition.
@@ -93,8 +94,8 @@ impl Connector {
 pub enum PeerError {
     /// The broker is fenced, is stopping, or has no inter-broker listener.
     Absent,
-    /// The broker was fenced or lost a leadership before it responded, and the request may still arrive. The future ends
-    /// when it is answered or times out; dropping it closes the connection.
+    /// The broker was fenced or lost a leadership before it responded, and the request may still reach it. The future
+    /// completes when the request is answered or times out. Dropping the future closes the connection.
     Replaced(BoxFuture<'static, ()>),
     Unreachable(io::Error),
 }
@@ -112,8 +113,9 @@ impl<R: ClientRequest + 'static> Peers<R> {
         Self { connector: connector.clone(), pool: Arc::new(connector.pool(name)), own }
     }
 
-    /// Sends a request once. Waits for `request.timeout.ms`, but stops when the broker is fenced, or `has_moved` says so:
-    /// a broker can lose some leaderships and keep others.
+    /// Sends a request once, and waits up to `request.timeout.ms` for the response. Stops waiting early if the broker
+    /// is fenced, or if `has_moved` returns true. The second check is needed because a broker can lose some leaderships
+    /// without being fenced.
     pub async fn send(&self, to: NodeId, request: R, has_moved: HasMoved<'_>) -> Result<R::Response, PeerError> {
         let metadata = &self.connector.metadata;
         let config = metadata.config();
@@ -125,8 +127,8 @@ impl<R: ClientRequest + 'static> Peers<R> {
         Ok(response.into_typed::<R>())
     }
 
-    /// Calls this broker's handler in a task of its own. It may get stuck in a stalled disk, and the caller must then go
-    /// on to the partition's next leader.
+    /// Calls this broker's own handler, in a separate task. The handler may block on a stalled disk, and the caller
+    /// must then be able to move on to the partition's next leader.
     async fn handle_here(
         &self,
         request: R,

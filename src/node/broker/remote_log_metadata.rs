@@ -1,4 +1,4 @@
-//! The way from tiered storage to the active controller and to the leaders of `__remote_log_metadata`.
+//! Connects tiered storage to the active controller and to the leaders of `__remote_log_metadata`.
 
 use std::sync::{Arc, Weak};
 

@@ -18,7 +18,8 @@ use self::delivery::Delivery;
 pub use self::persister::{OwnStateHandler, Persister};
 use crate::peers::{Connector, OwnHandler};
 
-/// The share partitions and share coordinators of this broker, and its way to the coordinators of all brokers.
+/// The share partitions and share coordinators of this broker, and its client for the share coordinators of all
+/// brokers.
 pub struct Share {
     pub persister: Arc<Persister>,
     pub delivery: Arc<Delivery>,

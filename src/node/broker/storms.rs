@@ -1,4 +1,5 @@
-//! Names the clients that create too much, and bounds the groups and the producer state that they leave behind.
+//! Detects *storms*: clients that create producer ids, groups, topics or connections by the thousand. This module
+//! reports those clients, and limits the groups and the producer state that they leave behind.
 
 mod producer_ids;
 mod recent_ids;
@@ -22,7 +23,8 @@ use crate::groups::GroupCoordinators;
 pub use producer_ids::ProducerIds;
 
 const TICK: Duration = Duration::from_secs(1);
-/// The number of clients of each kind in the metrics and the console, and in a warning.
+/// How many clients of each kind are listed in the metrics and the console, and (below) how many are named in a
+/// warning.
 const LISTED: usize = 10;
 const NAMED: usize = 3;
 
@@ -48,7 +50,7 @@ impl Created {
         }
     }
 
-    /// Returns the count of one client in the window that makes a storm.
+    /// Returns how many of these one client must create within the window to count as a storm.
     fn storm(self) -> u64 {
         match self {
             Self::ProducerIds | Self::Groups => 1_000,
@@ -82,18 +84,19 @@ impl Storms {
         self.counts(kind).add(client, count as u64, uptime())
     }
 
-    /// Counts a producer id that was handed out, or that a partition has met for the first time. Returns true if its
-    /// client makes a storm of them.
+    /// Counts a producer id that was handed out, or that is new to a partition. Returns true if the client is causing a
+    /// storm of producer ids.
     pub fn count_producer(&self, context: &Context, id: ProducerId) -> bool {
         let is_new = self.producer_ids.note(id);
         self.count(Created::ProducerIds, context, is_new.into()) >= Created::ProducerIds.storm()
     }
 
-    /// Delays a batch whose producer is new to the partition, if its client makes a storm. Call it only while
+    /// Delays a batch whose producer is new to the partition, if its client is causing a storm. Call it only while
     /// [`ProducerIds::is_tight`].
     ///
     /// # Errors
-    /// NOT_ENOUGH_REPLICAS, after which all clients retry in order, if too many such batches wait.
+    /// NOT_ENOUGH_REPLICAS if too many such batches are waiting. All clients retry after that error, and keep their
+    /// batches in order.
     pub async fn admit_batch(&self, context: &Context, partition: &Partition, batch: &[u8]) -> Result<(), ErrorCode> {
         let Ok(batch) = model::batch::Batch::first(batch) else { return Ok(()) };
         let id = batch.producer_id();
@@ -106,8 +109,8 @@ impl Storms {
     /// Counts a group that a request is about to create. Does nothing if the group exists.
     ///
     /// # Errors
-    /// POLICY_VIOLATION at `ottla.max.groups.per.broker`. With that cap, also the error of any coordinator that cannot
-    /// count its groups; clients retry after these.
+    /// POLICY_VIOLATION if the broker has reached `ottla.max.groups.per.broker`. If that limit is set, also the error
+    /// of any coordinator that cannot count its groups. Clients retry after those errors.
     pub async fn admit_group(
         &self,
         context: &Context,

@@ -6,7 +6,8 @@ use telemetry::{Page, metrics};
 
 use super::QuotaManagers;
 
-/// The most clients for each kind of quota. They choose their own labels.
+/// The maximum number of clients that are reported for each kind of quota. A limit is needed because clients choose
+/// their own labels.
 const MAX_CLIENTS: usize = 100;
 
 impl QuotaManagers {
@@ -21,7 +22,7 @@ impl QuotaManagers {
             let mut clients = Vec::from_iter(quotas.rates.iter().flat_map(|it| it.lock().usage(host::clock::uptime())));
             clients.order_by(|a, b| b.throttle_ms.total_cmp(&a.throttle_ms).then(b.rate.total_cmp(&a.rate)));
             clients.truncate(MAX_CLIENTS);
-            // An empty name and none have the same label.
+            // Remove duplicate labels, which arise because an empty name and a missing name both give an empty label.
             clients.order_by(|a, b| labels(a).cmp(&labels(b)));
             clients.dedup_by(|a, b| labels(a) == labels(b));
             let mut family = page.family(rate);

@@ -1,4 +1,5 @@
-//! Tells a group coordinator what lies ahead of committed offsets, in the partitions that this broker leads.
+//! Tells a group coordinator which records follow a group's committed offsets, in the partitions that this broker
+//! leads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,12 +9,13 @@ use storage::log::{ReadError, Unread};
 use tokio::sync::Semaphore;
 use wire::own_fields::{UnreadAnswer, UnreadPosition, UnreadQuery, UnreadReport};
 
-/// The most searches on disk for one query. The others are asked for again in the next round.
+/// The maximum number of searches on disk for one query. The coordinator asks again for the remaining positions in its
+/// next round.
 const MAX_SEARCHES: usize = 500;
 /// The time for a query, including the wait for earlier ones.
 const TIMEOUT: Duration = Duration::from_millis(2_500);
 
-/// Answers one query at a time, so that a stalled disk holds one thread.
+/// Answers the queries of coordinators. It answers one at a time, so that a stalled disk blocks only one thread.
 #[derive(Clone)]
 pub struct Leader {
     replicas: Arc<ReplicaManager>,
@@ -76,7 +78,7 @@ fn answer(
                 answer.has_record = true;
             }
             Ok(Unread::NoneBefore(offset)) => answer.skipped_to = offset,
-            // A consumer does not get past damage either.
+            // Count damage as an unread record, because a consumer cannot get past it either.
             Err(ReadError::Storage(_)) => answer.has_record = true,
             // The offset is only in remote storage, which is not searched.
             Err(_) => answer.has_record = position.offset.plus(1) < answer.end,

@@ -41,8 +41,9 @@ impl Services {
         refreshed.inspect_err(|error| tracing::error!(%error, "regular expressions could not be refreshed")).ok()
     }
 
-    /// Makes the request until the coordinator of this `epoch` is replaced. A deletion has no epoch, so one that went
-    /// on being retried could remove the state that the next coordinator has initialized.
+    /// Makes the change in the share coordinators, but gives up once the group coordinator of this `epoch` is replaced.
+    /// A deletion carries no epoch. If it were retried for longer, it could remove the state that the next group
+    /// coordinator has initialized.
     async fn change_share_state(&self, change: StateChange, epoch: LeaderEpoch) -> Option<Event> {
         let group = change.group.clone();
         let has_moved = |image: &Image| leader_epoch_for(image, GroupShard::TOPIC, &group) > Some(epoch);
@@ -146,7 +147,8 @@ impl CoordinatorShard for GroupShard {
             is_transactional: true,
             ..BatchSettings::default()
         };
-        // The sequence numbers are those of `CoordinatorRuntime`. Kafka's cleaner fails on a transaction without one.
+        // Use the same sequence numbers as Kafka's `CoordinatorRuntime`. Kafka's cleaner fails on a transaction that
+        // has no sequence number.
         let batch = match record.batch() {
             BatchKind::Plain => BatchSettings { base_sequence: Sequence(0), ..BatchSettings::default() },
             BatchKind::Transactional(producer) => transactional(producer, Sequence(0)),

@@ -1,7 +1,8 @@
 //! Creates the internal topics of streams groups, in the name of the client whose heartbeat found them missing
 //! (`AutoTopicCreationManager.createStreamsInternalTopics`).
 //!
-//! The heartbeat does not wait. A failure is remembered for a while: later heartbeats report it, and do not try again.
+//! The heartbeat does not wait for the creation. A failure is remembered for a while, and during that time later
+//! heartbeats report it instead of trying again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use requests::text::{text, topic_name};
 use sorting::Collect as _;
 use wire::Context;
 
-/// The most topics that are being created or have just failed. Further ones wait for a later heartbeat.
+/// The maximum number of topics that are being created or have recently failed. Further topics wait for a later
+/// heartbeat.
 const MAX_ATTEMPTS: usize = 10_000;
 /// The longest reason that is remembered, in bytes. A reason can quote the topic's configuration.
 const MAX_REASON: usize = 500;
@@ -104,7 +106,8 @@ fn creatable(topic: InternalTopic) -> CreatableTopic {
         .with_configs(topic.configs.into_iter().map(config).collect())
 }
 
-/// Returns why each topic was not created. One that exists is no failure: this broker has not seen it yet.
+/// Returns the reason for each topic that was not created. A topic that already exists is not a failure: this broker
+/// has just not seen it yet.
 fn reasons(response: CreateTopicsResponse) -> BTreeMap<TopicName, String> {
     let failures = response.topics.into_iter().filter_map(|topic| {
         let error = ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError);

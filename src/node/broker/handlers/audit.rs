@@ -9,7 +9,8 @@ use model::{ApiError, ErrorCode};
 use requests::audit::{Caller, Outcome};
 use wire::HandlerResponse;
 
-/// Answers with what `work` returns. It runs to its end even if the client goes away, so that its lines are written.
+/// Responds with the result of `work`. The work runs to its end even if the client disconnects, so that its audit lines
+/// are always written.
 pub(super) fn to_the_end<T: Send + 'static, S: 'static>(
     work: impl Future<Output = T> + Send + 'static,
 ) -> HandlerResponse<T, S> {
@@ -21,7 +22,7 @@ pub(super) fn to_the_end<T: Send + 'static, S: 'static>(
 pub(super) fn log(caller: &Caller, code: ErrorCode, resource: &str, old: &str, new: &str) {
     match code {
         ErrorCode::None => caller.changed(resource, old, new),
-        // The client goes to another broker, or tries again.
+        // Log nothing: the client will retry, here or at another broker.
         ErrorCode::NotLeaderOrFollower | ErrorCode::CoordinatorLoadInProgress => {}
         ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable | ErrorCode::RequestTimedOut => {
             caller.log(Outcome::Unknown, resource, old, new);

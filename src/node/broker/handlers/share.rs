@@ -31,7 +31,7 @@ impl Node {
     }
 }
 
-/// Returns the code and the message of an error, which has Kafka's default message if it lacks one of its own.
+/// Returns the code and the message of an error. An error without a message gets Kafka's default message.
 fn code_and_message(error: ApiError) -> (i16, Option<String>) {
     (error.code.code(), Some(error.message.unwrap_or_else(|| error.code.message().to_owned())))
 }

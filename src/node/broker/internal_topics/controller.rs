@@ -1,4 +1,4 @@
-//! What the users of internal topics ask of the active controller.
+//! The requests that the users of internal topics send to the active controller.
 
 use config::NodeConfig;
 use controller_server::Controllers;
@@ -15,14 +15,15 @@ pub async fn create(controllers: &Controllers, node: &NodeConfig, topic: Interna
     send_creation(controllers, node, super::creatable(node, topic)).await
 }
 
-/// Creates `_schemas`, unless it exists. Among three or more `brokers` it gets at least three replicas, whatever the
-/// offsets topic gets: a lost schema makes records unreadable for good.
+/// Creates `_schemas`, unless it exists. In a cluster of three or more `brokers`, the topic gets at least three
+/// replicas even if the offsets topic has fewer, because a lost schema makes records unreadable for good.
 pub async fn create_schemas(controllers: &Controllers, node: &NodeConfig, brokers: usize) -> Result<(), LinkError> {
     let expected = InternalTopic::Schemas.expected_replicas(brokers) as i16;
     if expected > node.groups.offsets_topic_replication_factor {
         let raised = super::entry(InternalTopic::Schemas, super::schemas_definition(expected));
         match send_creation(controllers, node, raised).await {
-            // A broker is cordoned or shuts down. The registry works all the same, and health asks for the replicas.
+            // Too few brokers are available, because one is cordoned or shutting down. Fall back to fewer replicas: the
+            // registry works with those too, and the health check will ask for more.
             Err(LinkError::Refused(error)) if error.code == ErrorCode::InvalidReplicationFactor => {}
             result => return result,
         }

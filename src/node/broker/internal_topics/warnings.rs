@@ -1,7 +1,8 @@
 //! Finds internal topics with too few replicas for the cluster.
 //!
-//! These topics are created once, on first use. A cluster that still has the settings of one broker keeps
-//! a single replica of them however it grows, and nothing shows it until that broker fails and its groups stand still.
+//! These topics are created once, on first use. If a cluster still has the settings of a single broker, they keep a
+//! single replica however much the cluster grows. Without this warning, nobody would notice until that broker fails and
+//! its groups stop working.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +18,13 @@ const REPEAT_MS: u64 = 3_600_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Replicas {
     pub topic: &'static str,
-    /// The fewest that a partition has, without those that a reassignment is still adding.
+    /// The lowest number of replicas of any partition, not counting replicas that a reassignment is still adding.
     pub present: usize,
     pub expected: usize,
 }
 
 impl Replicas {
-    /// Returns the replicas of each internal topic. One that does not exist lacks none.
+    /// Returns the replica counts of each internal topic. A topic that does not exist counts as having enough replicas.
     pub fn of_all(image: &Image) -> impl Iterator<Item = Self> {
         InternalTopic::with_schemas().map(|internal| {
             // Fenced brokers count, so that the failure of a broker does not end the warning.

@@ -1,4 +1,5 @@
-//! Joins the pings, which the controller channel sends, to the replicas, which depend on the responses.
+//! Connects the pings to the voters, which the controller channel sends, with the replicas, whose lease depends on the
+//! responses.
 
 use std::sync::Arc;
 
@@ -25,7 +26,8 @@ impl PingSender for Pings {
     fn on_pong(&self, voter: NodeId, sent_at: Timestamp, pong: Option<&Pong>) {
         let answer = match pong {
             None | Some(Pong { silence_timeout_ms: ..0, .. }) => Answer::NoWitness,
-            // An earlier release knows no claims. Its grant only bounds the loss.
+            // This voter runs an earlier release, which does not know of claims (a broker's notice that a topic gets
+            // acks=1 writes). Its grant only bounds how many such writes can be lost.
             Some(Pong { silence_timeout_ms: 0, .. }) => Answer::Grant {
                 timeout_ms: self.metadata.config().kraft.broker_silence_timeout_ms,
                 version: i64::MAX,

@@ -1,8 +1,8 @@
 //! Tries to reach each broker that registers after this one and shares a partition with it.
 //!
-//! A restarted broker may have a new address that DNS does not give out yet. It catches up all the same, because a
-//! follower opens the connections. As a leader it would have no followers. So heartbeats tell the controller which
-//! brokers this one has not reached, and the controller prefers other leaders.
+//! A restarted broker may have a new address that DNS does not return yet. It can still catch up, because a follower
+//! opens the connections to its leaders. But if it became a leader, its followers could not reach it. So this broker's
+//! heartbeats tell the controller which brokers it has not reached, and the controller prefers other leaders.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,13 +28,13 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a failed attempt.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Which of the brokers that have registered after this one it has reached.
+/// Tracks which of the brokers that registered after this one have been reached.
 pub struct RestartedPeers {
     metadata: Arc<MetadataCache>,
     lifecycle: Arc<BrokerLifecycle>,
     images: watch::Receiver<AppliedImage>,
     pool: Pool,
-    /// The latest registration of each broker that was reached, or did not have to be.
+    /// For each broker, the epoch of its latest registration that was reached, or that did not need to be reached.
     settled: Mutex<BTreeMap<NodeId, BrokerEpoch>>,
 }
 
@@ -74,7 +74,7 @@ impl RestartedPeers {
 
     async fn follow_registrations(self: Arc<Self>) {
         let mut images = self.images.clone();
-        // Dropping a set ends the attempts for its registration.
+        // The attempts for each registration. Dropping a `JoinSet` cancels its attempts.
         let mut attempts: BTreeMap<(NodeId, BrokerEpoch), JoinSet<()>> = BTreeMap::new();
         loop {
             let image = images.borrow_and_update().image.clone();
@@ -111,7 +111,7 @@ impl RestartedPeers {
         let mut images = self.images.clone();
         let mut failing = None;
         while self.shares_a_partition_with(broker) {
-            // A broker starts to listen just before it is unfenced.
+            // Wait until the broker is unfenced, because it starts to listen only just before that.
             if !self.image().is_unfenced(broker) {
                 failing = None;
                 let _ = images.wait_for(|applied| applied.image.is_unfenced(broker)).await;

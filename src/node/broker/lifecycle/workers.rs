@@ -1,5 +1,5 @@
-//! Notices that all worker threads are stuck. Heartbeats and probes have threads of their own, and must not vouch for a
-//! broker that serves nobody.
+//! Detects that all worker threads are stuck. Heartbeats and probes run on threads of their own, so without this check
+//! they would go on reporting a broker as alive although it serves no requests.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -10,11 +10,13 @@ use replicas::Contacts;
 use super::BrokerLifecycle;
 
 const TICK: Duration = Duration::from_secs(1);
-/// The default of `broker.session.timeout.ms`. With less, busy workers could pass for stuck ones.
+/// The minimum number of ticks after which the workers count as stuck. It matches the default of
+/// `broker.session.timeout.ms`. With fewer ticks, workers that are merely busy could be mistaken for stuck ones.
 const MIN_TICKS: i32 = 9;
 
 impl BrokerLifecycle {
-    /// Returns true while the workers have not run an empty task for a whole session.
+    /// Returns true if the workers have failed to run an empty test task within a session timeout, and still have not
+    /// run it.
     pub fn is_stuck(&self) -> bool {
         self.is_stuck.load(Ordering::Acquire)
     }
@@ -22,7 +24,8 @@ impl BrokerLifecycle {
     /// Runs on the control plane, until the future is dropped.
     pub(super) async fn watch_workers(&self, contacts: &Contacts, session_ms: i32) {
         loop {
-            // After the workers were stuck, they have these ticks to learn of the broker's successors.
+            // Require several good ticks in a row before the lease is used again. After the workers were stuck, they
+            // need this time to learn which brokers have taken over the leaderships.
             let mut good_ticks = 0;
             while good_ticks < MIN_TICKS {
                 sleep_about(TICK).await;
@@ -33,10 +36,11 @@ impl BrokerLifecycle {
         }
     }
 
-    /// Returns true if the task has ended in time.
+    /// Waits for the test task, and returns true if it finished in time. If it takes too long, the broker counts as
+    /// stuck until the task finishes.
     async fn await_worker(&self, task: impl Future<Output = ()>, contacts: &Contacts, session_ms: i32) -> bool {
         let mut task = std::pin::pin!(task);
-        // Ticks are counted, not time, so that a pause of the whole process counts as one.
+        // Count ticks instead of measuring time, so that a pause of the whole process counts as only one tick.
         for _ in 0..(session_ms / 1_000).max(MIN_TICKS) {
             if timeout(TICK, &mut task).await.is_ok() {
                 return true;

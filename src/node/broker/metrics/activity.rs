@@ -159,7 +159,7 @@ pub fn start(broker: Arc<BrokerSources>, activity: Arc<Mutex<Activity>>) -> Work
                 let started = host::clock::monotonic();
                 let sample = sample(&broker, &pool).await;
                 activity.lock().record(sample);
-                // After a slow sample, rest at least half an interval.
+                // Even after a slow sample, sleep for at least half an interval.
                 let rest = INTERVAL_MS.saturating_sub(started.elapsed_ms()).max(INTERVAL_MS / 2);
                 if !stop.sleep(Duration::from_millis(rest)).await {
                     return;

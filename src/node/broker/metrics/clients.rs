@@ -1,4 +1,5 @@
-//! The metrics of what clients do wrong: groups that need attention, storms, and the budget of producer ids.
+//! The metrics about misbehaving clients: groups that need attention, storms (clients that create resources by the
+//! thousand), and the budget of producer ids.
 
 use telemetry::{Page, metrics};
 

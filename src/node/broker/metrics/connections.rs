@@ -10,7 +10,8 @@ use wire::Session;
 
 use super::rates::Rate;
 
-/// Clients choose these labels.
+/// The limits on the number of client libraries per listener, and on the length of their labels. Clients choose these
+/// labels.
 const MAX_SOFTWARE: usize = 100;
 const MAX_LABEL_BYTES: usize = 64;
 

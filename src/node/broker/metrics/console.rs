@@ -12,7 +12,7 @@ use web::{Page, PageFuture, StatusCode};
 /// The web console of a node; unset until the node has started.
 pub type Console = Arc<OnceLock<Arc<dyn web::Pages>>>;
 
-/// The pages of the console, as long as the ACLs permit one.
+/// The pages of the console. They are disabled while any ACL names a specific host.
 pub struct ConsolePages {
     pub console: Console,
     pub images: watch::Receiver<AppliedImage>,

@@ -1,7 +1,8 @@
 //! The lag of this broker's followers (`FetcherLagMetrics`).
 //!
-//! A follower that is throttled or stuck does not hear of new records. So the leaders are asked at each scrape, for the
-//! followers outside the ISR. The others have all that is committed.
+//! A follower that is throttled or stuck does not hear of new records, so it cannot tell its own lag. At each scrape,
+//! we therefore ask the leaders for the end offsets of the followers that are outside the ISR. A follower in the ISR
+//! has all committed records, so its lag is 0.
 
 use std::sync::Arc;
 use std::time::Duration;

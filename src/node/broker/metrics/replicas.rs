@@ -29,7 +29,7 @@ struct LedPartition {
     leader: NodeId,
     replicas: i64,
     in_sync: i64,
-    /// `min.insync.replicas`, capped at the number of replicas. Replicas that a reassignment is adding count towards
+    /// `min.insync.replicas`, capped at the number of replicas. The newcomers of a reassignment do not count towards
     /// that number.
     min_in_sync: i64,
     is_led_by_preferred: bool,
@@ -138,7 +138,7 @@ fn labels<'a>(partition: &'a Partition, index: &'a str) -> [(&'static str, &'a s
 }
 
 fn write_dropped(page: &mut Page, mut dropped: wire::own_fields::DroppedRecords) {
-    /// A power cut may shorten every log at once.
+    /// The maximum number of series. A limit is needed because a power cut may shorten every log at once.
     const MAX_SERIES: usize = 100;
     dropped.stretches.order_by_key(|stretch| std::cmp::Reverse(stretch.timestamp));
     let mut family = page.family(&metrics::RECORDS_DROPPED);

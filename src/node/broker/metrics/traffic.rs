@@ -6,7 +6,8 @@ use replicas::ReplicaManager;
 use requests::Authorization;
 use wire::own_fields::{ProducerBytes, ReplicaRates, TopicRates, TrafficQuery, TrafficReport};
 
-/// Far more than a tool shows, because it adds up the reports of all brokers.
+/// The maximum number of producers in a report. It is far more than a tool shows, because the tool first adds up the
+/// reports of all brokers.
 const MAX_PRODUCERS: usize = 100;
 
 /// Answers a query, as far as the client's rights allow.
@@ -39,7 +40,8 @@ pub fn report(replicas: &ReplicaManager, query: &TrafficQuery, rights: &Authoriz
                 });
             }
         }
-        // A hidden topic counts towards its producers' sums, but a query for its name must not tell that it exists.
+        // A topic that the client may not describe still counts towards the totals of its producers. But leave it out
+        // if the query names that topic, because the answer would reveal that it exists.
         if has_totals && (query.has_all_topics || is_listed) {
             let name = is_listed.then_some(topic.name.as_str());
             let producers = partitions[0].metrics.producers.list(now);

@@ -3,8 +3,8 @@
 use registry::{Change, Record, State};
 use requests::audit::{Caller, Outcome};
 
-/// The changes of an append that is under way. Dropping it logs them, because a client that goes away ends the wait for
-/// the commit and not the change.
+/// The changes of an append that is in progress. They are logged when this value is dropped. If the client disconnects,
+/// the wait for the commit is cancelled, but the change may still take effect and must be logged.
 pub struct PendingChanges<'a> {
     caller: &'a Caller,
     changes: Vec<Change>,

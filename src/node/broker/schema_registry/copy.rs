@@ -1,5 +1,5 @@
-//! The committed records of `_schemas`, as far as this broker has read them. If the topic is emptied, the copy keeps what
-//! it had (`registry/loss.rs`).
+//! This broker's copy of the registry's state, built from the committed records of `_schemas` that it has read. If the
+//! topic is emptied, the copy keeps the schemas that it had (see `registry/loss.rs`).
 
 use std::sync::Arc;
 
@@ -20,7 +20,8 @@ use crate::internal_topics::controller;
 use crate::peers::Connector;
 
 const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
-/// A copy that has not reached the leader for so long is read anew: compaction may have removed tombstones.
+/// A copy that has not caught up with the leader for this long is rebuilt from the start of the log, because compaction
+/// may have removed tombstones that the copy has not seen.
 const MAX_AGE_MS: u64 = 600_000;
 
 /// The state at one position of the log.
@@ -32,9 +33,9 @@ pub struct View {
     pub source: Option<Source>,
     /// The time at which the position was last known to be the end.
     current_at: Option<Instant>,
-    /// True from a new start at the beginning of the log until its end is reached.
+    /// True while the log is being read again from its start, until its end is reached.
     is_read_anew: bool,
-    /// True if the topic was emptied or deleted, and `state` is what it had before.
+    /// True if the topic was emptied or deleted, and `state` holds the schemas from before that loss.
     pub is_kept: bool,
 }
 
@@ -48,7 +49,7 @@ impl View {
         Self { state: self.state.emptied(), position, is_read_anew: true, ..Self::default() }
     }
 
-    /// Returns true if the topic exists without any record, and this broker knows of none that it had.
+    /// Returns true if the topic exists but is empty, and this broker does not know that it ever had records.
     pub fn is_blank(&self) -> bool {
         self.source.is_some() && self.position.offset == Offset(0) && !self.is_kept
     }
@@ -82,7 +83,7 @@ pub struct SchemasCopy {
     reader: MetadataReader,
     /// The latest view that has reached the end of the log.
     loaded: Mutex<Option<View>>,
-    /// The view that reads go on from.
+    /// The view from which the next read of the log continues.
     reading: tokio::sync::Mutex<View>,
 }
 
@@ -103,7 +104,7 @@ impl SchemasCopy {
         matches!(self.connector.metadata.with_image(source), Ok(Some(source)) if source.leader == NodeId::NONE)
     }
 
-    /// Returns a view with all that the leader had acknowledged before the call.
+    /// Returns a view that includes every write that the leader acknowledged before this call.
     pub async fn current(&self) -> Result<View, Failure> {
         let Some(source) = self.connector.metadata.with_image(source)? else { return self.without_topic().await };
         tokio::select! {
@@ -113,7 +114,8 @@ impl SchemasCopy {
         }
     }
 
-    /// Like [`Self::current`], also on a broker that was cut off, and knows only a former leader or no topic.
+    /// Like [`Self::current`], but first catches up with the controller. So the view is current even if this broker was
+    /// cut off, and knew only of a former leader or of no topic.
     pub async fn confirmed(&self) -> Result<View, Failure> {
         controller::catch_up(&self.connector.controllers).await.map_err(Failure::unavailable)?;
         self.current().await
@@ -126,7 +128,8 @@ impl SchemasCopy {
     async fn read_to_end(&self, source: Source) -> Result<View, Failure> {
         let end = self.reader.offset(source, Bound::End).await.map_err(Failure::unavailable)?;
         let mut view = self.reading.lock().await;
-        // A former leader lacks what has been read from its successor.
+        // Check that the leader has not changed while we waited. The view may already have records from a new leader,
+        // which the former leader lacks.
         if self.connector.metadata.with_image(self::source)? != Some(source) {
             return Err(Failure::unavailable("its leader has changed"));
         }
@@ -143,7 +146,8 @@ impl SchemasCopy {
         Ok(self.publish(&mut view))
     }
 
-    /// Returns the view of a topic that does not exist. Apache Kafka's controllers let it be deleted under a registry.
+    /// Returns the view for when the topic does not exist. It may have existed before, because an Apache Kafka
+    /// controller allows it to be deleted while a registry uses it.
     async fn without_topic(&self) -> Result<View, Failure> {
         if self.loaded.lock().is_none() {
             return Ok(View::default());
@@ -156,7 +160,8 @@ impl SchemasCopy {
         Ok(self.publish(&mut view))
     }
 
-    /// Takes a view that has reached the end of the log, and returns the one to answer from.
+    /// Publishes a view that has reached the end of the log. Returns the view to answer requests from, which has the
+    /// former state if the topic has lost its schemas.
     fn publish(&self, read: &mut View) -> View {
         let was_read_anew = std::mem::take(&mut read.is_read_anew);
         read.current_at = Some(monotonic());
@@ -197,7 +202,7 @@ impl SchemasCopy {
         Ok(View { source: Some(source), ..view })
     }
 
-    /// Refuses a topic from which retention or an election could take schemas.
+    /// Fails if the topic's configuration would allow retention or an unclean election to delete schemas.
     pub fn check_policy(&self) -> Result<(), Error> {
         let published = self.connector.metadata.published();
         let own = published.image.config(&ConfigResource::topic(TOPIC)).into_iter().flatten();

@@ -1,4 +1,4 @@
-//! The registry's listener, with the TLS and the logins of one of the broker's.
+//! The registry's HTTP listener. It uses the TLS and login settings of one of the broker's listeners.
 
 use std::io;
 use std::net::IpAddr;
@@ -25,13 +25,15 @@ use super::{MAX_BODY_BYTES, SchemaRegistry, too_large};
 
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// An answer up to this size is always sent, so that a change is not reported as refused.
+/// An answer up to this size is sent even if the memory budget is exhausted. Otherwise a change that has been made
+/// could be reported as refused.
 const SHORT_ANSWER_BYTES: usize = 4 << 10;
-/// The time for which a connection's password is not checked again. SCRAM takes milliseconds.
+/// The time for which a connection's password is not checked again. A SCRAM check takes milliseconds, which is too slow
+/// for every request.
 const LOGIN_MS: u64 = 5_000;
 
-/// The registry's port, which refuses connections until the broker has started: clients try their next URL only after
-/// an error.
+/// The registry's port, bound but not yet listening. It refuses connections until the broker has started, because
+/// clients try their next URL only after an error.
 pub struct BoundRegistry {
     registry: Arc<SchemaRegistry>,
     socket: BoundSocket,
@@ -44,7 +46,7 @@ struct RegistryListener {
     tls: Option<ServerTls>,
 }
 
-/// An answer that counts against the budget until it is sent.
+/// An answer whose memory counts against the budget until it has been sent.
 struct Unsent {
     body: Bytes,
     _share: Share,
@@ -92,7 +94,7 @@ impl RegistryListener {
     }
 
     async fn run(self: Arc<Self>) {
-        // A task of its own, because a write to a stalled disk holds up its whole task.
+        // Follow the topic in a separate task, because a write to a stalled disk blocks the whole task that makes it.
         let (mut following, registry) = (host::task::JoinSet::new(), self.registry.clone());
         following.spawn(async move { host::task::restart_on_panic("schema registry", || registry.follow()).await });
         web::api::accept(&self.socket, &|stream, slot| Box::pin(self.clone().serve(stream, slot))).await;
@@ -117,7 +119,7 @@ struct Connection {
     listener: Arc<RegistryListener>,
     address: IpAddr,
     certificate: Option<Vec<u8>>,
-    /// The last password that was right, and when it was checked.
+    /// The last credentials that were accepted, and when they were checked.
     login: Mutex<Option<(Credentials, Instant)>>,
 }
 
@@ -153,7 +155,7 @@ impl Connection {
         self.listener.registry.answer(call.with_groups(&user.groups)).await
     }
 
-    /// Returns who the client would be on the broker's listener.
+    /// Authenticates the client in the same way as the broker's listener would.
     async fn user(&self, credentials: Option<Credentials>, token: Option<&str>) -> Result<AuthenticatedUser, Error> {
         let SchemaRegistry { config, connector, security, .. } = &*self.listener.registry;
         let node = connector.metadata.config();

@@ -21,7 +21,7 @@ use super::{PATIENCE, SchemaRegistry, TIMEOUT, TOPIC};
 
 /// The time for which a request waits for memory before it is refused.
 const MEMORY_WAIT: Duration = Duration::from_secs(5);
-/// A job that needs more memory than this is decided on in the [`Lane`].
+/// A job that needs more memory than this is decided on a dedicated thread, the [`Lane`].
 const MAX_POOLED_BYTES: usize = 64 << 20;
 
 /// The answer to a request that has failed.
@@ -34,13 +34,13 @@ impl From<Error> for Failure {
 }
 
 impl Failure {
-    /// Nothing was written, and the cause may pass.
+    /// Returns a retriable failure: nothing was written, and the cause may be temporary.
     pub fn unavailable(cause: impl Display) -> Self {
         let Self(answer) = Code::NoLeader.with(format!("the topic {TOPIC} is not available: {cause}")).into();
         Self(RegistryAnswer { is_retriable: true, ..answer })
     }
 
-    /// The records may have been written.
+    /// Returns a failure with an unknown outcome: the records may have been written.
     pub fn undecided(error: Error, is_retriable: bool) -> Self {
         let Self(answer) = error.code.with(format!("{}; the change may still take effect", error.message)).into();
         Self(RegistryAnswer { is_retriable, ..answer })
@@ -71,7 +71,7 @@ pub struct Job {
     budget: Budget,
     /// The memory for the decisions and for `memo`.
     share: Mutex<Share>,
-    /// The memory that the latest decision has asked for in vain.
+    /// The amount of memory to wait for, if the latest decision could not get what it needed.
     lacking: Mutex<Option<usize>>,
 }
 
@@ -100,17 +100,20 @@ impl Job {
         }))
     }
 
-    /// A second delete of `latest` would hit another version.
+    /// Returns true if the request can safely be repeated. A delete cannot: deleting `latest` twice would delete two
+    /// versions.
     pub fn is_repeatable(&self) -> bool {
         self.call.method != "DELETE"
     }
 
-    /// Returns true if this is the operator's word that the registry shall go on with an emptied topic.
+    /// Returns true if the request sets the mode of the whole registry. That is how an operator confirms that the
+    /// registry should continue with an emptied topic.
     pub fn sets_registry_mode(&self) -> bool {
         self.request.sets_registry_mode()
     }
 
-    /// Returns the state to decide on. The mode IMPORT is refused where there are schemas, and kept ones do not count.
+    /// Returns the state to decide on. If the topic was emptied and the request sets the mode, the schemas that are
+    /// kept in memory are left out. Otherwise they would prevent the mode IMPORT, which is refused where schemas exist.
     pub fn state_in(&self, view: &View) -> State {
         if view.is_kept && self.sets_registry_mode() { view.state.emptied() } else { view.state.clone() }
     }
@@ -125,13 +128,15 @@ impl Job {
         Ok(())
     }
 
-    /// Returns true if a success from a copy that may be behind is better than none.
+    /// Returns true if the request may get a successful answer from a copy that may be out of date.
     pub fn may_be_stale(&self, view: &View, is_leaderless: bool) -> bool {
-        // A producer must not be given ids for ever that may have been deleted since.
+        // Limit the age of the copy for a POST. Otherwise producers could for ever be given ids that have since been
+        // deleted.
         self.request.may_be_stale(&view.state, is_leaderless) && !(self.call.method == "POST" && view.is_outdated())
     }
 
-    /// Leaves the last attempt the time to fail for its own reason.
+    /// Returns true if there is time for another attempt. A margin is left, so that the last attempt can fail with its
+    /// own error rather than with the overall timeout.
     pub fn has_time_left(&self) -> bool {
         monotonic().plus(TIMEOUT / 10) < self.arrived_at.plus(PATIENCE)
     }
@@ -141,7 +146,8 @@ impl Job {
         self.request.constant_answer(self).or_else(|| self.request.settled_answer(&view?.state, self).map(Ok))
     }
 
-    /// Decides on a thread. A decision that lacks memory is begun again once there is enough.
+    /// Decides on the request in a separate thread. If the decision lacks memory, waits until there is enough and
+    /// starts again.
     pub async fn decide(self: &Arc<Self>, state: State) -> Result<Decision, Error> {
         let deadline = monotonic().plus(MEMORY_WAIT);
         loop {
@@ -152,8 +158,9 @@ impl Job {
         }
     }
 
-    /// As [`Job::decide`], for the holder of the writer's lock. It must not wait for memory, because those that queue
-    /// for the lock hold theirs. The next attempt waits instead.
+    /// Like [`Job::decide`], but for the holder of the writer's lock. The holder must not wait for memory, because the
+    /// jobs that are queued for the lock keep their memory while they wait. So this fails instead, and the next attempt
+    /// waits for the memory.
     pub async fn decide_at_once(self: &Arc<Self>, state: State) -> Result<Decision, Failure> {
         match self.decide_once(state).await? {
             (decided, None) => Ok(decided?),
@@ -161,7 +168,7 @@ impl Job {
         }
     }
 
-    /// Also returns the memory that the decision has lacked.
+    /// Makes one attempt to decide. If the decision lacked memory, also returns the amount to wait for.
     async fn decide_once(self: &Arc<Self>, state: State) -> Result<(Result<Decision, Error>, Option<usize>), Error> {
         let (job, permit) = (self.clone(), self.deciding.clone().acquire_owned().await);
         let decide = move || {
@@ -217,7 +224,8 @@ impl Caller for Job {
         let has_room = !needs_lane && share.grow_to(bytes);
         if !has_room {
             share.give_up();
-            // Leave room for a stored version of the same size, so that the work is not begun a third time.
+            // Ask for twice as much, to leave room for a stored version of the same size. Otherwise the decision might
+            // have to start a third time.
             *self.lacking.lock() = Some((2 * bytes).min(registry::MAX_REQUEST_BYTES));
         }
         has_room

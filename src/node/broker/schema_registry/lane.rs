@@ -1,7 +1,7 @@
 //! The thread for the decisions that need much memory.
 //!
-//! The allocator keeps address space for each thread that has used it. On the threads of a pool, a few large requests
-//! would together hold several times the budget, and exceed a limit such as `ulimit -d`.
+//! The allocator keeps address space for each thread that has used it. If large requests ran on the threads of a pool,
+//! a few of them would leave several times the budget reserved, and could exceed a limit such as `ulimit -d`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{OnceLock, mpsc};
@@ -10,7 +10,8 @@ use tokio::sync::oneshot;
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// Its thread starts with the first work, and ends when it is dropped. The budget bounds the queue.
+/// A thread with a queue of work. The thread starts with the first piece of work, and ends when the lane is dropped.
+/// The queue needs no limit of its own, because each job in it holds part of the memory budget.
 #[derive(Default)]
 pub struct Lane(OnceLock<Option<mpsc::Sender<Work>>>);
 
@@ -21,7 +22,7 @@ impl Lane {
             return host::task::blocking(work).await.map_err(|error| error.to_string());
         };
         let (sender, result) = oneshot::channel();
-        // If this fails, the work is dropped with its sender.
+        // Ignore a failure to send: the work is then dropped together with `sender`, so the wait below fails.
         let _ = queue.send(Box::new(move || drop(sender.send(work()))));
         result.await.map_err(|_| "the decision has panicked".to_owned())
     }

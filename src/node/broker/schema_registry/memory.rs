@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Bytes that requests share. Small needs have a pool of their own, so that large ones cannot starve them.
+/// A number of bytes that requests share. Small amounts come from a separate pool, so that large requests cannot starve
+/// small ones.
 #[derive(Clone)]
 pub struct Budget {
     max_small_need: usize,
@@ -12,7 +13,7 @@ pub struct Budget {
     large: Arc<Semaphore>,
 }
 
-/// A part of a budget, which returns to it when it is dropped.
+/// The part of a budget that one request holds. It is given back on drop.
 pub struct Share {
     budget: Budget,
     permit: Option<OwnedSemaphorePermit>,
@@ -51,7 +52,8 @@ impl Budget {
         Share { budget: self.clone(), permit: None }
     }
 
-    /// Waits for a share. The caller must hold no other, or two callers could wait for each other.
+    /// Waits for a share of `bytes`. The caller must not hold another share, or two callers could wait for each other
+    /// for ever.
     pub async fn wait_for(&self, bytes: usize) -> Share {
         let permit = self.pool(bytes).clone().acquire_many_owned(permits(bytes)).await.ok();
         Share { budget: self.clone(), permit }
@@ -71,7 +73,8 @@ impl Share {
         self.permit = None;
     }
 
-    /// Grows to at least `bytes`. If the budget lacks them, gives up all that it has, and returns false.
+    /// Grows the share to at least `bytes`. If the budget does not have enough, releases the whole share and returns
+    /// false.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
         let held = self.bytes();
         if bytes <= held {

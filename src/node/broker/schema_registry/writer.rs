@@ -1,7 +1,8 @@
 //! Appends to `_schemas` on its leader, one decision at a time.
 //!
-//! This broker refuses all other writers of the partition, and the leader epoch fences those of other brokers. So a
-//! batch lies directly behind the state that it was decided on.
+//! This broker refuses all other writers of the partition, and the leader epoch fences the writers of other brokers. So
+//! each batch is appended directly after the last record of the state that it was decided on. `registry/lib.rs` has an
+//! example.
 
 use std::sync::Arc;
 
@@ -36,7 +37,8 @@ impl Writer {
         Self { partitions, writing: Mutex::default() }
     }
 
-    /// Waits for the earlier writes. Fails unless this broker leads, and all its records are committed.
+    /// Takes the writer's lock, which waits for earlier writes. Fails unless this broker is the leader and all records
+    /// in its log are committed.
     pub async fn at_end(&self, copy: &SchemasCopy) -> Result<LogEnd<'_>, Failure> {
         let _writing = self.writing.lock().await;
         let view = copy.current().await?;
@@ -50,7 +52,8 @@ impl Writer {
 }
 
 impl LogEnd<'_> {
-    /// Appends the records, and waits until they are committed. `is_repeatable` is as in `Job`.
+    /// Appends the records, and waits until they are committed. `is_repeatable` says whether the request may be retried
+    /// if the outcome is unknown.
     pub async fn append(&self, records: &[Record], is_repeatable: bool) -> Result<(), Failure> {
         if records.is_empty() {
             return Ok(());

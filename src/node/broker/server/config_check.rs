@@ -61,7 +61,7 @@ pub fn check_config(config: &NodeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
     })
 }
 
-/// Returns what is doubtful about the tokens that the listeners take.
+/// Returns warnings about the settings by which the listeners accept tokens.
 pub fn login_warnings(config: &NodeConfig) -> Vec<String> {
     let mut all = Vec::new();
     for listener in config.listeners.all.iter().filter(|listener| listener.protocol.has_sasl()) {
@@ -71,7 +71,8 @@ pub fn login_warnings(config: &NodeConfig) -> Vec<String> {
     all
 }
 
-/// Tries a TLS handshake in each role of the node, and returns what fails or expires soon. A node starts all the same.
+/// Tries a TLS handshake in each role of the node, and returns a warning for each handshake that fails and each
+/// certificate that expires soon. These warnings do not prevent the node from starting.
 ///
 /// # Errors
 /// A store cannot be read, or a running node would refuse it.

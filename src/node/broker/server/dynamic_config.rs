@@ -19,7 +19,8 @@ use super::listeners;
 /// Applies the dynamic configurations in `image` to a copy of `current`. Returns `None` if the result is invalid.
 /// Blocks on the disk if a config provider reads a file.
 pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
-    // The errors may quote values, which not all who may describe the cluster may read.
+    // The subject of the troubles that are reported here. They leave out the errors' texts, which may quote values that
+    // a user who can describe the cluster is not allowed to read.
     const SUBJECT: &str = "dynamic configs";
     Trouble::Config.end(SUBJECT);
     let (cluster, mut own) = dynamic_configs(image, current.node_id);

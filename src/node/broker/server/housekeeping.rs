@@ -41,7 +41,7 @@ impl Housekeeping {
         let part_bytes = self.replicas.metadata.config().logs.write_back_bytes.unsigned_abs();
         let mut watches: Vec<_> = logs.dirs().cloned().map(Handovers::new).collect();
         let task = Worker::essential(tasks, "housekeeping", |stop| async move {
-            // These wait for other nodes, so each has its own loop.
+            // These two jobs wait for other nodes, so each has its own loop and cannot delay the other tasks.
             let watching = async {
                 let mut contacts = ContactWatch::default();
                 loop {

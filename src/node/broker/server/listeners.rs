@@ -50,7 +50,8 @@ async fn bind_all(
         });
     }
     let socket = &config.socket;
-    // A fixed size turns off the kernel's autotuning, and Kafka's default splits a large request into many calls.
+    // Set a buffer size only if it is configured explicitly. A fixed size turns off the kernel's autotuning, and
+    // Kafka's default is so small that a large request would take many system calls.
     let if_set = |key: &str, bytes: i32| if config.settings().contains_key(key) { bytes } else { -1 };
     let options = SocketOptions {
         listen_backlog: socket.listen_backlog_size,

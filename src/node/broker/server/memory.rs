@@ -3,8 +3,9 @@
 
 use config::NodeConfig;
 
-/// Each pool gets at most this fraction of the limit. A combined node has five: requests and responses of the broker
-/// and of the controller, and the cleaner's. The rest is for partitions, groups, metadata and the page cache.
+/// Each pool gets at most the memory limit divided by this number. A combined node has five pools: for the requests and
+/// the responses of the broker, for those of the controller, and for the cleaner. The remaining memory is for
+/// partitions, groups, metadata and the page cache.
 const SHARE: u64 = 10;
 const CLEANER_KEY: &str = "log.cleaner.dedupe.buffer.size";
 

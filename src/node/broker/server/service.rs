@@ -20,11 +20,12 @@ use crate::storms::{Created, Storms};
 /// The request handler for the broker's listeners.
 pub struct Service(pub Arc<Node>);
 
-/// A connection, which is counted at its first request after the login. Only that tells who the client is.
+/// A connection. It is counted as a client's new connection at its first request after the login, because only then do
+/// we know who the client is.
 pub struct Served {
     connection: Connection,
     counted: Counted,
-    /// `None` once it has been counted.
+    /// Where to count the connection; `None` once it has been counted.
     uncounted: Option<Arc<Storms>>,
 }
 
@@ -55,7 +56,7 @@ impl net::Service for Service {
         if listener == self.0.config().listeners.inter_broker { Callers::Mixed } else { Callers::Clients }
     }
 
-    /// Goes by the client id. That is no proof, but all it grants is a descriptor.
+    /// Classifies the caller by its client id. A client can forge that id, but all it could gain is a file descriptor.
     fn caller(&self, request: &[u8]) -> Caller {
         let client_id = client_id(request).unwrap_or_default();
         let is_registered = |id| self.0.metadata.with_image(|image| image.brokers.contains_key(&id));

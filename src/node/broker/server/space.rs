@@ -14,7 +14,7 @@ use tls::SharedConfig;
 type Images = tokio::sync::watch::Receiver<quorum::AppliedImage>;
 
 const INTERVAL: Duration = Duration::from_millis(500);
-/// An idle file system with much room is measured in one of this many intervals.
+/// An idle file system with plenty of free space is measured only once in this many intervals.
 const IDLE_INTERVALS: u32 = 4;
 
 /// Starts a task for each file system, so that a stalled one delays no other.

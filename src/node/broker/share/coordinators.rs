@@ -188,7 +188,7 @@ impl CoordinatorShard for ShareShard {
 
     fn encode<'a>(record: &Record, out: &'a mut BytesMut) -> Result<EncodedRecord<'a>, String> {
         let (key, value) = record.encode(out).map_err(|error| error.to_string())?;
-        // As in Kafka's `CoordinatorRuntime`.
+        // Use sequence number 0, as Kafka's `CoordinatorRuntime` does.
         let batch = BatchSettings { base_sequence: Sequence(0), ..BatchSettings::default() };
         Ok(EncodedRecord { key, value, batch })
     }

@@ -1,7 +1,7 @@
 //! Delivers the records of the partitions that this broker leads to share groups (`SharePartitionManager`).
 //!
-//! The crate `share` decides. Each share partition has a task, which stores its state, expires its locks and writes its
-//! dead letters, and sleeps while there is nothing of that to do.
+//! The decisions are made in the crate `share`. Each share partition has a task, which stores its state, expires its
+//! locks and writes its dead letters. The task sleeps while there is no such work.
 
 mod dead_letter_queue;
 mod driver;
@@ -46,7 +46,8 @@ pub struct Delivery {
     persister: Arc<Persister>,
     dead_letter_queues: DeadLetterQueues,
     sessions: Sessions,
-    /// A share partition is here from its first fetch until the leader changes or its group's last session ends.
+    /// The loaded share partitions. A share partition stays here from its first fetch until the leader changes or its
+    /// group's last session ends.
     partitions: RwLock<BTreeMap<SharePartitionKey, Arc<LedPartition>>>,
     pub counters: DeliveryCounters,
     /// The uptime from which the next warning may be logged.
@@ -138,8 +139,9 @@ impl Delivery {
         Ok(led)
     }
 
-    /// Returns a partition that this broker leads. A former leader says so even if its replica is offline: after
-    /// KAFKA_STORAGE_ERROR, Java's share consumer stays with the broker, whatever the metadata says.
+    /// Returns a partition that this broker leads. If the leadership has moved, returns NOT_LEADER_OR_FOLLOWER even if
+    /// the local replica is offline. After KAFKA_STORAGE_ERROR, Java's share consumer would keep fetching from this
+    /// broker, whatever the metadata says.
     fn led_replica(&self, topic: TopicId, index: PartitionIndex) -> Result<Arc<Partition>, ErrorCode> {
         let metadata = &self.replicas.metadata;
         let has_moved = || metadata.leader_of(topic, index).is_some_and(|(leader, _)| leader != metadata.id());
@@ -149,15 +151,17 @@ impl Delivery {
         }
     }
 
-    /// Returns true once in a while, for warnings that clients can cause with every request.
+    /// Returns true at most once per warning interval. It limits the warnings that clients could otherwise cause with
+    /// every request.
     fn may_warn(&self) -> bool {
         let now = host::clock::uptime().0;
         let is_due = |next: i64| (now >= next).then_some(now + WARNING_INTERVAL_MS);
         self.next_warning.fetch_update(Relaxed, Relaxed, is_due).is_ok()
     }
 
-    /// Makes the next fetch load these share partitions again if they are idle. A group's offsets can be altered or
-    /// deleted while a member that has left it still has a session, and an idle share partition would not notice.
+    /// Unloads those of these share partitions that are idle, so that the next fetch loads them again. Their state may
+    /// be out of date: a group's offsets can be altered or deleted while a member that has left the group still has a
+    /// session, and an idle share partition would not notice that.
     fn refresh(&self, group: &Arc<str>, partitions: &[SessionPartition]) {
         for &(topic_id, partition) in partitions {
             let key = SharePartitionKey { group: group.clone(), topic_id, partition };
@@ -166,7 +170,7 @@ impl Delivery {
         }
     }
 
-    /// Removes a share partition whose task has ended, unless it has a successor.
+    /// Removes a share partition whose task has ended, unless a newly loaded one has already replaced it.
     fn remove(&self, led: &Arc<LedPartition>) {
         let mut partitions = self.partitions.write();
         if partitions.get(&led.key).is_some_and(|current| Arc::ptr_eq(current, led)) {

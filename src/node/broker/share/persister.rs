@@ -1,8 +1,9 @@
 //! The client of the share coordinators, on whichever broker they run (`DefaultStatePersister`).
 //!
-//! A leader's reads and writes of one share partition wait in a lane, so that they reach the coordinator in order even
-//! if some are retried. Writes that wait next to each other are merged: however many consumers acknowledge at once, a
-//! share partition has one write in flight. `courier` takes each operation from there to its coordinator.
+//! A leader's reads and writes of one share partition wait in a queue, called a *lane*, so that they reach the
+//! coordinator in order even if some are retried. Adjacent writes in a lane are merged. So a share partition has only
+//! one write in flight, however many consumers acknowledge at once. The module `courier` sends each operation from its
+//! lane to the coordinator.
 
 mod courier;
 
@@ -22,7 +23,8 @@ use self::courier::{Courier, Finder};
 use super::state_apis::StateApi;
 use crate::peers::{Connector, OwnHandler};
 
-/// A merged write takes no further writes once it has this many batches. It stays far below `max.message.bytes`.
+/// Once a merged write has this many batches, no further writes are merged into it. That keeps it far below
+/// `max.message.bytes`.
 const MAX_MERGED_BATCHES: usize = 10_000;
 
 /// This broker's handlers of the requests that the persister sends.
@@ -120,7 +122,7 @@ impl Persister {
         deliver_all(&self.deletions, group, partitions.iter().map(|at| (*at, Delete)).collect_map()).await
     }
 
-    /// Returns how far the group has come in partitions.
+    /// Returns the group's progress in each of these partitions.
     pub async fn summarize(&self, group: &Arc<str>, partitions: &[(TopicId, PartitionIndex)]) -> Results<Summary> {
         deliver_all(&self.summaries, group, partitions.iter().map(|at| (*at, Summarize)).collect_map()).await
     }

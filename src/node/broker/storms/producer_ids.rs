@@ -1,13 +1,13 @@
 //! Keeps the producer state of a broker within `ottla.producer.ids.budget`.
 //!
-//! | the broker holds | what happens |
+//! | share of the budget in use | what happens |
 //! |---|---|
-//! | over an eighth | the logs note the time, to tell later who is idle |
-//! | over half | producers expire after `ottla.producer.ids.min.expiration.ms` |
-//! | over three quarters | clients that make a storm get new producers only as fast as the last quarter can expire |
+//! | over an eighth | the logs start to record the time, so that they can later tell which producers are idle |
+//! | over half | idle producers expire after `ottla.producer.ids.min.expiration.ms` |
+//! | over three quarters | clients that cause a storm get new producers only as fast as the last quarter can expire |
 //!
-//! A running log forgets no producer sooner than that, so the retries of all clients are still recognized. Clients that make no
-//! storm are never delayed, even above the budget.
+//! An open log never forgets a producer sooner than that expiration, so the retries of all clients are still
+//! recognized. A client that causes no storm is never delayed, even above the budget.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -22,17 +22,19 @@ use telemetry::Counter;
 
 use super::recent_ids::RecentIds;
 
-/// The default budget, and the share of a memory limit that it may take, at this size of a producer.
+/// The default budget. Under a memory limit, the budget shrinks to what fits into the limit divided by `MEMORY_SHARE`,
+/// at `PRODUCER_BYTES` for each producer.
 const DEFAULT_BUDGET: u64 = 1_000_000;
 const MEMORY_SHARE: u64 = 10;
 const PRODUCER_BYTES: u64 = 256;
-/// The sweeps within the shortened expiration.
+/// The number of sweeps within `ottla.producer.ids.min.expiration.ms`.
 const SWEEPS: u64 = 8;
 /// A request waits at most this long for its turn.
 const MAX_WAIT: Duration = Duration::from_secs(1);
-/// Turns are saved up for this long, because a sleep lasts longer than one of them.
+/// Unused turns accumulate for up to this time, because the shortest sleep is longer than the interval between two
+/// turns.
 const SAVED_TURNS: Duration = Duration::from_millis(20);
-/// The warning stays for this long after a sweep has ended its cause.
+/// How long the warning remains after the broker has dropped back to half of its budget.
 const WARNED_MS: u64 = 10 * 60 * 1_000;
 
 /// The budget of a broker.
@@ -96,7 +98,8 @@ impl ProducerIds {
         }
     }
 
-    /// Returns true while the new producers of a storm must take turns.
+    /// Returns true while three quarters of the budget are in use. The new producers of a storm must then wait for
+    /// their turn.
     pub fn is_tight(&self) -> bool {
         self.is_tight.load(Relaxed)
     }
@@ -109,7 +112,7 @@ impl ProducerIds {
         }
     }
 
-    /// Notes a producer that is new to a partition or to the cluster. Returns false if it was noted lately.
+    /// Records a producer that is new to a partition or to the cluster. Returns false if it has been recorded recently.
     pub(super) fn note(&self, id: ProducerId) -> bool {
         self.update_tightness();
         self.recent.lock().insert(id)
@@ -119,7 +122,8 @@ impl ProducerIds {
     pub(super) async fn take_turn(&self) -> Result<(), ErrorCode> {
         let Some(budget) = self.budget() else { return Ok(()) };
         self.delayed.increment();
-        // A producer stays until a sweep has noted it, for the expiration, and until the next sweep.
+        // Compute how long an idle producer is kept: until a sweep notices it, then for the expiration time, and then
+        // until the next sweep.
         let idle_ms = self.idle_ms().unsigned_abs();
         let stay = Duration::from_millis(idle_ms + 2 * (idle_ms / SWEEPS)) + 2 * super::TICK;
         let interval = stay / u32::try_from(budget / 4).unwrap_or(u32::MAX).max(1);
@@ -139,7 +143,7 @@ impl ProducerIds {
         if wait <= MAX_WAIT { Ok(()) } else { Err(ErrorCode::NotEnoughReplicas) }
     }
 
-    /// Delays the InitProducerId of a storm while its batches have to wait.
+    /// Delays an InitProducerId request of a client that causes a storm, as long as the batches of storms have to wait.
     pub async fn wait_for_queue(&self) {
         let wait = self.next_turn.lock().duration_since(monotonic());
         if self.is_tight() && !wait.is_zero() {
@@ -149,7 +153,7 @@ impl ProducerIds {
 }
 
 impl Sweeper {
-    /// Does what is due. `busiest` describes the client with the most new ids.
+    /// Updates the warning, and sweeps the logs if that is due. `busiest` describes the client with the most new ids.
     pub(super) async fn run(&mut self, ids: &ProducerIds, busiest: Option<String>) {
         ids.configure();
         ids.update_tightness();

@@ -7,7 +7,7 @@ use model::ProducerId;
 /// The number of ids in each generation.
 const GENERATION: usize = 20_000;
 
-/// Brokers hand out consecutive ids, so each entry has one bit for each of 64 of them.
+/// A set of ids. Brokers hand out consecutive ids, so each entry is a bitmap of 64 consecutive ids.
 type Bits = BTreeMap<i64, u64>;
 
 #[derive(Default)]

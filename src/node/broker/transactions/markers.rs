@@ -88,7 +88,8 @@ impl MarkerSender {
         };
         let (mut results, mut tasks) = (Results::new(), JoinSet::new());
         results.extend(self.start(&marker, &mut due, true, &mut tasks));
-        // The first attempts and the unanswered requests. Retries do not count, so the loop ends.
+        // `slow` counts the first attempts and the unanswered requests that are still pending. Retries are started only
+        // while there are any, and do not count themselves, so the loop ends.
         let (mut slow, mut is_backing_off) = (tasks.len(), false);
         loop {
             if slow > 0 && !due.is_empty() && !std::mem::replace(&mut is_backing_off, true) {
@@ -168,7 +169,8 @@ impl Channel {
             }
             let (markers, senders) = self.next_request();
             let topics = Vec::from_iter(markers.iter().flat_map(|marker| &marker.topics).cloned());
-            // The queued markers count too, or they would wait for a partition that this broker keeps.
+            // Check the queued markers too. Otherwise a marker whose partition has moved would go on waiting behind a
+            // request for partitions that this leader still has.
             let has_moved = |image: &Image| {
                 !leads_all(image, to, &topics)
                     || self.queue.lock().iter().any(|queued| !leads_all(image, to, &queued.marker.topics))

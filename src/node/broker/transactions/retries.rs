@@ -5,7 +5,7 @@ use std::time::Duration;
 use config::NodeConfig;
 use host::clock::{Instant, monotonic};
 
-/// It doubles with each attempt.
+/// The first pause. It doubles with each attempt.
 const FIRST_BACKOFF: Duration = Duration::from_millis(1);
 
 pub struct Retries {

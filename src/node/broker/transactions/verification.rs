@@ -44,11 +44,12 @@ impl Verifier {
         }
         let now = host::clock::now();
         let start = async |(partition, sequence): &(Arc<Partition>, Sequence)| {
-            // A coordinator's error would make the producer try here again, without asking for the leader.
+            // Return an error that makes the producer look up the leader. After a coordinator's error, it would just
+            // retry at this broker.
             if partition.is_cut_off() {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }
-            // The verification waits for any append to the log.
+            // Take a turn to write, because starting the verification blocks while an append to the log is in progress.
             let _turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
             let started = partition.log().start_verification(append.producer, *sequence, adds_partitions, now);
             started.map_err(|error| error.code())

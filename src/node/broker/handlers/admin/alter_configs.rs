@@ -97,7 +97,7 @@ fn to_change(name: &str, operation: i8, value: Option<&str>) -> ConfigChange {
 /// Type and name of a requested resource, and its error if this broker rejects it.
 type CheckedResource = ((i8, StrBytes), Option<ConfigError>);
 
-/// The controller does not see what this broker rejects.
+/// Writes audit lines for the resources that this broker rejects, because the controller never sees those.
 fn audit_rejections(context: &Context, checked: &[CheckedResource]) {
     for ((kind, name), error) in checked {
         if let Some(ConfigError(code, message)) = error {
@@ -159,7 +159,8 @@ impl Node {
         checked
     }
 
-    /// Returns the new configs of a broker, if the client may store them. A controller of Apache Kafka would not check.
+    /// Returns the new configs of a broker, if the client may store them. A change that affects logins needs Alter on
+    /// the cluster. This broker checks that itself, because an Apache Kafka controller would not.
     fn permitted(&self, context: &Context, broker: &ConfigResource, new: Settings) -> Result<Settings, ApiError> {
         match check_logins_unchanged(&settings(&self.published().image, broker), &new) {
             Err(error) if !self.authorization(context).cluster(AclOperation::Alter) => Err(error),

@@ -69,7 +69,8 @@ impl Handle<AlterReplicaLogDirsRequest> for Node {
 
 fn start_move(node: &Node, caller: &Caller, id: &TopicPartition, path: &str) -> Result<(), ErrorCode> {
     let Ok(replica) = node.replicas.partitions.replica_by_name(&id.topic, id.partition) else {
-        // A reassignment asks until the replica exists.
+        // The replica does not exist yet. Write no audit line, because a reassignment repeats this request until the
+        // replica exists.
         return node.replicas.moves.start(id, path);
     };
     let dir = replica.log().dir();

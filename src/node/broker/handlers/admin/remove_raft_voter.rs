@@ -1,4 +1,5 @@
-//! RemoveRaftVoter v0: forwarded to the active controller, and to its successor if it is the voter to remove (KIP-853).
+//! RemoveRaftVoter v0 (KIP-853). The request is forwarded to the active controller. If that controller is the voter to
+//! remove, it hands over its leadership, and the request is forwarded again to its successor.
 
 use model::ErrorCode;
 use requests::FileSlice;
@@ -7,7 +8,8 @@ use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::Node;
 
-/// A transfer of the leadership can fail, or end with the same leader.
+/// The maximum number of attempts. Several may be needed, because a transfer of the leadership can fail, or end with
+/// the same leader.
 const MAX_TRANSFERS: usize = 5;
 
 impl Handle<RemoveRaftVoterRequest> for Node {
@@ -16,7 +18,7 @@ impl Handle<RemoveRaftVoterRequest> for Node {
         context: &Context,
         request: RemoveRaftVoterRequest,
     ) -> HandlerResponse<RemoveRaftVoterResponse, FileSlice> {
-        // Forwarding itself retries only if the controller that resigned is on another node.
+        // Retry here: `forward_typed` retries by itself only if the controller that resigned is on another node.
         for _ in 0..MAX_TRANSFERS {
             match self.controllers.forward_typed(context, request.clone()).await {
                 Some(response) if response.error_code != ErrorCode::NotLeaderOrFollower.code() => {

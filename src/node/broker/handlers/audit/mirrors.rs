@@ -1,4 +1,4 @@
-//! The audit line of an order to a mirror.
+//! The audit line for an order to a mirror, such as to pause it or to fail over.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,8 @@ use wire::Context;
 use crate::node::Node;
 
 impl Node {
-    /// Carries out the order among the tagged fields of a request, and logs what has changed meanwhile.
+    /// Carries out the mirror order in the tagged fields of a request, and logs how the mirror has changed while the
+    /// order ran.
     pub(in crate::handlers) async fn answer_mirror_order(&self, context: &Context, fields: &Fields) -> Fields {
         let rights = self.authorization(context);
         let may = |operation| rights.cluster(operation);

@@ -12,14 +12,16 @@ use requests::audit::Caller;
 use crate::groups::PendingGroupReply;
 use crate::node::Node;
 
-/// A line has the offsets of so many bytes on either side. More get further lines.
+/// The approximate size of the old offsets, and of the new offsets, in one line. Further offsets go into further lines.
 const LINE_BYTES: usize = 6_000;
-/// A change goes ahead without the old offsets of a share group that cannot be read in this time.
+/// The time limit for reading the old offsets of a share group. After it, the change goes ahead and is logged without
+/// them.
 const SHARE_STATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub type Offsets = BTreeMap<(TopicName, PartitionIndex), Offset>;
 
-/// A reading of a group's offsets, which the coordinator does before the change that is sent next.
+/// A pending read of a group's offsets. Send it just before a change: the coordinator handles requests in order, so the
+/// read returns the offsets as they were before that change.
 pub struct OldOffsets(PendingGroupReply<OffsetFetch>);
 
 impl OldOffsets {
@@ -42,7 +44,8 @@ impl OldOffsets {
     }
 }
 
-/// Returns the start offsets that a share group has in some topics. Returns none if this broker is not its coordinator.
+/// Returns the start offsets that a share group has in the wanted topics. The result is empty if this broker is not the
+/// group's coordinator.
 pub async fn share_offsets(node: &Node, group: &str, is_wanted: impl Fn(&TopicName) -> bool) -> Offsets {
     let known = coordinator_result(node.groups.send(group, ShareGroupPartitions(group.into()))).await;
     let mut names = BTreeMap::new();
@@ -73,7 +76,7 @@ pub struct OutsideCommit {
     group: String,
     old: OldOffsets,
     new: Vec<Vec<((TopicName, PartitionIndex), Offset)>>,
-    /// True if moving forward is this client's ordinary work.
+    /// True if committing higher offsets is this client's routine work, as it is for a consumer.
     is_routine: bool,
 }
 
@@ -98,7 +101,8 @@ impl OutsideCommit {
         }
     }
 
-    /// Logs rewinds and jumps, and sums up the rest.
+    /// Logs the commit if an offset moves back, or if the commit is not routine. Routine progress is only counted for a
+    /// summary.
     pub async fn finish(self, result: &Result<Vec<groups::RejectedOffset>, ErrorCode>) {
         let old = self.old.get().await;
         let rejected = result.as_deref().unwrap_or_default();
@@ -130,7 +134,7 @@ pub fn is_rewind(old: &Offsets, new: &Offsets) -> bool {
     new.iter().any(|(key, offset)| old.get(key).is_some_and(|old| offset < old))
 }
 
-/// Logs the partitions in `new`, with those of their old offsets that exist.
+/// Logs the offsets in `new`, each with its old offset if there was one.
 pub fn log_moves(caller: &Caller, code: ErrorCode, group: &str, old: &Offsets, new: &Offsets) {
     log_lines(caller, code, group, new.iter().map(|(key, offset)| (key, old.get(key), Some(offset))));
 }

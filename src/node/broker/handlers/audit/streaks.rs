@@ -1,5 +1,5 @@
-//! Tells a client's ordinary work from an operator's command. A tool changes a thing once, and an application again
-//! and again on the same connection.
+//! Distinguishes an application's routine work from an operator's command. A tool changes a resource once, whereas an
+//! application changes it again and again on the same connection. Such a series of changes is called a *streak*.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,21 +11,22 @@ use wire::Session;
 
 /// The longest pause within a streak.
 const STREAK_MS: i64 = 60_000;
-/// Any further change counts as the first of its kind.
+/// The maximum number of tracked streaks. When the table is full, any other change counts as the start of a streak.
 const MAX_STREAKS: usize = 20_000;
-/// Names are told apart by their start.
+/// Only this many bytes of a name are compared.
 const NAME_BYTES: usize = 256;
 
 static STREAKS: PerProcess<Mutex<Streaks>> = PerProcess::new(Mutex::default);
 
 #[derive(Default)]
 struct Streaks {
-    /// By the client's address and port, and the name of what it changes.
+    /// The time of the last change, by the client's address and port and the name of the resource.
     last_change: BTreeMap<(IpAddr, u16, String), Timestamp>,
     swept_at: i64,
 }
 
-/// Notes a change of a group or a topic, and returns true if the connection has made one not long ago.
+/// Records a change of a group or a topic. Returns true if the same connection has changed the same resource within the
+/// last minute.
 pub fn continues_streak(session: &Session, name: &str) -> bool {
     let now = host::clock::uptime();
     let key = (session.peer, session.port, name[..name.floor_char_boundary(NAME_BYTES)].to_owned());

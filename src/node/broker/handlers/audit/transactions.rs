@@ -9,7 +9,8 @@ use wire::txn_markers::WriteTxnMarkersResponse;
 
 use crate::node::Node;
 
-/// Returns the sender of markers, unless that is a transaction coordinator.
+/// Returns the sender of a WriteTxnMarkers request for the audit log, or `None` if the sender is a transaction
+/// coordinator.
 pub fn forcing_caller(node: &Node, context: &Context) -> Option<Caller> {
     let is_broker = broker_named_in(context.client_id()).is_some()
         && node.authorization(context).cluster(AclOperation::ClusterAction);
@@ -38,7 +39,8 @@ pub fn log_markers(caller: &Caller, commits: &[bool], response: &WriteTxnMarkers
 pub fn log_fencing(caller: Caller, id: &str, open: &transactions::Transaction, code: ErrorCode) {
     let partitions = Vec::from_iter(open.partitions.iter().map(ToString::to_string)).join(",");
     let old = format!("state=open producer_id={} partitions={partitions}", open.producer.id);
-    // The client is told to wait for the markers.
+    // CONCURRENT_TRANSACTIONS counts as success: the abort has begun, and the client is only told to wait for the
+    // markers.
     let code = if code == ErrorCode::ConcurrentTransactions { ErrorCode::None } else { code };
     super::log(&caller.perhaps_routine(), code, &format!("transaction {id}"), &old, "state=aborted");
 }

@@ -22,8 +22,8 @@ use crate::handlers::audit::offsets::OutsideCommit;
 use crate::handlers::audit::streaks::continues_streak;
 use crate::node::Node;
 
-/// Returns true if a commit from outside the group looks like a consumer's: the connection has just made one for the
-/// same partitions, and is no admin client.
+/// Returns true if a commit from outside the group looks like a consumer's progress: the client is not an admin client,
+/// and the connection has recently committed offsets for the same partitions.
 fn is_progress(context: &Context, commit: &groups::OffsetCommit) -> bool {
     let mut is_repeated = !context.client_id().starts_with("adminclient");
     for topic in &commit.topics {
@@ -53,7 +53,8 @@ impl Handle<OffsetCommit> for Node {
         if topics.is_empty() {
             return merge_topics(errors).into();
         }
-        // A late commit of a mirror would set back a group that has gone on here.
+        // Refuse a mirror's commit once the mirroring of a topic has ended. A late commit would rewind a group that has
+        // since continued in this cluster.
         let is_mirrored = |topic: &CommitTopic| {
             self.metadata.with_image(|image| Tag::of(image, &topic.name).is_some_and(|tag| !tag.state.has_ended()))
         };
@@ -86,7 +87,8 @@ impl Handle<OffsetCommit> for Node {
             return coordinator_response(pending, move |result| respond(result.flatten()));
         }
         let is_streak = continues_streak(context.session(), &commit.group);
-        // Without a cap, only the first commit of a streak has to be counted.
+        // If the number of groups is not limited, the check only counts new groups. It can then be skipped when this
+        // connection has recently committed for the same group.
         if (!is_streak || self.config().guards.max_groups >= 0)
             && let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &commit.group)).await
         {

@@ -57,7 +57,8 @@ impl Handle<OffsetFetch> for Node {
         .await
     }
 
-    /// Tools ask for all offsets of a group. Consumers name their partitions.
+    /// Only a request for all offsets of a group may have a long response. Tools send such requests, whereas consumers
+    /// name their partitions.
     fn has_long_response(&self, context: &Context, OffsetFetch(request): &OffsetFetch) -> bool {
         if context.fetches_many_groups() {
             request.groups.iter().any(|group| group.topics.is_none())
@@ -86,7 +87,8 @@ struct GroupFetch {
     /// Error responses for topics that have an unknown id or that the client may not describe.
     unknown: Vec<OffsetFetchResponseTopics>,
     pending: PendingGroupReply<groups::OffsetFetch>,
-    /// True if a mirror asks. Its own offsets then get a tagged field.
+    /// True if the request comes from a mirror. The offsets that a mirror has committed are then marked with a tagged
+    /// field.
     tags_copies: bool,
 }
 

@@ -67,7 +67,7 @@ impl Handle<StreamsGroupDescribeRequest> for Node {
     }
 }
 
-/// `is_full` says that the response has no room for another description.
+/// Describes one group. `is_full` is true if the response has no room for another description.
 async fn describe(
     node: &Node,
     rights: &Authorization,

@@ -19,7 +19,7 @@ use wire::{Context, Handle, HandlerResponse};
 use crate::groups::{Patience, has_streams_groups};
 use crate::node::Node;
 
-/// The number of topics whose failed creation a status names.
+/// The maximum number of topics that a status names when their creation has failed.
 const NAMED_FAILURES: usize = 3;
 
 impl Handle<StreamsGroupHeartbeatRequest> for Node {
@@ -81,7 +81,8 @@ fn admit(
     request::heartbeat(context, request, topology)
 }
 
-/// Starts to create the internal topics that the group lacks. Returns what stands in the way, if anything is known to.
+/// Starts to create the internal topics that the group lacks. Returns the reason why they cannot be created, if one is
+/// known.
 fn create_topics(
     node: &Node,
     client: &Context,
@@ -156,7 +157,8 @@ fn endpoint(EndpointPartitions { endpoint, active, standby }: EndpointPartitions
     }
 }
 
-/// Cuts a message that quotes the client's ids or lists its topics. A string in a response has at most 32,767 bytes.
+/// Truncates a message that quotes the client's ids or lists its topics, because a string in a response may have at
+/// most 32,767 bytes.
 pub(super) fn bounded(message: &str) -> String {
     model::cut(message, 8_000).to_owned()
 }

@@ -1,7 +1,7 @@
 //! StreamsGroupTopologyDescriptionUpdate v0: a member offers a description of its processors for storage (KIP-1331).
 //!
-//! Apache Kafka stores descriptions only through a Java plugin. Like a broker without one, this one never asks for a
-//! description, and refuses those that it gets.
+//! Apache Kafka stores descriptions only through a Java plugin. Ottla behaves like a Kafka broker without such a
+//! plugin: it never asks for a description, and refuses any that it receives.
 
 use model::ErrorCode;
 use model::acl::AclOperation;

@@ -89,7 +89,7 @@ impl Node {
         })
     }
 
-    /// Raises the start of a partition, and writes the audit line.
+    /// Raises the log start offset of a partition, and writes the audit line.
     async fn trim(
         &self,
         caller: &Caller,

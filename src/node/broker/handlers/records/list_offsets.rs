@@ -83,7 +83,7 @@ impl Handle<ListOffsetsRequest> for Node {
         if searches.is_empty() {
             return ListOffsetsResponse::default().with_topics(responses).into();
         }
-        // The request's own timeout comes first (KIP-1075).
+        // The request's own timeout takes precedence over the broker's (KIP-1075).
         let timeout_ms = match request.timeout_ms {
             ms @ 1.. => ms.into(),
             _ => self.config().remote.list_offsets_timeout_ms,

@@ -34,7 +34,8 @@ impl Handle<AlterShareGroupOffsetsRequest> for Node {
         if let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &group)).await {
             return failed(ApiError::code(error)).into();
         }
-        // A late request of a mirror would set back a group that has gone on here.
+        // Refuse a mirror's request once the mirroring of a topic has ended. A late request would rewind a group that
+        // has since continued in this cluster.
         let is_mirrored = |topic: &RequestTopic| {
             self.metadata.with_image(|image| Tag::of(image, &topic.topic_name).is_some_and(|it| !it.state.has_ended()))
         };

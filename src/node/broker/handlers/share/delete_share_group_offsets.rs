@@ -1,4 +1,4 @@
-//! DeleteShareGroupOffsets v0: an empty share group forgets what it has been delivered from some topics.
+//! DeleteShareGroupOffsets v0: deletes the delivery state of an empty share group for some topics.
 
 use std::collections::BTreeSet;
 

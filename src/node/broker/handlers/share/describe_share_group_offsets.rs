@@ -22,7 +22,7 @@ use crate::metrics::end_offsets;
 use crate::node::Node;
 use crate::share::has_partition;
 
-/// How long all groups of a request may wait for other brokers together.
+/// The total time that one request may wait for other brokers, across all of its groups.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for the end offsets of the partitions that other brokers lead.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -98,7 +98,7 @@ impl Node {
     }
 }
 
-/// Returns the error of an operation that its coordinator has not decided.
+/// Returns the error for an operation that failed before its coordinator could decide on it.
 fn failure<T: StateApi>(error: ErrorCode) -> ApiError {
     match error {
         ErrorCode::ClusterAuthorizationFailed => ApiError::new(error, error.message()),

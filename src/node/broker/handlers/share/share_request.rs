@@ -40,7 +40,7 @@ struct Applied {
     counts: [u64; AcknowledgeType::ALL.len()],
 }
 
-/// The acknowledgements of a request by partition. Of a partition that is named twice, the last ones count.
+/// The acknowledgements of a request, by partition. If a partition is listed twice, its last entry wins.
 pub type Parsed = BTreeMap<SessionPartition, Result<Vec<Acknowledgement>, ErrorCode>>;
 
 impl ShareRequest {
@@ -51,7 +51,7 @@ impl ShareRequest {
             return Err(ErrorCode::UnsupportedVersion);
         }
         let group = group.ok_or(ErrorCode::InvalidRequest)?;
-        // Take the topics before the rights, so that the rights are not the older of the two.
+        // Read the topics before the rights, so that the ACLs are at least as recent as the topics.
         let (published, rights) = (node.published(), node.authorization(context));
         if !rights.group(AclOperation::Read, group) {
             return Err(ErrorCode::GroupAuthorizationFailed);
@@ -95,7 +95,7 @@ impl ShareRequest {
             };
             partitions.push((partition, result));
         }
-        // Kafka names a partition without acknowledgements only beside one that has some.
+        // As in Kafka, the response lists partitions without acknowledgements only if another partition has some.
         if has_applied {
             partitions.append(&mut empty);
             self.delivery.counters.acknowledgements.increment();
@@ -135,7 +135,7 @@ fn count(acknowledgements: &[Acknowledgement]) -> [u64; AcknowledgeType::ALL.len
 pub struct LeaderHints(BTreeSet<NodeId>);
 
 impl LeaderHints {
-    /// Returns the leader to name beside `error`. Without a hint, Kafka leaves both fields 0.
+    /// Returns the leader and epoch to send with `error`. If the error needs no such hint, both are 0, as in Kafka.
     pub fn hint(&mut self, node: &Node, (topic, index): SessionPartition, error: ErrorCode) -> (NodeId, LeaderEpoch) {
         if !matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch) {
             return Default::default();
@@ -150,7 +150,7 @@ impl LeaderHints {
     }
 }
 
-/// Groups partitions by their topics. Those of one topic must be adjacent.
+/// Groups partitions by their topics. The partitions of one topic must be adjacent.
 pub fn by_topic<T>(partitions: impl Iterator<Item = (TopicId, T)>) -> impl Iterator<Item = (TopicId, Vec<T>)> {
     let mut topics: Vec<(TopicId, Vec<T>)> = Vec::new();
     for (topic, partition) in partitions {

@@ -119,7 +119,8 @@ impl Node {
         now: Timestamp,
         pending: &mut PendingMarkers,
     ) -> ErrorCode {
-        // A mirrored partition has refused the transaction's records, so it needs no marker.
+        // A mirrored partition has refused the transaction's records, so it needs no marker. Before reporting success,
+        // check with current metadata that the partition is still mirrored and that this broker still leads it.
         let is_mirrored = || partition.writers() == replication::validate::Writers::Mirror;
         if is_mirrored() {
             let is_current = Box::pin(crate::internal_topics::controller::catch_up(&self.controllers)).await.is_ok();

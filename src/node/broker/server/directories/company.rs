@@ -1,7 +1,8 @@
 //! Decides whether a node with unformatted directories may found a cluster of its own.
 //!
-//! Apache Kafka never formats at startup. Ottla does, so that a single node needs no preparation, but only if nothing
-//! says that the node has company: several nodes would otherwise become several clusters.
+//! Apache Kafka never formats at startup. Ottla does, so that a single node needs no preparation. But it does so only
+//! if the configuration has no sign of *company*, that is, of other controllers. Otherwise several nodes would each
+//! form a cluster of their own.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -11,7 +12,8 @@ use host::net::{self, Listener, SocketOptions};
 
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 
-/// Returns true unless the configuration shows that this controller is alone. Does not wait for a slow name server.
+/// Returns true unless the configuration shows that this controller is alone. If a name lookup takes more than a
+/// second, assumes that there are other controllers.
 pub(super) async fn has_company(config: &NodeConfig) -> bool {
     !matches!(host::task::timeout(Duration::from_secs(1), sign_of_company(config)).await, Ok(None))
 }
@@ -31,8 +33,9 @@ pub(super) async fn sign_of_company(config: &NodeConfig) -> Option<String> {
     if !config.voters.is_empty() {
         return None;
     }
-    // The defaults of a single node stay in place when only `listeners` is overridden. Several nodes that name the same
-    // address have other ids, and replicate their offsets.
+    // If only `listeners` is overridden, the bootstrap servers keep the default of a single node, and that is no sign
+    // of other nodes. Several nodes could also name that address, but they would not keep the default node id and the
+    // default replication factor of the offsets topic.
     let preset = preset::single_node();
     let is_preset = |key: &str| config.settings().get(key) == preset.get(key);
     if is_preset(BOOTSTRAP) && (is_preset("node.id") || is_preset("offsets.topic.replication.factor")) {

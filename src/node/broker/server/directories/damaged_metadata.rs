@@ -1,4 +1,4 @@
-//! Lets a node start whose copy of the metadata is damaged, if the quorum has a good one.
+//! Lets a node start although its copy of the metadata is damaged, provided that the quorum has a good copy.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use storage::manager::LogManager;
 
 use super::{absolute, company, metadata_fetcher};
 
-/// Calls `open`. If that finds damage, sets the copy aside where that is safe, and calls it once more.
+/// Calls `open`. If that finds damage, sets the damaged copy aside, provided that this is safe, and then calls `open`
+/// once more.
 pub async fn open_or_copy_anew<T, F: Future<Output = anyhow::Result<T>>>(
     config: &NodeConfig,
     logs: &LogManager,

@@ -45,7 +45,7 @@ pub(super) struct DeadLetterQueues {
     controllers: Arc<Controllers>,
     peers: Peers<ProduceRequest>,
     batches: Semaphore,
-    /// Has only groups with a dead letter queue.
+    /// The counters by group. Only groups with a dead letter queue have an entry.
     pub counts: Mutex<BTreeMap<Arc<str>, Counts>>,
 }
 
@@ -83,8 +83,11 @@ impl DeadLetterQueues {
         self.counts.lock().retain(|group, _| DeadLetterSettings::of(image, group).is_some());
     }
 
-    /// Writes one batch, and returns the letters that are done with: the first of `letters`, none if the write should
-    /// be tried again, or those that the configuration does not permit.
+    /// Writes one batch of dead letters, and returns the letters that need no further attempt:
+    ///
+    /// - on success, the letters that fitted into the batch, from the start of `letters`;
+    /// - after a temporary failure, none;
+    /// - if the configuration does not permit the write, the letters that were refused.
     pub async fn send(&self, led: &LedPartition, mut letters: Vec<DeadLetter>) -> Vec<DeadLetter> {
         let sent = self.send_batch(led, &mut letters).await;
         if !sent.as_ref().is_ok_and(Vec::is_empty) {
@@ -117,7 +120,8 @@ impl DeadLetterQueues {
         counts.failed_requests += u64::from(sent.is_none());
     }
 
-    /// Reduces `letters` to those in the batch, so that a refusal of it concerns no others.
+    /// Builds and sends one batch. Once the batch is built, `letters` is reduced to the letters in it, so that a
+    /// refusal of this batch does not affect the others.
     async fn send_batch(&self, led: &LedPartition, letters: &mut Vec<DeadLetter>) -> Result<Vec<DeadLetter>, Failure> {
         let Some(destination) = self.destination(led).await? else { return Ok(Vec::new()) };
         let _permit = self.batches.acquire().await;
@@ -138,7 +142,8 @@ impl DeadLetterQueues {
         Ok(covered)
     }
 
-    /// Checks the group's dead letter queue. Returns `None` if it had to be created first.
+    /// Checks the group's dead letter queue, and returns the partition to write to. Returns `None` if the topic had to
+    /// be created first; the caller must then try again.
     async fn destination(&self, led: &LedPartition) -> Result<Option<Destination>, Failure> {
         let (config, published) = (self.replicas.metadata.config(), self.replicas.metadata.published());
         let settings = DeadLetterSettings::of(&published.image, &led.key.group)

@@ -24,14 +24,15 @@ struct Work {
     replies: Vec<Reply>,
     /// The pause after a failed write.
     backoff: Option<BoxFuture<'static, ()>>,
-    /// The dead letters in progress. The result lists those that are done with.
+    /// The write of dead letters that is in progress. Its result lists the letters that need no further attempt.
     dead_letters: Option<BoxFuture<'static, Vec<DeadLetter>>>,
     /// The timer for locks, and the time for which it is set.
     timer: Option<BoxFuture<'static, ()>>,
     expiry: Option<Timestamp>,
 }
 
-/// Ends the share partition with its task, also after a panic: the next fetch then loads it again.
+/// The task of a share partition. Dropping it ends the share partition, even after a panic, so that the next fetch
+/// loads the partition again.
 struct Driver {
     delivery: Arc<Delivery>,
     led: Arc<LedPartition>,
@@ -57,8 +58,9 @@ impl Driver {
         self.delivery.sessions.cache.lock().has_group(&self.led.key.group)
     }
 
-    /// Returns true if the share partition has become active. Fetches get no records and no error while the coordinator
-    /// is not available, because Kafka's consumer would pass that error on to the application.
+    /// Loads the state, and returns true if the share partition has become active. While the coordinator is not
+    /// available, fetches get neither records nor an error, because Kafka's consumer would pass that error on to the
+    /// application.
     async fn load(&self) -> bool {
         let records = loop {
             match self.read_state().await {
@@ -122,7 +124,8 @@ impl Driver {
                 () = self.led.changed.notified() => {}
             }
         }
-        // The coordinator may still store the last write, and its members should learn that.
+        // Wait for the last write: the coordinator may still store it, and the members that wait for it should learn
+        // the result.
         if let Some(write) = work.write.take() {
             self.on_written(&mut work, write.await);
         }
@@ -132,7 +135,8 @@ impl Driver {
     fn start_work(&self, work: &mut Work) -> bool {
         let mut phase = self.led.phase.lock();
         let Phase::Active { records, replies } = &mut *phase else { return false };
-        // Nothing is kept for a group without sessions: its offsets may be altered or deleted then.
+        // Unload the share partition when its group has no sessions, because the group's offsets may then be altered or
+        // deleted.
         if records.is_settled() && !self.has_members() {
             *phase = Phase::Ended(None);
             return false;
@@ -141,7 +145,8 @@ impl Driver {
             && let Some(update) = records.begin_write()
         {
             work.replies = std::mem::take(replies);
-            // Call the persister under the lock, so that the write is queued before the read of a successor.
+            // Call the persister under the lock. If the share partition is loaded again, this write is then queued
+            // before the read of that load.
             work.write = Some(Box::pin(self.delivery.persister.write(self.led.key.clone(), update)));
         }
         let letters = if work.dead_letters.is_none() { records.dead_letters() } else { Vec::new() };
@@ -164,8 +169,9 @@ impl Driver {
             Err(error) if is_temporary(error.code) => work.backoff = Some(Box::pin(host::task::sleep(BACKOFF))),
             Err(error) => {
                 tracing::info!(partition = %self.led.key, %error, "the share coordinator has refused a write");
-                // After a change of an epoch, parked fetches may load the new state at once. Any other refusal would
-                // only be repeated.
+                // If the refusal is due to a new epoch, end without an error, so that parked fetches load the new state
+                // at once. After any other refusal, give them the error, because a new load would only be refused
+                // again.
                 self.led.end(Some(for_client(error.code)).filter(|code| *code != ErrorCode::NotLeaderOrFollower));
             }
         }

@@ -16,9 +16,10 @@ use super::led_partition::{LedPartition, Phase};
 use super::log::{self, Search};
 use super::{Delivery, GroupSettings, Member};
 
-/// The most reads of one partition in a row that only pass over aborted or deleted records.
+/// The maximum number of consecutive reads of one partition that find only aborted or deleted records.
 const MAX_READS: usize = 32;
-/// For how long a fetch waits for a busy disk before it turns to its other partitions, and until it tries again.
+/// How long a fetch waits for a busy disk before it turns to its other partitions. It is also the pause before the
+/// fetch tries that disk again.
 const DISK_RETRY: Duration = Duration::from_millis(10);
 /// Every batch has at least this many bytes.
 const SMALLEST_BATCH: usize = model::batch::HEADER_LENGTH;
@@ -50,7 +51,7 @@ pub struct ShareFetch {
     /// Set while the fetch is parked.
     woken: Option<Arc<Notify>>,
     has_records: bool,
-    /// Set if a read was cut short: the time after which it should go on.
+    /// Set if a read was postponed: the pause after which to try again.
     retry_after: Option<Duration>,
 }
 
@@ -68,7 +69,8 @@ impl Target {
 }
 
 impl ShareFetch {
-    /// `partitions` are tried in their order. Those with an error are only reported.
+    /// Creates a fetch. `partitions` are tried in their order. A partition that comes with an error is not read, and
+    /// only its error is reported.
     pub fn new(
         delivery: Arc<Delivery>,
         (member, settings): (Arc<Member>, GroupSettings),
@@ -88,13 +90,15 @@ impl ShareFetch {
         self.targets.len()
     }
 
-    /// Tries once, and returns true if the response is due. With `is_last`, `min_bytes` is ignored.
+    /// Tries once to acquire records, and returns true if the response should be sent now. If `is_last` is true,
+    /// `min_bytes` is ignored.
     pub async fn attempt(&mut self, is_last: bool) -> bool {
         if self.is_full() || self.member.has_left() {
             return true;
         }
         let has_lost_leadership = self.find_share_partitions();
-        // Other errors do not end the wait, as in Kafka: the client would meet them again at once.
+        // As in Kafka, only a lost leadership ends the wait of a parked fetch. After any other error, the client would
+        // fetch again and get the same error at once.
         let is_hopeless = self.woken.is_none() && self.targets.iter().all(Target::has_failed);
         let is_due = is_last || has_lost_leadership || is_hopeless;
         if is_due || self.has_enough() {
@@ -138,8 +142,8 @@ impl ShareFetch {
         self.limits.demand.max_records <= 0 || self.limits.max_bytes == 0
     }
 
-    /// Finds the share partition of each target, again if it has ended. Returns true if this broker has stopped leading
-    /// one of them.
+    /// Looks up the share partition of each target, and loads it again if it has ended. Returns true if this broker has
+    /// stopped leading one of them.
     fn find_share_partitions(&mut self) -> bool {
         let mut has_lost_leadership = false;
         for target in self.targets.iter_mut().filter(|target| !target.has_failed()) {
@@ -176,15 +180,16 @@ impl ShareFetch {
         isolation.end_offset(&led.replica.log())
     }
 
-    /// A fetch that holds records does not wait for a disk, because their locks run meanwhile. The next fetch starts
-    /// with the partitions that it has left out.
+    /// Finds the batches that hold `offsets`. A fetch that has already acquired records does not wait for a disk,
+    /// because the locks on those records are expiring meanwhile. The next fetch starts with the partitions that this
+    /// one has left out.
     fn locate(&self, led: &LedPartition, offsets: Range<Offset>) -> Result<Search, ReadFailure> {
         let (max_bytes, committed_only) = (self.limits.max_bytes, self.settings.committed_only);
         let locate = || log::locate(&self.delivery.replicas, &led.replica, offsets, max_bytes, committed_only);
         if self.has_records { host::fs::only_cached(locate) } else { locate() }
     }
 
-    /// Returns true if there are `min_bytes`, or more offsets than the response may take.
+    /// Returns true if `min_bytes` are available, or more offsets than the response may take.
     fn has_enough(&self) -> bool {
         if self.limits.min_bytes <= SMALLEST_BATCH {
             return true;

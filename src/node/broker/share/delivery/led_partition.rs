@@ -13,7 +13,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::{Member, with_message};
 
-/// The way to tell a request how the write of its acknowledgements has ended.
+/// Tells a request the result of the write that stores its acknowledgements.
 pub(super) type Reply = oneshot::Sender<Result<(), ApiError>>;
 
 pub(super) struct LedPartition {
@@ -27,18 +27,19 @@ pub(super) struct LedPartition {
     /// Wakes the partition's task.
     pub changed: Notify,
     pub expired_locks: Counter,
-    /// The last leader epoch up to which this broker is known to have led without a break.
+    /// The latest leader epoch up to which this broker is known to have been the leader without interruption.
     led_in: AtomicI32,
 }
 
 pub(super) enum Phase {
     Loading,
-    /// `replies` wait for the next write.
+    /// The state is loaded. `replies` are the requests that wait for the next write.
     Active {
         records: SharePartition,
         replies: Vec<Reply>,
     },
-    /// With the error for the fetches that wait for it. Without one, they load the share partition again.
+    /// The share partition has ended. Waiting fetches get the error, if there is one. Otherwise they load the share
+    /// partition again.
     Ended(Option<ErrorCode>),
 }
 
@@ -101,7 +102,7 @@ impl LedPartition {
         self.fetches.wake();
     }
 
-    /// Ends the share partition if that loses nothing.
+    /// Ends the share partition if it is idle, so that no state is lost.
     pub fn end_if_settled(&self) {
         let mut phase = self.phase.lock();
         if matches!(&*phase, Phase::Active { records, .. } if records.is_settled()) {
@@ -145,7 +146,8 @@ impl LedPartition {
         Some(pending)
     }
 
-    /// Takes back a member's records, unless it has a new session by now, whose records they may be.
+    /// Releases a member's records, unless `is_back` says that the member has opened a new session. The records may
+    /// then belong to that session.
     pub fn release(&self, member: &str, rules: &Rules, is_back: impl FnOnce() -> bool) {
         let released = self.with_records(|records| !is_back() && records.release(member, host::clock::uptime(), rules));
         if released == Some(true) {

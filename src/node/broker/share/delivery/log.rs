@@ -25,7 +25,7 @@ pub enum Search {
 /// Batches of a log, of which only the headers have been read.
 pub struct Located {
     pub read: LogRead,
-    /// True if more bytes cannot be had by waiting, because the next ones exceed the limit or are in another segment.
+    /// True if waiting would not add any bytes, because the next batches exceed the limit or are in another segment.
     pub has_left_records: bool,
     batches: Batches,
     /// The place of each batch of `read` in `batches`.
@@ -70,7 +70,8 @@ pub fn locate(
     if !begins_with_control && !has_empty {
         return Ok(search);
     }
-    // The share partition archives such a batch without sending it, so no client would notice a damaged header.
+    // Read the batches again, this time with a check for damage. The share partition archives a control batch or an
+    // empty batch without sending it, so no client would notice if damage had made a header look like that.
     let max_bytes = located.places.last().map_or(0, |last| last.end);
     let checked = Wanted { size: ReadSize { max_bytes, ..size }, purpose: Purpose::Search, ..wanted };
     read_headers(replicas, replica, &checked, offsets.end)

@@ -16,7 +16,7 @@ pub(super) struct Sessions {
     connections: AtomicU64,
 }
 
-/// A member, for as long as one session of it lasts.
+/// A member of a share group, for the duration of one of its sessions.
 pub struct Member {
     pub key: SessionKey,
     /// Set before the member's records are released, and read under the lock of a share partition. A fetch that
@@ -25,7 +25,7 @@ pub struct Member {
     pub(super) fetches: Watchers,
 }
 
-/// Ends the sessions of a connection when the connection drops it.
+/// Belongs to a connection, and ends that connection's sessions when it is dropped.
 struct ConnectionGuard {
     number: u64,
     delivery: Weak<Delivery>,

@@ -1,4 +1,4 @@
-//! The settings of a share group's deliveries: its group configs over the broker's defaults
+//! The settings of a share group's deliveries. The group's configs override the broker's defaults
 //! (`ShareGroupConfigProvider`).
 
 use config::{NodeConfig, OffsetReset};

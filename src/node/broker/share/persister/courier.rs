@@ -21,8 +21,8 @@ use crate::peers::{Connector, OwnHandler, PeerError, Peers};
 use crate::share::coordinators::{ShareShard, has_partition};
 use crate::share::state_apis::StateApi;
 
-/// The time after which an operation is not tried again, in milliseconds. It outlasts the fencing of a failed broker
-/// with the default `broker.session.timeout.ms`, and the loading of its coordinators elsewhere.
+/// The time after which an operation is no longer retried, in milliseconds. It is long enough for a failed broker to be
+/// fenced with the default `broker.session.timeout.ms`, and for its coordinators to be loaded elsewhere.
 const RETRY_FOR_MS: u64 = 20_000;
 /// The first and the longest pause between two attempts.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
@@ -37,7 +37,8 @@ const CLIENT: &str = "share-state";
 /// Finds the coordinators of share partitions in this broker's metadata.
 pub struct Finder {
     metadata: Arc<MetadataCache>,
-    /// Held while `__share_group_state` is created, which this broker's handler of FindCoordinator does.
+    /// Sends FindCoordinator to this broker itself, whose handler creates `__share_group_state`. The lock is held
+    /// during that creation.
     creator: tokio::sync::Mutex<Peers<FindCoordinatorRequest>>,
 }
 
@@ -56,7 +57,8 @@ impl Finder {
             let request = request.with_coordinator_keys(vec![text(name.as_str())]);
             let found = creator.send(self.metadata.id(), request, &|_| false).await;
             if found.is_err() || !has_topic() {
-                // Each failure costs a request to the controller and a warning.
+                // Pause before the next attempt, because each failure costs a request to the controller and logs a
+                // warning.
                 host::task::sleep(Duration::from_secs(1)).await;
             }
         }
@@ -64,7 +66,7 @@ impl Finder {
     }
 }
 
-/// An operation that waits for a request.
+/// An operation that waits to be sent in a request.
 struct Parcel<T: StateApi> {
     at: (TopicId, PartitionIndex),
     operation: T,
@@ -164,7 +166,8 @@ impl<T: StateApi> Courier<T> {
         }
     }
 
-    /// Returns true if a partition that was `sent`, or that waits in the outbox, has another coordinator.
+    /// Returns true if the coordinator has moved to another broker for any partition that was `sent` or that waits in
+    /// the outbox.
     fn has_moved(&self, image: &Image, to: &Destination, sent: &[(TopicId, PartitionIndex)]) -> bool {
         let is_elsewhere = |(topic_id, partition)| {
             let key = SharePartitionKey { group: to.1.clone(), topic_id, partition };
@@ -175,7 +178,8 @@ impl<T: StateApi> Courier<T> {
         sent.iter().copied().chain(waiting).any(is_elsewhere)
     }
 
-    /// Takes the operations for one request, which has one result for each partition and so at most one operation.
+    /// Takes the operations for the next request. It takes at most one operation for each partition, because the
+    /// response has only one result for each.
     fn next_request(&self, to: &Destination) -> Option<Vec<Parcel<T>>> {
         let mut outboxes = self.outboxes.lock();
         let mut taken = std::collections::BTreeSet::new();

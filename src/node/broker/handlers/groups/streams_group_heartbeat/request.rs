@@ -54,7 +54,8 @@ fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-/// Rejects ids that no topology has. Tasks are sorted by their ids, which takes too long with huge ones.
+/// Rejects subtopology ids that are longer than any valid topology allows. Tasks are sorted by these ids, which would
+/// take too long if they were huge.
 fn check_ids<'a>(mut ids: impl Iterator<Item = &'a String>) -> Result<(), ApiError> {
     if ids.any(|id| id.len() > MAX_ID_BYTES) {
         return Err(invalid(format!("A subtopology id is longer than {MAX_ID_BYTES} bytes.")));

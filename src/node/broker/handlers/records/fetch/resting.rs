@@ -1,5 +1,8 @@
-//! Leaves idle partitions out of the fetches of a session. Otherwise each write with acks=all would wait for several reads
-//! of every partition that two brokers share, and each batch for a consumer would cost as many.
+//! Leaves idle partitions out of the fetches of a session. Such a partition is said to *rest*. When it changes, it
+//! rings the session's *alarm*, which ends the rest.
+//!
+//! Without rests, each write with acks=all would wait for several reads of every partition that the two brokers share,
+//! and each batch for a consumer would cost as many reads.
 
 use std::sync::Arc;
 
@@ -10,12 +13,15 @@ use wire::Context;
 
 use crate::node::Node;
 
-/// The longest rest. What rings no alarm, such as retention, reaches a follower after this time.
+/// The longest rest in a follower's session. A change that does not ring the alarm, such as a deletion by retention,
+/// reaches the follower after at most this time.
 const MAX_REST_MS: i64 = 5_000;
-/// The same for a consumer, which also learns late that it has lost its right to an idle partition. It is less than a
-/// consumer's usual wait, so one that gets no records at all reads every partition with each fetch.
+/// The longest rest in a consumer's session. It also bounds how late a consumer learns that it may no longer read an
+/// idle partition. It is shorter than a consumer's usual wait, so a consumer that gets no records at all reads every
+/// partition with each fetch.
 const MAX_CONSUMER_REST_MS: i64 = 400;
-/// To renew this many rests takes about half a millisecond.
+/// The number of rests from which their renewal counts as CPU-bound work. Renewing this many takes about half a
+/// millisecond.
 const MANY_RESTS: usize = 100;
 
 impl Node {
@@ -52,7 +58,8 @@ impl Node {
                 Reader::Follower(follower, epoch) => partition.begin_follower_rest(follower, epoch, quiet, alarm),
                 Reader::Consumer { .. } | Reader::Repairer => partition.begin_consumer_rest(quiet, alarm),
             };
-            // Rests differ in length, so that no fetch has to look at all partitions.
+            // Give the rests different lengths. Otherwise they would end together, and one fetch would have to look at
+            // all partitions.
             let [.., high, low] = *topic.as_bytes();
             let scatter = i64::from(u16::from_be_bytes([high, low])) + i64::from(quiet.key.partition.0) * 7919;
             let early_ms = scatter % (longest_ms / 2);
@@ -67,15 +74,17 @@ impl Node {
         }
     }
 
-    /// Returns `None` if this fetch begins no rests.
+    /// Returns the longest rest that this fetch may begin, or `None` if it may begin none.
     fn longest_rest_ms(&self, context: &Context, params: &FetchParams) -> Option<i64> {
         match params.reader {
             Reader::Follower(..) if self.security.may_replicate(context) => {
-                // The time of a rest counts as lag, if an append follows.
+                // Stay well below `replica.lag.time.max.ms`: if an append follows, the time of the rest counts as the
+                // follower's lag.
                 Some((self.config().replication.lag_time_max_ms / 6).clamp(2, MAX_REST_MS))
             }
-            // A partition that joins a parked fetch makes it read all again, which a wait for many bytes would repeat.
-            // The choice of a closer replica rings no alarm.
+            // Two kinds of consumers get no rests. One that waits for many bytes would be costly, because each
+            // partition that joins a parked fetch makes the fetch read all its partitions again. One with a rack would
+            // miss the choice of a closer replica, which does not ring the alarm.
             Reader::Consumer { .. } if params.min_bytes <= 1 && params.client_rack.is_none() => {
                 Some(MAX_CONSUMER_REST_MS)
             }
@@ -83,7 +92,8 @@ impl Node {
         }
     }
 
-    /// Waits for `min_bytes`. A resting partition that changes meanwhile joins `session` and `partitions`.
+    /// Waits until `min_bytes` are available. A resting partition that changes during the wait is added to `session`
+    /// and `partitions`.
     pub(super) async fn wait_for_records(
         &self,
         context: &Context,
