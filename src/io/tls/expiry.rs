@@ -1,4 +1,4 @@
-//! When the certificates of a node expire, and those of their issuers.
+//! Finds when a node's certificates and their issuers' certificates expire.
 
 use std::fmt;
 
@@ -11,7 +11,8 @@ use crate::verifier::MAX_CHAIN;
 use crate::x509::Fields;
 use crate::{distinguished_name, path_rules};
 
-/// Four weeks. Renewal jobs commonly act 30 days ahead, and then no warning appears.
+/// A warning appears this long before an expiry: four weeks. Renewal jobs commonly run 30 days ahead, so a working job
+/// causes no warning.
 const WARNING_SECONDS: u64 = 28 * 86_400;
 
 /// The dates of a certificate.
@@ -19,7 +20,8 @@ pub(crate) struct Validity {
     subject: String,
     from: DateTime,
     until: DateTime,
-    /// True if every peer checks these dates. Many ignore those of a trusted CA, and may not need the rest of a chain.
+    /// True if every peer checks these dates. Many peers ignore the dates of a trusted CA, and may not need the rest of
+    /// a chain.
     pub(crate) is_essential: bool,
 }
 
@@ -70,8 +72,8 @@ fn now() -> u64 {
     host::clock::now().0.unsigned_abs() / 1_000
 }
 
-/// Returns the dates of each key's certificate and of its issuers, the earliest expiry first. Other CAs of the trust
-/// store do not count: bundles often have some that have expired.
+/// Returns the dates of each key's certificate and of its issuers, the earliest expiry first. The other CAs in the
+/// trust store are left out, because CA bundles often include expired certificates.
 pub(crate) fn of(stores: &Stores) -> Vec<Validity> {
     let Some(keys) = &stores.keys else { return Vec::new() };
     let mut found = Vec::new();
@@ -96,7 +98,8 @@ pub(crate) fn is_self_issued(certificate: &[u8]) -> bool {
     Fields::parse(certificate).is_ok_and(|fields| fields.issuer == fields.subject)
 }
 
-/// Returns the issuer that lasts longest: a CA may have been renewed with the same key.
+/// Returns the certificate's issuer among `candidates`. If a CA was renewed with the same key, several match, and the
+/// one that expires last is returned.
 fn issuer<'a>(certificate: &[u8], candidates: &'a [CertificateDer<'static>]) -> Option<&'a CertificateDer<'static>> {
     let issued = Fields::parse(certificate).ok()?;
     let issuers = candidates.iter().filter(|candidate| {

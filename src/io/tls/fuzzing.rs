@@ -1,4 +1,5 @@
-//! The entry points of the fuzz targets: what a handshake and a start do with untrusted bytes, without their I/O.
+//! The entry points of the fuzz targets. They process untrusted bytes as a handshake or a node's startup does, but
+//! without I/O.
 
 use std::time::Duration;
 

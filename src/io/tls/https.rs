@@ -25,7 +25,7 @@ pub use stream::WebTls;
 
 /// The maximum size of a response body.
 const MAX_BYTES: u64 = 1 << 20;
-/// The same for [`call`], which may get long lists.
+/// The maximum size of a response body for [`call`], which may get long lists.
 const MAX_API_BYTES: u64 = 32 << 20;
 /// The maximum number of characters quoted from an error response.
 const MAX_REASON: usize = 300;
@@ -147,14 +147,15 @@ impl Endpoint {
 }
 
 /// Sends a request to a REST API, and returns the status and the body of the response. The system must trust the
-/// server's certificate, and `HTTPS_PROXY` and its like name the proxy. This blocks.
+/// server's certificate. The proxy comes from `HTTPS_PROXY` and the related environment variables. This call blocks.
 ///
 /// # Errors
 /// There is no response in time, or it is larger than 32 MiB.
 pub fn call(method: &str, url: &str, json: Option<&str>, timeout: Duration) -> Result<(u16, Vec<u8>), String> {
     let mut config = config(url).timeout_global(Some(timeout));
     if method != "GET" {
-        // A redirect would turn a change into a GET, whose success says nothing.
+        // Follow no redirects. A redirect would turn the request into a GET, whose success would not mean that the
+        // change was made.
         config = config.max_redirects(0);
     }
     let agent = connector::agent(config.build(), LoginOptions::default(), JavaProperties::default());
@@ -198,8 +199,8 @@ fn body(mut response: Response<Body>) -> Result<String, Failure> {
     Err(Failure { reason: format!("{status} {quoted}"), is_final: FINAL_STATUSES.contains(&status.as_u16()) })
 }
 
-/// Splits a URL with `user:password@` into the rest of it and the header for basic authentication. ureq would send the
-/// password without decoding its percent signs.
+/// Removes `user:password@` from a URL. Returns the remaining URL and the header value for basic authentication. This
+/// is not left to ureq, which would send the password without percent-decoding it.
 fn split_login(url: &str) -> Option<(String, String)> {
     let (scheme, rest) = url.split_once("://")?;
     let (login, _) = rest.split(['/', '?', '#']).next()?.rsplit_once('@')?;

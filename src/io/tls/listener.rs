@@ -75,7 +75,8 @@ impl ListenerTls {
         self.dates().first().map(Validity::end)
     }
 
-    /// Tries the stores in use, and returns what is wrong with them or soon will be. Takes a few handshakes of CPU time.
+    /// Tests the stores in use, and returns their current and upcoming problems. Costs the CPU time of a few
+    /// handshakes.
     pub fn examine(&self) -> Vec<(Trouble, String)> {
         let dates = self.dates();
         if let Some(expired) = dates.iter().find(|it| it.is_essential && it.has_ended()) {
@@ -87,7 +88,8 @@ impl ListenerTls {
             troubles.push((Trouble::CertificateExpiring, expiring.join(", ")));
         }
         let stores = &self.0.current.load_full().loaded.stores;
-        // A broker needs no key for controllers that only request a certificate.
+        // Skip the handshakes if there is no key. A broker needs none for controllers that request a certificate but do
+        // not require it.
         if stores.keys.is_some()
             && let Some((_, reason)) = trial::failures(stores, self.0.was_asked.load(Relaxed)).pop_first()
         {
@@ -96,7 +98,8 @@ impl ListenerTls {
         troubles
     }
 
-    /// Judges the stores as a running node would judge a renewal. Returns a warning if that depends on its old stores.
+    /// Checks the stores as a running node would check renewed ones. Returns a warning if the result would depend on
+    /// the node's previous stores.
     ///
     /// # Errors
     /// The certificate cannot work in one of the node's roles, whatever its peers trust.

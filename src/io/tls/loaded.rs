@@ -54,13 +54,13 @@ impl Stores {
         Ok(Self { config: config.clone(), listener: listener.to_owned(), roles, keys, trusted })
     }
 
-    /// Takes all but the key store from `config`.
+    /// Returns these stores with the trust store and the settings of `config`. The key store is kept.
     pub(crate) fn with_trust_of(&self, config: &Arc<NodeConfig>) -> Result<Self, TlsError> {
         let trusted = read_trusted(&Settings { config, listener: &self.listener }, self.roles)?;
         Ok(Self { config: config.clone(), trusted, ..self.clone() })
     }
 
-    /// Takes only the key store from `config`.
+    /// Returns these stores with the key store of `config`. Everything else is kept.
     pub(crate) fn with_keys_of(&self, config: &NodeConfig) -> Result<Self, TlsError> {
         let keys = stores::own_keys(&Settings { config, listener: &self.listener })?.map(Arc::new);
         Ok(Self { keys, ..self.clone() })

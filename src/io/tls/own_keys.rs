@@ -32,7 +32,7 @@ pub(crate) struct KeyEntry {
 }
 
 impl OwnKeys {
-    /// Keeps the entries that can be used. Returns them with the reasons against the others.
+    /// Keeps the usable entries. Also returns, for each other entry, the reason why it cannot be used.
     pub(crate) fn new(entries: Vec<Result<KeyEntry, String>>) -> Result<(Self, Vec<String>), String> {
         let (mut usable, mut reasons) = (Vec::new(), Vec::new());
         for entry in entries {
@@ -57,7 +57,8 @@ impl OwnKeys {
         self.0.iter().map(|entry| &entry.cert[..])
     }
 
-    /// Returns the first entry that suits a peer. If none does, the peer gets to reject the first.
+    /// Returns the first entry that suits a peer. If none does, returns the first entry, and leaves it to the peer to
+    /// reject it.
     fn choose(&self, schemes: &[SignatureScheme], authorities: &[&[u8]]) -> Option<Arc<CertifiedKey>> {
         let is_known = |certificate: &CertificateDer<'_>| {
             let names = Fields::parse(certificate).into_iter().flat_map(|fields| [fields.issuer, fields.subject]);

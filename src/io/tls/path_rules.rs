@@ -33,8 +33,8 @@ const INHIBIT_ANY_POLICY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.2
 const NETSCAPE_TYPE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.113730.1.1");
 const EMAIL_ADDRESS: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.9.1");
 
-/// The extensions that may be critical. rustls would also ignore a critical list of CRLs, which demands a check for
-/// revocation.
+/// The extensions that may be critical. rustls would also accept and ignore a critical list of CRLs, although that
+/// extension demands a check for revocation.
 const MAY_BE_CRITICAL: [ObjectIdentifier; 9] = [
     KEY_USAGE,
     SUBJECT_ALT_NAME,
@@ -89,8 +89,8 @@ pub(crate) fn unchecked_extensions(certificate: &Certificate, position: Position
     extensions(certificate).filter(move |it| !checked.contains(&it.extn_id) && !irrelevant.contains(&it.extn_id))
 }
 
-/// Checks that a certificate of the trust store may issue others. Version 1 has no extensions that could say so, and
-/// counts as a CA.
+/// Checks that a certificate of the trust store may issue other certificates. A certificate of version 1 has no
+/// extensions that could say so, and counts as a CA.
 pub(crate) fn check_anchor(anchor: &[u8]) -> Result<(), &'static str> {
     Fields::parse(anchor)?.public_key()?;
     let anchor = parse(anchor)?;
@@ -145,7 +145,8 @@ fn parse_for(certificate: &[u8], role: Role) -> Result<Certificate, &'static str
     if is_allowed { Ok(certificate) } else { Err(reason) }
 }
 
-/// Rejects a certificate that demands a check which is not made (`PKIXMasterCertPathValidator`, `PolicyChecker`).
+/// Rejects a certificate that demands a check which is not implemented here (`PKIXMasterCertPathValidator`,
+/// `PolicyChecker`).
 fn check_demands(certificate: &Certificate) -> Result<(), &'static str> {
     for critical in extensions(certificate).filter(|it| it.critical) {
         if !MAY_BE_CRITICAL.contains(&critical.extn_id) {
@@ -193,8 +194,8 @@ fn allows(certificate: &Certificate, id: ObjectIdentifier, bit: u8) -> bool {
     })
 }
 
-/// Applies name constraints to the parts of the subject that stand in for missing alternative names
-/// (`NameConstraintsExtension.verify`). The subject matters most: it becomes a client's principal.
+/// Applies name constraints to the parts of the subject that are used when alternative names are missing
+/// (`NameConstraintsExtension.verify`). This matters because the subject becomes a client's principal.
 fn permits_subject(constraints: &NameConstraints, leaf: &[u8]) -> Result<bool, &'static str> {
     let (common_name, leaf) = (common_name(leaf), parse(leaf)?);
     let names = leaf.tbs_certificate().get_extension::<SubjectAltName>().map_err(|_| MALFORMED)?;

@@ -2,7 +2,8 @@
 //! configuration is reloaded if a setting or a store file has changed. Apache Kafka, by contrast, reloads a changed
 //! file only after an IncrementalAlterConfigs request.
 //!
-//! New stores must pass the [`trial`]. If they fail it together, one of them may still be taken.
+//! New stores must pass the [`trial`]. If the new key store and the new trust store fail it together, one of the two
+//! may still be put into use.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
@@ -22,13 +23,14 @@ pub type SharedConfig = Arc<ArcSwap<NodeConfig>>;
 
 /// The minimum interval between checks for changed files, in milliseconds.
 const CHECK_INTERVAL_MS: i64 = 1_000;
-/// The interval between trials of stores that have failed one, in milliseconds.
+/// The interval at which stores that have failed the trial are tried again, in milliseconds.
 const RETRIAL_INTERVAL_MS: i64 = 10_000;
 
 /// The configuration keys whose values are file paths.
 const FILES: [&str; 2] = ["ssl.keystore.location", "ssl.truststore.location"];
 
-/// The stores in use. All users of a node's listener share them, so that its two roles cannot drift apart.
+/// The stores in use. A listener's server side and client side share them, so that the two sides never use different
+/// versions.
 static IN_USE: PerProcess<Mutex<Vec<Weak<Reloading>>>> = PerProcess::new(Mutex::default);
 
 /// A TLS configuration that is reloaded when its files or settings change.
@@ -49,7 +51,7 @@ pub(crate) struct Reloading {
 pub(crate) struct Version {
     pub(crate) generation: u64,
     pub(crate) loaded: Arc<Loaded>,
-    /// Why `loaded` lacks some of what `config` and `files` have.
+    /// Why `loaded` does not fully reflect `config` and `files`, if a change was refused.
     pub(crate) refusal: Option<String>,
     config: Arc<NodeConfig>,
     files: [Option<FileStamp>; 2],
@@ -138,7 +140,7 @@ impl Reloading {
         Ok(loaded)
     }
 
-    /// Returns the newest stores that work, and the reason if they are not all those of `config`.
+    /// Returns the newest stores that work. If they are not entirely those of `config`, also returns the reason.
     fn newest(&self, before: &Arc<Loaded>, config: &Arc<NodeConfig>) -> (Arc<Loaded>, Option<TlsError>) {
         let old = &before.stores;
         let attempt = |new: Result<Stores, TlsError>| self.tried(old, new?);
@@ -146,7 +148,8 @@ impl Reloading {
             Ok(loaded) => return (loaded, None),
             Err(error) => error,
         };
-        // A bad key store must not keep a removed CA trusted, nor a bad trust store let the certificate expire.
+        // Try each new store by itself. A bad key store must not keep a removed CA trusted, and a bad trust store must
+        // not prevent the renewal of a certificate.
         let partial = attempt(old.with_trust_of(config)).or_else(|_| attempt(old.with_keys_of(config)));
         (partial.unwrap_or_else(|_| before.clone()), Some(error))
     }

@@ -1,14 +1,16 @@
 //! Lets rustls search for a path through certificates that Java accepts and rustls would not parse or verify.
 //!
-//! rustls gets a stand-in for each certificate: version 3, with the same names, validity and extensions, less those
-//! that [`path_rules`](crate::path_rules) checks. It builds the path, and checks validity, path lengths, name
-//! constraints and critical extensions.
+//! rustls gets a *stand-in* for each certificate: a generated certificate of version 3 with the same names, validity
+//! and extensions, except for the extensions that [`path_rules`](crate::path_rules) checks. rustls builds the path from
+//! the stand-ins, and checks validity, path lengths, name constraints and critical extensions.
 //!
-//! The key of a stand-in is the whole key info of its original, and its signature is its position in the chain. So
-//! when rustls asks [`StandIns`] to verify a signature, that of the original is verified with the issuer's real key.
+//! A stand-in's key field holds the whole key info of its original, and its signature field holds its position in the
+//! chain. So when rustls asks [`StandIns`] to verify a signature, we can find the original, and verify its real
+//! signature with the issuer's real key.
 //!
-//! rustls tries every order of the issuers whose names fit, before it looks at a signature. So it gets only those for
-//! which a trusted key vouches, and only if they can be put in few orders.
+//! Before rustls looks at any signature, it tries every order of the issuers whose names match, which can take very
+//! long. So rustls gets only the issuers to which valid signatures lead from a trusted key, and only if those have few
+//! possible orders.
 
 use std::collections::BTreeMap;
 
@@ -91,8 +93,8 @@ impl<'a> StandIns<'a> {
         }
     }
 
-    /// Returns the positions of the issuers to which signatures lead from one of `anchors`. No key of the peer's own
-    /// making is ever used.
+    /// Returns the positions of the issuers to which a chain of valid signatures leads from one of `anchors`. The
+    /// search starts at the anchors, so it never verifies with a key that the peer has made up.
     fn vouched_issuers(&self, anchors: &RootCertStore) -> Vec<usize> {
         let mut vouched = Vec::new();
         let mut add_issued_by = |name: &[u8], key_info: &[u8], new: &mut Vec<usize>| {

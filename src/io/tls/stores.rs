@@ -23,7 +23,8 @@ pub(crate) fn own_keys(settings: &dyn SslSettings) -> Result<Option<OwnKeys>, Tl
     read_keys(settings, OwnKeys::new)
 }
 
-/// Reads the key store. `choose` returns what it makes of the entries, and its reasons for skipping some.
+/// Reads the key store. `choose` builds the result from the store's entries, and also returns the reasons why it has
+/// skipped any.
 fn read_keys<T>(
     settings: &dyn SslSettings,
     choose: impl Fn(Vec<Result<KeyEntry, String>>) -> Result<(T, Vec<String>), String>,
@@ -99,8 +100,8 @@ pub(crate) fn trusted(settings: &dyn SslSettings) -> Result<Option<Vec<Certifica
     checked(settings, source, certificates).map(Some)
 }
 
-/// Loads the certificates that count without a trust store: those of the file that Java's property names, or else
-/// those of the operating system.
+/// Loads the certificates that are trusted if no trust store is configured. They come from the file in the Java
+/// property `javax.net.ssl.trustStore`, or else from the operating system.
 pub(crate) fn trusted_by_default(
     settings: &dyn SslSettings,
     java: &JavaProperties,

@@ -1,7 +1,8 @@
-//! Handshakes in memory, which try stores before connections depend on them (`SslEngineValidator`).
+//! Tests a key store and a trust store with handshakes in memory, before connections depend on them
+//! (`SslEngineValidator`).
 //!
-//! The node stands in for its peers, whose stores it cannot see. In some working clusters a node does not trust itself.
-//! So a check counts against new stores only if those in use pass it.
+//! The node cannot see its peers' stores, so it plays the peer itself. But in some working clusters a node does not
+//! trust its own certificate. So new stores are refused for a failed check only if the stores in use pass that check.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -23,7 +24,7 @@ pub(crate) const NO_CHAIN: &str = "the certificate comes without its chain, and 
 
 type Outcome = Result<(), Box<dyn Error>>;
 
-/// What is tried. A failure of one often explains those of the later ones.
+/// The checks, in order. The failure of an earlier check often explains the failures of later ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Check {
     Dates,
@@ -49,9 +50,10 @@ impl Check {
     }
 }
 
-/// Returns true if the node shows its certificate to other nodes' listeners. `was_asked` is true if one has asked.
+/// Returns true if the node presents its certificate to other nodes' listeners. `was_asked` is true if such a listener
+/// has asked for it.
 pub(crate) fn logs_in(stores: &Stores, was_asked: bool) -> bool {
-    // A listener of this node tells what the same listener of the others asks for.
+    // Assume that the other nodes configure this listener as this node does.
     let is_asked = stores.settings().client_auth() != "none" || (was_asked && !stores.roles.serves);
     stores.roles.connects && is_asked
 }
@@ -70,7 +72,7 @@ pub(crate) fn failures(stores: &Stores, was_asked: bool) -> BTreeMap<Check, Stri
     }
     if stores.roles.serves {
         note(Check::ServerUsage, check_usage(stores, Role::Server));
-        // Which CAs the clients trust is unknown.
+        // We do not know which CAs the clients trust, so use a client that trusts this node's own certificates.
         let trusting = Stores { trusted: own_certificates(stores), ..stores.clone() };
         note(Check::Serving, try_server(stores, &trusting, None));
     }
@@ -109,8 +111,8 @@ pub(crate) fn check_no_worse(old: &Stores, new: &Stores, was_asked: bool) -> Res
     }
 }
 
-/// Returns true if a certificate stands alone, and no known root has signed it. It may lack an intermediate, which
-/// clients do not have. The roots in the chains of `known` count too.
+/// Returns true if a certificate comes without a chain, and no known root has signed it. An intermediate certificate is
+/// then probably missing, and clients do not have those. The roots in the chains of `known` count as known roots too.
 pub(crate) fn lacks_chain(stores: &Stores, known: &Stores) -> bool {
     let mut chains = stores.keys.iter().flat_map(|keys| keys.chains());
     if !chains.any(|chain| matches!(chain, [leaf] if !expiry::is_self_issued(leaf))) || check_dates(stores).is_err() {
@@ -124,7 +126,8 @@ pub(crate) fn lacks_chain(stores: &Stores, known: &Stores) -> bool {
     !is_signed_by(roots) && !is_signed_by(rustls_native_certs::load_native_certs().certs)
 }
 
-/// A broker's own certificate stands in for those of its controllers, if it has trusted that so far.
+/// Checks that a broker would still trust its controllers. Their certificates are not available here, so the broker's
+/// own certificate is tested instead, provided that the old trust store has trusted it.
 fn check_trusts_controllers(old: &Stores, new: &Stores) -> Result<(), String> {
     if try_server(old, old, None).is_err() || try_server(old, new, None).is_ok() {
         return Ok(());

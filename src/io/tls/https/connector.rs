@@ -16,7 +16,7 @@ use ureq::{Agent, Error};
 use crate::client::client_config;
 use crate::settings::{JavaProperties, LoginOptions};
 
-/// Returns an agent that reads the stores for each connection, so that renewed files count at once.
+/// Returns an agent that reads the stores for each connection, so that renewed files take effect at once.
 pub(super) fn agent(config: Config, options: LoginOptions, java: JavaProperties) -> Agent {
     let sockets = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default());
     Agent::with_parts(config, sockets.chain(Encrypting { options, java }), DefaultResolver::default())

@@ -1,4 +1,5 @@
-//! The proxy that Java would use for a URL (`DefaultProxySelector`). Java ignores `HTTPS_PROXY` and its like.
+//! Finds the proxy that Java would use for a URL (`DefaultProxySelector`). Java ignores `HTTPS_PROXY` and the related
+//! environment variables.
 
 use ureq::http::Uri;
 use ureq::{Proxy, ProxyProtocol};

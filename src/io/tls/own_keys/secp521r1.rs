@@ -51,10 +51,11 @@ struct Started {
 
 impl SupportedKxGroup for KeyExchange {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        // The random source of `p521` is a feature that would reach the pure crates, through their hash functions.
+        // Use `ring` for the random bytes. The random source of `p521` is a Cargo feature, which would also be enabled
+        // in the crates without I/O, through the hash functions that they share.
         let mut scalar = p521::elliptic_curve::zeroize::Zeroizing::new([0_u8; 66]);
         SystemRandom::new().fill(&mut scalar[..]).map_err(|_| Error::FailedToGetRandomBytes)?;
-        // One in 2^260 numbers of 521 bits is out of range.
+        // Keep 521 bits. Only about one in 2^260 such numbers is out of range for a key.
         scalar[0] &= 1;
         let secret = SecretKey::from_slice(&scalar[..]).map_err(|_| Error::FailedToGetRandomBytes)?;
         Ok(Box::new(Started { public: secret.public_key().to_sec1_bytes(), secret }))

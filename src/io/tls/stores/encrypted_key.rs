@@ -23,8 +23,8 @@ use crate::x509::items;
 const MALFORMED: &str = "the encrypted private key is malformed";
 /// Java's limit for the number of rounds.
 const MAX_ITERATIONS: i32 = 5_000_000;
-/// Twice the memory of scrypt at the cost that OWASP recommends. It applies to all parallel runs together, and so bounds
-/// the time too.
+/// The memory limit for scrypt: twice what the cost that OWASP recommends needs. The limit applies to all parallel runs
+/// together, so it also bounds the time.
 const MAX_SCRYPT_BYTES: u128 = 256 << 20;
 
 /// Returns the key in PKCS#8 format, or why it cannot be decrypted.
@@ -52,12 +52,13 @@ pub(super) fn decrypt(encrypted: &[u8], password: &str) -> Result<Vec<u8>, Strin
         "1.3.6.1.4.1.42.2.19.1" => derivation()?.md5_and_triple_des(data),
         other => return Err(format!("the private key is encrypted with the scheme {other}, which is not supported")),
     };
-    // Most schemes have no checksum, so a wrong password may show only in what it yields.
+    // Most schemes have no checksum, so a wrong password may only be noticed because the result is not a valid key.
     let key = key.filter(|key| PrivateKeyInfoRef::from_der(key).is_ok());
     key.ok_or_else(|| "the password of the private key is incorrect".to_owned())
 }
 
-/// Returns true if a derivation takes bounded time and memory. A client may send a key in a dynamic configuration.
+/// Returns true if a key derivation takes bounded time and memory. The limit is needed because a client can send an
+/// encrypted key in a dynamic configuration.
 fn is_affordable(derivation: &Kdf) -> bool {
     match derivation {
         Kdf::Pbkdf2(pbkdf2) => (1..=MAX_ITERATIONS.unsigned_abs()).contains(&pbkdf2.iteration_count),

@@ -62,8 +62,8 @@ fn entries(mut content: &[u8]) -> Option<Entries> {
     Some(entries)
 }
 
-/// Skips a secret key of a JCEKS file, or a part of it. It has no length: it is a `SealedObject` in Java's
-/// serialization format, with two byte arrays and two strings.
+/// Skips a secret key of a JCEKS file, or a part of one. The entry has no length field, so it must be parsed: it is a
+/// `SealedObject` in Java's serialization format, with two byte arrays and two strings.
 fn skip_sealed_object(rest: &mut &[u8], depth: u8) -> Option<()> {
     const NULL: u8 = 0x70;
     const REFERENCE: u8 = 0x71;

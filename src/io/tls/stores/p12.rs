@@ -19,7 +19,8 @@ const DATA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.7.
 pub(super) fn keys(file: &[u8], password: &str, key_password: &str) -> Result<Vec<KeyEntry>, String> {
     let open = |file: &[u8]| KeyStore::from_pkcs12(file, password, Pkcs12ImportPolicy::Strict);
     let store = match open(file) {
-        // The library knows only one password. A wrong MAC is another error, and is reported first.
+        // The library uses one password for both the file and its keys, so decrypt the keys ourselves and try again. A
+        // wrong store password does not get here: the MAC is checked first, with a different error.
         Err(Error::Pkcs5Error(_) | Error::UnpadError | Error::DerError(_) | Error::InvalidPrivateKey)
             if key_password != password =>
         {
@@ -40,8 +41,8 @@ pub(super) fn keys(file: &[u8], password: &str, key_password: &str) -> Result<Ve
 /// Returns the trusted certificates, and those of the keys.
 pub(super) fn certificates(file: &[u8], password: Option<&str>) -> Result<Vec<CertificateDer<'static>>, String> {
     let open = |policy| KeyStore::from_pkcs12(file, password.unwrap_or_default(), policy).map_err(explain);
-    // OpenSSL does not mark certificates as trusted, so all count in a file without keys. In a file with a key, the
-    // unmarked ones are the key's issuers, which Java does not trust.
+    // OpenSSL does not mark certificates as trusted, so in a file without keys we trust all of them. In a file with a
+    // key, the unmarked certificates are the key's issuers, which Java does not trust.
     let all = open(Pkcs12ImportPolicy::Raw)?;
     let store = if all.private_key_chain().is_some() { open(Pkcs12ImportPolicy::Strict)? } else { all };
     let certificates = store.entries().filter_map(|(_, entry)| match entry {
@@ -65,7 +66,7 @@ fn explain(error: Error) -> String {
     }
 }
 
-/// Returns the file with its keys decrypted, and therefore without its MAC.
+/// Returns the file with its keys decrypted. The MAC is removed, because it no longer matches.
 fn with_decrypted_keys(file: &[u8], key_password: &str) -> Result<Vec<u8>, Box<dyn std::error::Error>> {
     let unwrap = |content: &Any| content.decode_as::<OctetString>();
     let wrap = |content: Vec<u8>| Any::encode_from(&OctetString::new(content)?);
@@ -74,7 +75,8 @@ fn with_decrypted_keys(file: &[u8], key_password: &str) -> Result<Vec<u8>, Box<d
     for safe in safes.iter_mut().filter(|safe| safe.content_type == DATA) {
         let mut bags = SafeContents::from_der(unwrap(&safe.content)?.as_bytes())?;
         for bag in &mut bags {
-            // A bag is read with the tag around its value, but written without.
+            // The library reads a bag's value with its enclosing tag, but expects the value without that tag for
+            // writing.
             bag.bag_value = AnyRef::from_der(&bag.bag_value)?.value().to_vec();
             if bag.bag_id == PKCS_12_PKCS8_KEY_BAG_OID {
                 (bag.bag_id, bag.bag_value) =
