@@ -1,4 +1,5 @@
-//! The callback handlers that a node stands in for. It cannot load Java classes, so it knows these by their names.
+//! The Java callback handlers whose behaviour a node reimplements. A node cannot load Java classes, so it recognizes
+//! these handlers by their class names.
 
 use config::Settings;
 use security::Mechanism;
@@ -7,7 +8,7 @@ use crate::{SaslProblem, SettingsError, strimzi};
 
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
 
-/// Whose handler for OAUTHBEARER a class is.
+/// The OAUTHBEARER handler that a class name refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handler {
     /// Apache Kafka's default, for unsigned tokens.
@@ -43,10 +44,11 @@ impl Handler {
     }
 }
 
-/// Checks one of a broker's settings, if it names a callback handler. Needs no login module, which brokers hide.
+/// Checks one of a broker's settings, if that setting names a callback handler. The check does not need the login
+/// module, because brokers do not reveal it.
 ///
 /// # Errors
-/// A node would need this class, and does not stand in for it.
+/// A node would need this class, and does not implement it.
 pub fn check_callback_handler(settings: &Settings, name: &str, class: &str) -> Result<(), SettingsError> {
     let parts: Vec<&str> = name.splitn(5, '.').collect();
     let ["listener", "name", listener, mechanism, key] = parts[..] else { return Ok(()) };

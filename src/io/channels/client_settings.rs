@@ -11,8 +11,8 @@ use crate::strimzi::{self, Side};
 /// The placeholder listener name used to translate client settings into node settings.
 const LISTENER: &str = "CLIENT";
 
-/// Returns the builder of connections with the properties of a Kafka client. `variables` are those of
-/// [Strimzi's](crate::strimzi_variables) that its login may read.
+/// Returns a connection builder for the properties of a Kafka client. `variables` are the [Strimzi
+/// variables](crate::strimzi_variables) that the client's login may read.
 ///
 /// # Errors
 /// A property is missing or invalid. The message names it.
@@ -40,7 +40,7 @@ pub fn channel_of_client(client: Settings, variables: &Settings) -> Result<Chann
 /// # Errors
 /// `sasl.jaas.config` cannot be parsed, so it may name one.
 pub fn setting_with_file(client: &Settings) -> Result<Option<String>, String> {
-    // Quotes and escapes hide a name from any search of the text.
+    // Parse the module instead of searching its text, because quotes and escapes could hide an option's name.
     let options = match client.get("sasl.jaas.config") {
         Some(text) => security::jaas::parse(text).map_err(|_| "sasl.jaas.config is not one login module")?.options,
         None => Settings::new(),
@@ -55,8 +55,8 @@ pub fn setting_with_file(client: &Settings) -> Result<Option<String>, String> {
     Ok(None)
 }
 
-/// Returns the variables that a tool's login may read: none if its login module is complete, because `OAUTH_SCOPE` and
-/// the like in a user's shell may be meant for another program.
+/// Returns the Strimzi variables that a tool's login may read. Returns none if the login module is complete, because
+/// variables such as `OAUTH_SCOPE` in a user's shell may be meant for another program.
 pub fn strimzi_variables(client: &Settings) -> Settings {
     if let Some(text) = client.get("sasl.jaas.config")
         && let Ok(module) = security::jaas::parse(text)
@@ -97,7 +97,8 @@ pub fn unused_oauth_settings(client: &Settings, variables: &Settings) -> Vec<Str
     warnings
 }
 
-/// Explains SASL settings that fail because they are librdkafka's, or leave the mechanism at its default by mistake.
+/// Returns an explanation for two common mistakes in SASL settings: using librdkafka's keys, and forgetting to set the
+/// mechanism.
 fn missing_login(client: &Settings) -> Option<String> {
     if !client.get("security.protocol")?.to_uppercase().starts_with("SASL_") {
         return None;
@@ -146,7 +147,8 @@ fn node_settings(client: Settings) -> Result<Settings, String> {
     for (key, value) in client {
         match key.as_str() {
             "sasl.jaas.config" | "sasl.login.callback.handler.class" => node.insert(format!("{prefix}.{key}"), value),
-            // A client validates only its own tokens, which restricts nobody.
+            // Ignore this key. A client validates only its own tokens, so dropping the validator removes no
+            // restriction.
             "sasl.oauthbearer.jwt.validator.class" => None,
             key if key.starts_with("ssl.") || key.starts_with("sasl.") => node.insert(key.to_owned(), value),
             _ => None,

@@ -1,8 +1,8 @@
 //! A cache of the JSON web keys (JWKS) that verify OAUTHBEARER tokens (`RefreshingHttpsJwks`,
 //! `JwksFileVerificationKeyResolver`).
 //!
-//! Apache Kafka does not start without its keys, which halts a rolling restart at the first node. This node starts, and
-//! holds [`Trouble::OAuthKeys`] until it has keys, to the same end.
+//! Apache Kafka does not start without its keys, which stops a rolling restart at the first misconfigured node. This
+//! node does start, but reports [`Trouble::OAuthKeys`] until it has keys, which serves the same purpose.
 
 #[cfg(test)]
 mod tests;
@@ -59,9 +59,9 @@ struct KeySet {
     last_attempt: Arc<tokio::sync::Mutex<Option<Instant>>>,
 }
 
-/// Whether a source has given a usable key since the start.
+/// Whether a source has supplied a usable key since the node started.
 enum FirstKeys {
-    /// With the outage of each listener that needs them.
+    /// No key has arrived yet. Holds the reported trouble of each listener that needs the keys.
     Awaited(BTreeMap<String, Option<Held>>),
     Arrived,
 }
@@ -120,7 +120,7 @@ fn key_sources(config: &NodeConfig) -> Vec<(&str, KeySource)> {
     sources
 }
 
-/// Fetches the keys of each listener once, and returns a message for each that gets none.
+/// Fetches the keys of each listener once, and returns a message for each listener that gets no keys.
 pub async fn missing_keys(config: &NodeConfig) -> Vec<String> {
     let mut messages = Vec::new();
     for (listener, mut source) in key_sources(config) {
@@ -137,8 +137,8 @@ pub async fn missing_keys(config: &NodeConfig) -> Vec<String> {
 }
 
 impl JsonWebKeys {
-    /// Starts to fetch the keys of the controller listeners, or of the others. Does not wait for them, so a node can
-    /// start while the authorization server is down.
+    /// Starts to fetch the keys of the controller listeners if `is_controller`, and otherwise those of the other
+    /// listeners. Does not wait for the keys, so a node can start while the authorization server is down.
     pub fn new(config: &NodeConfig, is_controller: bool) -> Self {
         let keys = Self::default();
         keys.configure(config, is_controller);
@@ -158,7 +158,8 @@ impl JsonWebKeys {
             }
         }
         self.0.lock().retain(|source, cached| match &mut *cached.set.first_keys.lock() {
-            // Open connections re-authenticate with the settings that they began with.
+            // Keep a source that has keys, even if no listener names it any more: open connections re-authenticate with
+            // their original settings.
             FirstKeys::Arrived => true,
             FirstKeys::Awaited(outages) => {
                 outages.retain(|listener, _| needed.iter().any(|(name, its)| name == listener && its == source));
@@ -167,7 +168,8 @@ impl JsonWebKeys {
         });
     }
 
-    /// Returns true if the source has given a usable key since the start. Until then, no token can be judged.
+    /// Returns true if the source has supplied a usable key since the node started. Until then, no token can be
+    /// verified.
     pub fn has_had_keys(&self, source: &KeySource) -> bool {
         self.set(source).has_had_keys()
     }
@@ -184,7 +186,7 @@ impl JsonWebKeys {
         let mut last_attempt = set.last_attempt.clone().lock_owned().await;
         let is_recent = source.file().is_none() && last_attempt.is_some_and(|last| last.elapsed_ms() < MIN_INTERVAL_MS);
         if !is_recent && !is_known() {
-            // A task of its own completes and counts the attempt even if this call is cancelled.
+            // Fetch in a separate task, so that the attempt is completed and counted even if this call is cancelled.
             let attempt = host::task::spawn(async move {
                 set.refresh().await;
                 *last_attempt = Some(monotonic());
@@ -260,7 +262,7 @@ impl KeySet {
     async fn refresh(&self) -> bool {
         let url = &self.source.endpoint.url;
         let error = match self.source.fetch().await {
-            // Later, an empty list revokes the keys.
+            // An empty list is an error only before the first keys have arrived. Afterwards, it revokes the keys.
             Ok(keys) if keys.is_empty() && !self.has_had_keys() => FetchError::NoUsableKey,
             Ok(keys) => {
                 if self.source.file().is_none() {

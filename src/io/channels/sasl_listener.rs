@@ -109,7 +109,8 @@ impl SaslListener {
         }
     }
 
-    /// Returns what is doubtful about the validation of tokens. Reads the stores for the authorization server.
+    /// Returns warnings about how tokens are validated. Reads the TLS stores that are used for the authorization
+    /// server.
     pub fn warnings(&self, config: &NodeConfig, listener: &str) -> Vec<String> {
         let mut warnings = self.token_rules.as_ref().map(|rules| rules.warnings(config, listener)).unwrap_or_default();
         let of_plain = self.plain.iter().flat_map(|module| module.options.keys()).filter(|it| it.starts_with("oauth."));

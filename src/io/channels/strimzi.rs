@@ -62,7 +62,7 @@ pub(crate) fn login_variables(module: &Settings, variables: &Settings) -> Settin
     };
     let mut taken = variables.clone();
     taken.retain(|name, _| options::is_login_variable(name) && !module.contains_key(name));
-    // These would replace what the module says under other names.
+    // Drop the variables that would override something that the module configures with other options.
     if names_store(module) && names_store(variables) {
         taken.retain(|name, _| !name.starts_with("oauth.ssl.truststore."));
     }
@@ -74,7 +74,8 @@ pub(crate) fn login_variables(module: &Settings, variables: &Settings) -> Settin
 
 /// Reads where a node, a tool or a mirror gets its token.
 pub(crate) fn token_source(module: &Settings, variables: &Settings) -> Result<TokenSource, SaslProblem> {
-    // Beside a complete module, a variable for another kind of login is meant for another program.
+    // Check the variables only if the module is incomplete. With a complete module, a variable for another kind of
+    // login is meant for another program.
     if read_token_source(module).is_err() {
         options::check(variables, Side::Login)?;
     }
@@ -100,7 +101,7 @@ fn read_token_source(options: &Settings) -> Result<TokenSource, SaslProblem> {
     Ok(TokenSource::Endpoint(Box::new(endpoint), request))
 }
 
-/// Its methods take names without `oauth.`.
+/// Strimzi's options. The methods take option names without the prefix `oauth.`.
 struct Options<'a>(&'a Settings);
 
 fn invalid(name: &str, problem: &str) -> SaslProblem {
@@ -140,7 +141,8 @@ impl Options<'_> {
             if self.text(&key).or(prefix).is_some() {
                 self.required("username.claim")?;
                 let path = ClaimPath::parse(self.required(&key)?).map_err(|problem| invalid(&key, &problem))?;
-                // Strimzi takes such a text for the name of one claim, and would then use the fallback.
+                // Reject a path that begins with `$`. Strimzi would treat it as the name of a single claim, and would
+                // then use the fallback claim.
                 if self.required(&key)?.trim().starts_with('$') {
                     return Err(invalid(&key, "write a path as ['user']['name']"));
                 }

@@ -11,7 +11,8 @@ use crate::sasl_settings::{callback_handler, duration, login_module, oauthbearer
 use crate::strimzi::{self, Side};
 use crate::{SaslProblem, SettingsError, token_login};
 
-/// An option of the login module, so that it is never taken for a listener with another issuer.
+/// This is an option of the login module, not a node-wide key, so that it never applies to a listener with another
+/// issuer.
 const GROUPS_CLAIM: &str = "ottla.groups.claim";
 
 /// The rules for OAUTHBEARER tokens.
@@ -31,7 +32,7 @@ pub(crate) fn token_rules(config: &NodeConfig, listener: &str) -> Result<TokenRu
 fn read(config: &NodeConfig, listener: &str, mut options: Settings) -> Result<TokenRules, SaslProblem> {
     let class = callback_handler(config, listener, Mechanism::OAuthBearer);
     let named = class.map(|class| Handler::of_server(Mechanism::OAuthBearer.name(), class)).transpose()?;
-    // Whoever names keys or an issuer means them, even if the handler is missing.
+    // If the settings name keys or an issuer, verify tokens with them, even if no handler class is configured.
     let handler = match named {
         Some(handler) if handler != Handler::Unsecured => handler,
         _ if strimzi::names_issuer(&options) || has_strimzis_variables(&options) => Handler::Strimzi,
@@ -52,7 +53,7 @@ fn read(config: &NodeConfig, listener: &str, mut options: Settings) -> Result<To
     Ok(TokenRules::Signed(Box::new(keys), rules))
 }
 
-/// Returns true if Kafka's keys, with this listener's prefix, say whose tokens are valid.
+/// Returns true if one of Kafka's settings with this listener's prefix names a JWKS or an issuer.
 fn names_issuer(config: &NodeConfig, listener: &str) -> bool {
     let is_set =
         |key: &str| config.own_listener_value(listener, key).and_then(Value::as_str).is_some_and(|it| !it.is_empty());
@@ -64,7 +65,9 @@ fn has_strimzis_variables(options: &Settings) -> bool {
     options.keys().any(|name| name.starts_with("oauth.")) && strimzi::names_issuer(&strimzi::of_process())
 }
 
-/// Finds keys or an issuer that are misspelled, misplaced, meant for another library, or hidden by a dynamic config.
+/// Fails if the configuration seems to name keys or an issuer that are not in effect, because the listener would then
+/// accept unsigned tokens. Such a setting may be misspelled, misplaced, meant for another library, or hidden by a
+/// dynamic config.
 fn check_no_keys_are_meant(config: &NodeConfig, listener: &str) -> Result<(), SaslProblem> {
     const WORDS: [&str; 7] = [
         "jwks.endpoint.ur",

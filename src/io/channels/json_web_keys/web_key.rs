@@ -78,7 +78,7 @@ impl WebKey {
             (Some("oct"), _) => Material::Secret(bytes("k")?),
             _ => return Err("its type or its curve is not supported"),
         };
-        // Some servers give a name of their own, such as `RSA`. It restricts nothing.
+        // Ignore an algorithm name that is not registered. Some servers send names of their own, such as `RSA`.
         let algorithm = text("alg").filter(|name| is_registered(name)).map(str::to_owned);
         Ok(Some(Self { id: text("kid").map(str::to_owned), algorithm, material }))
     }
@@ -89,7 +89,8 @@ impl WebKey {
             && self.algorithm.as_ref().is_none_or(|algorithm| *algorithm == token.algorithm)
     }
 
-    /// The client chooses the algorithm, so only those of the key's own kind count: a public key is no secret.
+    /// Returns true if this key has signed the token. The client chooses the algorithm, so only algorithms for this
+    /// kind of key are accepted. Otherwise a client could use a public key as an HMAC secret.
     fn has_signed(&self, token: &SignedToken<'_>) -> bool {
         let (message, signature) = (token.signed.as_bytes(), &token.signature);
         match &self.material {

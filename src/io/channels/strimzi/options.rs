@@ -1,5 +1,5 @@
-//! Which of Strimzi's options are read, refused, or without effect. The names lack `oauth.`, and one that ends with a
-//! dot is a prefix.
+//! Lists which of Strimzi's options are read, refused, or without effect. The names omit the prefix `oauth.`. A name
+//! that ends with a dot stands for all options that begin with it.
 
 use config::Settings;
 
@@ -40,7 +40,7 @@ const READ_BY_LOGIN: &[&str] =
 const SIGNED: &str = "use signed tokens, and oauth.jwks.endpoint.uri";
 const SECRET: &str = "use oauth.client.secret, or a file in oauth.access.token.location";
 
-/// Each with its replacement.
+/// The options that are refused, each with advice on what to use instead.
 const REFUSED: &[(Side, &str, &str)] = &[
     (Side::Validator, "introspection.endpoint.uri", SIGNED),
     (Side::Validator, "userinfo.endpoint.uri", SIGNED),
@@ -65,7 +65,8 @@ fn is(option: &str, entry: &str) -> bool {
     option.strip_prefix("oauth.").is_some_and(|name| name == entry || (entry.ends_with('.') && name.starts_with(entry)))
 }
 
-/// Returns true if a login takes this option from the environment. Its names lose their case, which extensions need.
+/// Returns true if a login may take this option from the environment. SASL extensions may not, because their names are
+/// case-sensitive, and the names of environment variables are converted to lower case.
 pub(super) fn is_login_variable(option: &str) -> bool {
     !is(option, "sasl.extension.") && READ_BY_BOTH.iter().chain(READ_BY_LOGIN).any(|entry| is(option, entry))
 }
