@@ -1,10 +1,11 @@
-//! The rule for acting before Apache Kafka would (`docs/internals/failure-detection.md`).
+//! The rule for removing a broker from an ISR earlier than Apache Kafka would (`docs/internals/failure-detection.md`).
 
-/// Returns true if a broker whose process may still run may leave an ISR before its session or its lag time has ended.
-/// `staying` replicas would remain in sync.
+/// Returns true if a broker may be removed from an ISR early, that is, before its session or `replica.lag.time.max.ms`
+/// has expired, although its process may still be running. `staying` is the number of replicas that would remain in
+/// sync.
 ///
-/// Machines often fail in stages, and the broker that leaves may be the healthy one. So a spare copy must remain even
-/// if `min.insync.replicas` is 1.
+/// Machines often fail in stages, so the broker that is removed may turn out to be the healthy one. Therefore at least
+/// two replicas must remain, even if `min.insync.replicas` is 1.
 pub fn may_leave_isr_early(staying: usize, min_isr: usize) -> bool {
     staying >= 2 && staying >= min_isr
 }

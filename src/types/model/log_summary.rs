@@ -1,23 +1,25 @@
 //! Compares the logs of a partition's replicas, to find the most complete one (KIP-966).
 //!
-//! The latest leader epoch does not decide: a leader commits records of earlier epochs without writing one of its own,
-//! while a replica that was down may have uncommitted records of an epoch in between.
+//! The log with the latest leader epoch is not always the best. A leader can commit records of earlier epochs without
+//! writing any record in its own epoch. Meanwhile, a replica that was down may hold uncommitted records of an epoch in
+//! between.
 
 use crate::{LeaderEpoch, NodeId, Offset};
 
 /// Why a log has no records below its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Origin {
-    /// It starts at offset 0.
+    /// The log starts at offset 0.
     #[default]
     New,
-    /// They were committed, and then deleted by retention or DeleteRecords.
+    /// The earlier records were committed, and then deleted by retention or DeleteRecords.
     Trimmed,
-    /// It is a mirror's copy, and has passed over them. So its start is no evidence of a commit.
+    /// The log is a mirror's copy, and has skipped the earlier offsets. So its start offset is no evidence that they
+    /// were committed.
     Skipped,
 }
 
-/// What one replica has.
+/// A summary of one replica's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogSummary {
     /// The log start offset.
@@ -28,14 +30,15 @@ pub struct LogSummary {
     pub end: Offset,
     /// The last few leader epochs that have records, with their first offsets, oldest first.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
-    /// Why the log starts where it does; `None` if the broker's release does not tell.
+    /// Why the log starts where it does; `None` if the broker's release does not report that.
     pub origin: Option<Origin>,
-    /// The offset that the log once reached, if it knows that it has lost records at its end. It is then *short*.
+    /// The offset that the log once reached, if the replica knows that it has lost records at its end. Such a log is
+    /// called *short*.
     pub lost_end: Option<Offset>,
-    /// The `min.insync.replicas` under which the replica was last in sync, if it can show that it has lost nothing
-    /// since. It is then *intact*.
+    /// The `min.insync.replicas` under which the replica was last in sync, if the replica can show that it has lost
+    /// nothing since. Such a replica is called *intact*.
     pub intact_min_isr: Option<usize>,
-    /// True if its broker found this log empty at its start, and it has been in sync since it was made.
+    /// True if the broker found this log empty when it started, and the replica has been in sync since it was created.
     pub was_found_empty: bool,
 }
 
@@ -57,26 +60,29 @@ impl LogSummary {
 
     /// Returns the offset below which the replica knows records to be committed.
     pub fn committed_end(&self) -> Offset {
-        // A mirror's leader skips to the source's log start without its followers, and its high watermark with it.
+        // When a mirror's leader skips to the source's log start, its high watermark moves there too, without waiting
+        // for the followers. That high watermark proves no commit.
         let has_only_skipped = self.origin == Some(Origin::Skipped) && self.high_watermark <= self.start;
         if has_only_skipped { Offset(0) } else { self.high_watermark }
     }
 
-    /// Returns the offset from which `other` would lose its records if this replica led.
+    /// Returns the offset from which `other` would have to truncate its log if this replica became the leader.
     pub fn keeps_of(&self, other: &Self) -> Offset {
-        // No epoch is left to compare deleted records by. They were committed, and committed records are equal.
+        // Deleted records cannot be compared, because their epochs are gone. But they were committed, and committed
+        // records are the same on all replicas.
         let deleted_there = other.start.min(self.high_watermark);
         let deleted = deleted_there.max(self.start);
         let common = self.end_of_common_epochs(other).unwrap_or(deleted);
         common.max(deleted).min(other.end)
     }
 
-    /// Returns true if `other` would lose nothing if this replica led.
+    /// Returns true if `other` would lose no record if this replica became the leader.
     pub fn covers(&self, other: &Self) -> bool {
         self.keeps_of(other) == other.end
     }
 
-    /// Two logs are equal as far as both have records of one leader epoch (KIP-101).
+    /// Returns the offset up to which both logs have records of their latest common leader epoch. The logs are equal up
+    /// to that offset (KIP-101).
     fn end_of_common_epochs(&self, other: &Self) -> Option<Offset> {
         for (epoch, _) in other.epochs.iter().rev() {
             if let Some(ours) = self.end_of_epoch(*epoch) {
@@ -91,8 +97,9 @@ impl LogSummary {
         Some(self.epochs.get(position + 1).map_or(self.end, |(_, start)| *start))
     }
 
-    /// Returns the most complete of `logs`, and true if it has every record of the others that may be committed. The
-    /// `last_leader` has had all committed records. Of equal logs, it wins, and then the first.
+    /// Returns the replica with the most complete of `logs`. The flag is true if that log has every record of the other
+    /// logs that may be committed. `last_leader` is the partition's last leader, which once had all committed records.
+    /// Among equal logs, the last leader wins, and otherwise the first in the list.
     pub fn most_complete(logs: &[(NodeId, &Self)], last_leader: Option<NodeId>) -> Option<(NodeId, bool)> {
         let mut replicas = Vec::new();
         for &(id, log) in logs {
@@ -101,7 +108,7 @@ impl LogSummary {
         let mut unrefuted = replicas.clone();
         unrefuted.retain(|replica| !replicas.iter().any(|other| other.refutes(replica)));
 
-        // Of equal ranks, `max_by_key` takes the last.
+        // Iterate in reverse, because `max_by_key` returns the last of several equal ranks.
         let best = replicas.iter().rev().max_by_key(|replica| replica.rank(&unrefuted))?;
         let rank = best.rank(&unrefuted);
         debug_assert!(rank.is_unrefuted || unrefuted.is_empty(), "a refuted log should be the last resort: {logs:?}");
@@ -116,13 +123,14 @@ struct Replica<'a> {
     is_last_leader: bool,
 }
 
-/// What makes one log a better leader than another, by falling weight.
+/// The criteria that make one log a better leader than another, the most important first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     is_unrefuted: bool,
-    /// It covers all logs that are not refuted.
+    /// True if the log covers every log that is not refuted.
     has_all: bool,
-    /// `None` with `has_all`: a log whose records are all deleted has no epoch, and is no worse for that.
+    /// The epoch of the last record. It is `None` if `has_all` is true: a log whose records are all deleted has no
+    /// epoch, and must not rank lower for that reason.
     last_epoch: Option<LeaderEpoch>,
     end: Offset,
     start: Offset,
@@ -142,7 +150,7 @@ impl Replica<'_> {
         }
     }
 
-    /// Returns true if the two logs fork, and this one shows that the other's branch is not the committed one.
+    /// Returns true if the two logs diverge, and this log shows that the other's branch is not the committed one.
     fn refutes(&self, other: &Self) -> bool {
         let has_fork = !self.log.covers(other.log) && !other.log.covers(self.log);
         if !has_fork || self.may_be_older_than(other) {
@@ -153,9 +161,10 @@ impl Replica<'_> {
         let is_ours_committed = self.log.high_watermark > fork;
         let is_theirs_committed = other.log.high_watermark > fork && is_other_believed;
         match (is_ours_committed, is_theirs_committed) {
-            // An unclean election has given one of them up, or their common epochs are too old to be listed.
+            // Both branches look committed. Either an unclean election has given one of them up, or the epochs that
+            // they share are too old to be listed. Prefer the later epoch, and then the longer log.
             (true, true) => (self.log.last_epoch(), self.log.end) > (other.log.last_epoch(), other.log.end),
-            // The same may be the case here, if the last leader's high watermark is old.
+            // The other branch may be committed too, if the last leader's high watermark is out of date.
             (true, false) if other.is_last_leader && is_other_believed => self.log.end > other.log.end,
             (true, false) => true,
             (false, true) => false,
@@ -163,8 +172,9 @@ impl Replica<'_> {
         }
     }
 
-    /// A short log may be a backup, with a branch that the replica dropped later. Its high watermark, and its having
-    /// led, then speak of other records.
+    /// Returns true if this log may be an old backup. A short log may have been restored from a backup, and have a
+    /// branch that the replica later dropped. Its high watermark, and the fact that it was the leader, then say nothing
+    /// about the records that it has now.
     fn may_be_older_than(&self, other: &Self) -> bool {
         self.log.is_short() && self.log.last_epoch() < other.log.last_epoch()
     }

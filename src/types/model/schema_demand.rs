@@ -1,13 +1,13 @@
-//! What a topic demands of the schemas of its records.
+//! The schemas that a topic requires its records to have.
 
-/// How the subject of a key or a value is named.
+/// How the schema registry's subject for a key or a value is named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SubjectStrategy {
     /// `TOPIC-key` or `TOPIC-value`.
     Topic,
     /// The full name of the record's type.
     Record,
-    /// `TOPIC-`, and the full name of the record's type.
+    /// `TOPIC-`, followed by the full name of the record's type.
     TopicRecord,
 }
 
@@ -21,7 +21,7 @@ pub struct SchemaDemand {
 }
 
 impl SchemaDemand {
-    /// Returns true if any record will do.
+    /// Returns true if no schema is required.
     pub fn is_none(self) -> bool {
         self == Self::default()
     }

@@ -1,13 +1,16 @@
-//! Who may write to a disk that is short of space. Leaders, elections and `ottla broker can-stop` all ask here.
+//! Decides who may write to a disk that is low on space. Leaders, elections and `ottla broker can-stop` all use this
+//! rule.
 //!
-//! Writers stop in the order in which the cluster can do without them. Clients stop before followers, because below
-//! `min.insync.replicas` the high watermark stands still, and nothing above it can be deleted.
+//! Writers are stopped in order, beginning with those that the cluster needs least. Clients stop before followers. If
+//! followers stopped first, the ISR could fall below `min.insync.replicas`. The high watermark would then stand still,
+//! and nothing above it can be deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{DirectoryId, InternalTopic, TopicName};
 
-/// How short of space a file system is. Each level stops one more kind of [`Writer`].
+/// How low on space a file system is. Each level stops one more kind of [`Writer`]. Free space is measured in *steps*,
+/// each of which is half of `ottla.disk.min.free.bytes`.
 ///
 /// The numbers are sent to other brokers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,17 +20,17 @@ pub enum Level {
     Ample = 0,
     /// At most five steps are free.
     Low = 1,
-    /// At most four.
+    /// At most four steps are free.
     Tight = 2,
-    /// At most three.
+    /// At most three steps are free.
     Scarce = 3,
-    /// At most two, which is `ottla.disk.min.free.bytes`.
+    /// At most two steps are free, which is `ottla.disk.min.free.bytes`.
     Full = 4,
-    /// At most one.
+    /// At most one step is free.
     Critical = 5,
     /// A quarter of the reserve file is used up.
     Depleted = 6,
-    /// Half of it is. The rest is for the metadata log, deletions and restarts.
+    /// Half of the reserve file is used up. The rest is kept for the metadata log, deletions and restarts.
     Exhausted = 7,
 }
 
@@ -40,8 +43,9 @@ pub enum Writer {
     Client,
     /// A follower outside the ISR.
     Follower,
-    /// A follower in the ISR. Its leader removes it from there if enough others have room. If not, the leader refuses
-    /// clients, so that only transaction markers and the batches on their way are left to copy.
+    /// A follower in the ISR. If enough other replicas have room, its leader removes it from the ISR. Otherwise the
+    /// leader refuses clients, so that the follower has to copy only transaction markers and the batches that are
+    /// already in flight.
     InSyncFollower,
     /// A coordinator, with its records or transaction markers.
     Coordinator,
@@ -50,11 +54,11 @@ pub enum Writer {
 /// What the rule knows of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TopicKind {
-    /// It is among those that have filled the disk fastest.
+    /// The topic is among those that have filled the disk fastest.
     Fastest,
     /// Any other topic of a user.
     Ordinary,
-    /// The cluster needs it, as it does `__consumer_offsets`.
+    /// A topic that the cluster needs, such as `__consumer_offsets`.
     Internal,
 }
 
@@ -92,12 +96,13 @@ impl Level {
     }
 }
 
-/// All that decides who may append on a file system. A broker tells its leaders, the controller and the tools.
+/// The state that decides who may append on a file system. A broker reports it to the leaders of its partitions, the
+/// controller and the tools.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Shortage {
     /// How short the space is.
     pub level: Level,
-    /// The topics that stop first.
+    /// The topics that have filled the disk fastest. Their writers stop first.
     pub fastest: BTreeSet<TopicName>,
 }
 
@@ -131,7 +136,8 @@ impl TopicKind {
 pub struct Shortages(pub BTreeMap<DirectoryId, Shortage>);
 
 impl Shortages {
-    /// Returns the shortage in a replica's directory, or the worst one if that is not known.
+    /// Returns the shortage in a replica's directory. If the directory is not known, returns the broker's worst
+    /// shortage.
     pub fn of(&self, directory: Option<DirectoryId>) -> Option<&Shortage> {
         let unknown = [DirectoryId::UNASSIGNED_DIR, DirectoryId::LOST_DIR, DirectoryId::MIGRATING_DIR];
         match directory {
@@ -141,8 +147,9 @@ impl Shortages {
     }
 }
 
-/// Returns how many in-sync replicas must have room, if one has none. Whatever `min.insync.replicas` allows, disks that
-/// fill up together do not turn three copies into one.
+/// Returns how many in-sync replicas must have room for writes to continue, when some replica has none. A partition
+/// with three or more replicas needs at least two, even if `min.insync.replicas` is 1. So disks that fill up together
+/// never reduce three copies to one.
 pub fn replicas_needed(min_isr: usize, replicas: usize) -> usize {
     let least = if replicas >= 3 { 2 } else { 1 };
     min_isr.min(replicas).max(least)

@@ -1,6 +1,7 @@
 //! Subnets in CIDR notation, as the host of an ACL (KIP-1276, `CidrUtils`).
 //!
-//! Every spelling that Kafka accepts must be read alike here. Otherwise a stored ACL that denies would match nothing.
+//! Every spelling that Kafka accepts must be parsed in the same way here. Otherwise a stored ACL that denies access
+//! could match nothing.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
@@ -53,7 +54,7 @@ impl FromStr for Subnet {
     }
 }
 
-/// Leading zeros are permitted, and do not mean octal.
+/// Parses an IPv4 subnet. Leading zeros are permitted, and do not mean octal.
 fn version_4(text: &str, address: &str, prefix: &str) -> Result<Subnet, InvalidSubnet> {
     let number = |digits: &str, max_length| {
         let is_plain = digits.len() <= max_length && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -68,7 +69,7 @@ fn version_4(text: &str, address: &str, prefix: &str) -> Result<Subnet, InvalidS
     Ok(Subnet { address: Ipv4Addr::from_bits(bits).into(), prefix_bits: at_most(prefix_bits, 32)? })
 }
 
-/// The address may have brackets, a zone, which is ignored, and any number of leading zeros.
+/// Parses an IPv6 subnet. The address may have brackets, any number of leading zeros, and a zone, which is ignored.
 fn version_6(text: &str, address: &str, prefix: &str) -> Result<Subnet, InvalidSubnet> {
     let prefix: i32 = prefix.parse().map_err(|_| InvalidSubnet::Prefix(text.to_owned()))?;
     let prefix_bits = u32::try_from(prefix).ok().filter(|bits| *bits <= 128);

@@ -34,7 +34,8 @@ impl Encoder {
             Compression::Gzip => {
                 let level = match level {
                     None | Some(-1) => flate2::Compression::default(),
-                    // This library's level 1 compresses far less than that of zlib, which Kafka uses.
+                    // Use level 2 in place of 1, because this library's level 1 compresses far less than level 1 of
+                    // zlib, which Kafka uses.
                     Some(1) => flate2::Compression::new(2),
                     Some(level @ 0..=9) => flate2::Compression::new(level as u32),
                     Some(_) => return Err(BatchError::Compress(codec)),

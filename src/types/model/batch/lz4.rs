@@ -100,7 +100,8 @@ impl Frame {
         if is_stored {
             out.extend_from_slice(block);
         } else {
-            // A compressed byte expands to at most 255 bytes. The buffer has to be zeroed, so try a smaller one first.
+            // A compressed byte expands to at most 255 bytes. Zeroing a buffer of that size takes time, so try a
+            // smaller buffer first.
             let most = self.block_max.min(length * 255 + 16);
             out.resize(most.min(out.capacity().max(length * USUAL_RATIO)), 0);
             let mut written = block::decompress_into(block, out);
@@ -122,8 +123,8 @@ impl<'a> Reader<'a> {
         Self { rest: Some(bytes), frame: None, block: Vec::new(), at: 0 }
     }
 
-    /// Replaces `out` with the next block that has bytes, or empties it at the end of the frame. Do not mix this with
-    /// [`Read::read`].
+    /// Replaces the contents of `out` with the next non-empty block. At the end of the frame, `out` is left empty. Do
+    /// not mix this with [`Read::read`].
     pub(super) fn next_block(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
         out.clear();
         while out.is_empty() {

@@ -19,7 +19,7 @@ pub(super) struct Stream<'a> {
 }
 
 enum Source<'a> {
-    /// Each block becomes the window, which saves a copy.
+    /// Each decompressed lz4 block is used directly as the window, which saves a copy.
     Lz4(lz4::Reader<'a>),
     Other(Box<dyn Read + 'a>),
 }

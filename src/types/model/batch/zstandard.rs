@@ -1,24 +1,24 @@
-//! Reads and writes zstd frames with contexts that are used again.
+//! Reads and writes zstd frames, and reuses the library's contexts.
 //!
-//! A context takes megabytes from the C library's allocator. musl maps and unmaps each such block, which costs more
-//! than a small batch does.
+//! A context allocates megabytes with the C library's allocator. musl maps and unmaps memory for each allocation of
+//! that size, which takes longer than processing a small batch.
 
 use std::io::{self, Read, Write};
 use std::sync::Mutex;
 
 use zstd::zstd_safe::{CCtx, CParameter, DCtx, DParameter, InBuffer, OutBuffer, ResetDirective, get_error_name};
 
-/// The most idle contexts of each kind.
+/// The maximum number of idle contexts that are kept, for decoding and for encoding each.
 const MAX_IDLE: usize = 8;
-/// A larger context is freed. Those of the default level fit.
+/// A context that is larger than this is freed instead of kept. Contexts for the default compression level fit.
 const MAX_IDLE_BYTES: usize = 4 << 20;
-/// The least room that the output has before each step of a compression.
+/// The minimum free space in the output buffer before each step of a compression.
 const OUTPUT_STEP: usize = 4096;
 
 static DECODERS: Idle<DCtx<'static>> = Idle(Mutex::new(Vec::new()));
 static ENCODERS: Idle<CCtx<'static>> = Idle(Mutex::new(Vec::new()));
 
-/// The contexts that nobody uses.
+/// A pool of idle contexts.
 struct Idle<T>(Mutex<Vec<T>>);
 
 impl<T> Idle<T> {
@@ -44,7 +44,7 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// `max_window_log` lowers the library's limit on the window of a frame.
+    /// Creates a reader. `max_window_log` lowers the library's limit on the window size of a frame.
     pub(super) fn new(bytes: &'a [u8], max_window_log: Option<u32>) -> io::Result<Self> {
         let mut context = DECODERS.take().or_else(DCtx::try_create).ok_or(io::ErrorKind::OutOfMemory)?;
         context.reset(ResetDirective::SessionAndParameters).map_err(error)?;
