@@ -7,7 +7,7 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Stable sorts that share one instance of the standard library's.
+/// Stable sorts that all share one compiled instance of the standard library's sort.
 pub trait Order<T> {
     /// As [`slice::sort_by`].
     fn order_by(&mut self, compare: impl FnMut(&T, &T) -> Ordering);
@@ -56,7 +56,7 @@ fn rearrange(mut sources: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     for start in 0..sources.len() {
         let mut place = start;
         loop {
-            // A place that is filled becomes its own source, so that its cycle is not followed again.
+            // Mark a filled place by making it its own source, so that its cycle is not followed again.
             let source = std::mem::replace(&mut sources[place], place);
             if source == start {
                 break;
@@ -67,8 +67,8 @@ fn rearrange(mut sources: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     }
 }
 
-/// Builds B-trees by insertion. Sorted items leave the nodes about half full, so use `collect` for a large tree that is
-/// kept for long.
+/// Builds B-trees by inserting the items one by one. Inserting sorted items leaves the nodes about half full, so use
+/// `collect` for a large tree that is kept for a long time.
 pub trait Collect: IntoIterator + Sized {
     /// Collects pairs into a map. A key that occurs twice gets its last value.
     fn collect_map<K: Ord, V>(self) -> BTreeMap<K, V>
@@ -82,7 +82,7 @@ pub trait Collect: IntoIterator + Sized {
         map
     }
 
-    /// As [`Collect::collect_map`], for pairs that may have failed.
+    /// Like [`Collect::collect_map`], but for items that are `Result`s.
     ///
     /// # Errors
     /// The first error among the items.
