@@ -1,6 +1,6 @@
 //! Describes what a client's request has changed, and what was refused, for the audit log.
 //!
-//! The changes are read off the records of the decision, so they have the values that were really replaced.
+//! The changes are derived from the records of the decision, so the log shows the values that were really replaced.
 
 mod records;
 mod refusals;
@@ -12,22 +12,23 @@ use crate::{ApiError, Controller, Decision, Event, EventContext, Reply};
 /// What has happened to one resource.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AuditedChange {
-    /// Such as `topic orders`.
+    /// The name of the resource, such as `topic orders`.
     pub resource: String,
     /// The values before, without secrets.
     pub old: String,
     /// The values after, without secrets.
     pub new: String,
-    /// Why nothing has changed.
+    /// The error, if the change was refused.
     pub refusal: Option<ApiError>,
 }
 
 impl Controller {
-    /// Processes an event, and adds to the reply what it has changed.
+    /// Processes an event, and adds a description of its changes to the reply.
     pub(crate) fn decide_audited(&mut self, image: &Image, context: EventContext, event: Event) -> Decision {
         let is_registration = matches!(event, Event::RegisterBroker(_));
         let mut decision = self.decide_event(image, context, event);
-        // Of a registration, only what it does to protected topics is logged.
+        // A broker registration is not logged itself. Only the configs that it causes to be set on protected topics
+        // are.
         let unlogged = if is_registration { decision.records.len() } else { 0 };
         self.pin_protected_topics(image, &mut decision.records);
         let mut changes = records::changes(image, &decision.records[unlogged..], &decision.reply);
@@ -37,9 +38,9 @@ impl Controller {
 }
 
 impl Event {
-    /// Names what the request is about, for the lines of one whose outcome is unknown.
+    /// Names the resources that the request is about. They are logged if the outcome of the request is unknown.
     pub fn resources(&self) -> Vec<String> {
-        /// A request may have far more entries than the log would take.
+        /// The maximum number of names. A request may have far more entries than are worth logging.
         const MAX: usize = 1_000;
         let topic = |name: &str| format!("topic {name}");
         let names: &mut dyn Iterator<Item = String> = match self {

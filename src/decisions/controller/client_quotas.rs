@@ -71,7 +71,7 @@ fn alter(
         if current.copied().map(f64::to_bits) == value.map(f64::to_bits) {
             continue;
         }
-        // Apache Kafka stores such a value, which limits nothing.
+        // Reject a value that is not finite. Apache Kafka stores such a value, although it limits nothing.
         if value.is_some_and(|value| !value.is_finite()) {
             return Err(invalid(format!("Quota {key} must be a finite number")));
         }

@@ -211,8 +211,9 @@ pub fn altered_configs(
     Ok(configs)
 }
 
-/// Rejects a change of the broker configs that decide who logs in, for a client that may not alter ACLs. Setting a
-/// key to the value that it has is no change: that is how Kafka's tools ask for a trust store to be reloaded.
+/// Rejects a change to the broker configs that decide who may log in. Call this for a client that may not alter ACLs.
+/// Setting a key to its current value is allowed, because that is how Kafka's tools ask for a trust store to be
+/// reloaded.
 ///
 /// # Errors
 /// CLUSTER_AUTHORIZATION_FAILED.
@@ -223,13 +224,13 @@ pub fn check_logins_unchanged(old: &config::Settings, new: &config::Settings) ->
     Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, message))
 }
 
-/// Returns true for a config that AlterConfigs does not remove by leaving it out.
+/// Returns true for a config that stays even if an AlterConfigs request omits it.
 fn is_shielded(key: &str) -> bool {
     is_state_key(key) || key.starts_with(config::APPLIED_PREFIX) || key.starts_with(config::topic_rule::RULE_PREFIX)
 }
 
-/// Lets the rules judge the next resource of a request together with this one. Without rules, each is judged alone, as
-/// in Apache Kafka.
+/// Applies one resource's records to `draft`, so that the topic rules check the next resource of the request together
+/// with this change. If the cluster has no rules, each resource is validated on its own, as in Apache Kafka.
 fn show_to_rules(draft: &mut Image, records: &[ConfigRecord]) {
     if rules::has_rules(draft) {
         records.iter().for_each(|record| draft.replay(&record.clone().into()));

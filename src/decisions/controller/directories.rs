@@ -26,8 +26,8 @@ impl Controller {
             let found = find(image, request.broker, topic_id, index);
             results.push(found.map(|(topic, partition)| {
                 let settings @ (min_isr, _) = defaults.for_topic(image, topic);
-                // A replica in an offline directory leaves the ISR in the same record. Kafka writes two, and the first
-                // may complete a reassignment that keeps only the lost replica.
+                // If the directory is offline, remove the replica from the ISR in the same record. Kafka writes two
+                // records, and the first of them can complete a reassignment that keeps only the lost replica.
                 let mut change = if image.has_online_dir(request.broker, directory) {
                     PartitionChange::new(image, partition, min_isr)
                 } else {

@@ -1,5 +1,7 @@
-//! The records of a decision that has several steps. A PartitionChangeRecord holds only the fields that differ, so two
-//! that were built from the same state of a partition can add up to one that neither step has chosen.
+//! Collects the records of a decision that has several steps, and lets each step see the effect of the earlier ones.
+//!
+//! A PartitionChangeRecord holds only the fields that change. If two steps built their records from the same state of a
+//! partition, the two records together could produce a state that neither step intended.
 
 use metadata::{Image, Record};
 

@@ -6,8 +6,8 @@ use model::NodeId;
 
 use crate::SilentBroker;
 
-/// Checks a change that this controller is about to write. The partition may come from another controller's records, so
-/// the change only has to keep a sound partition sound.
+/// Checks a change that this controller is about to write. The partition's state may come from another controller's
+/// records, and may already break an invariant. So this checks only that a valid partition stays valid.
 pub(crate) fn assert_change(before: &Partition, change: &PartitionChangeRecord) {
     if !cfg!(debug_assertions) || violation(before).is_some() {
         return;
@@ -21,8 +21,8 @@ pub(crate) fn assert_change(before: &Partition, change: &PartitionChangeRecord) 
     );
 }
 
-/// Checks the metadata before and after a decision about silent brokers. A partition that is being reassigned may lose
-/// replicas for that reason.
+/// Checks the metadata before and after a decision about silent brokers. Partitions that are being reassigned are
+/// skipped, because the reassignment may shrink their ISR.
 pub(crate) fn assert_early_removals(before: &Image, after: &Image, silent: &[SilentBroker]) {
     for topic in before.topics() {
         let Some(changed) = after.topic_by_id(topic.id) else { continue };

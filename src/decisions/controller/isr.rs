@@ -37,7 +37,7 @@ impl Controller {
             return reject(ErrorCode::UnknownTopicOrPartition);
         };
         check(image, broker, partition, &wanted).map_err(ApiError::code)?;
-        // The new ISR may complete the move.
+        // The new ISR may complete the reassignment, which changes the replicas that a commit needs.
         if partition.is_reassigning() {
             self.reports.memories.note_new_rules((topic.id, wanted.partition), partition);
         }
@@ -86,7 +86,7 @@ fn check(image: &Image, broker: NodeId, partition: &Partition, wanted: &NewIsr) 
     if wanted.recovering && (isr.len() > 1 || !partition.recovering) {
         return Err(ErrorCode::InvalidRequest);
     }
-    // Only those that join are checked, so that an offline member does not block other changes.
+    // Check only the replicas that join the ISR, so that an offline member does not block other changes.
     if isr.iter().any(|id| !partition.isr.contains(id) && !is_replica_online(image, partition, *id)) {
         return Err(ErrorCode::IneligibleReplica);
     }

@@ -1,4 +1,5 @@
-//! What the active controller believes of a broker before its session expires. Apache Kafka has only the session.
+//! Tracks whether a broker has failed, before its session expires. Apache Kafka relies on the session alone, so the
+//! partitions of a failed broker stall for up to 9 s by default.
 //!
 //! ```text
 //!          closed and refused connections (`unreachable`)
@@ -9,8 +10,21 @@
 //!        +-----------------------------------------------> Silent ---+
 //! ```
 //!
-//! An ended broker is fenced. A silent one leaves the partitions that can spare it. Its next heartbeat ends either state,
-//! as it would end an expired session. `docs/internals/failure-detection.md` says why this is safe.
+//! A broker whose process has ended is fenced. A silent broker leaves the ISRs that can do without it. The broker's
+//! next heartbeat ends either state, just as it would end an expired session. `docs/internals/failure-detection.md`
+//! explains why this is safe.
+//!
+//! For example, broker 4 hangs at 0 s, and `min.insync.replicas` is 2. At about 1.25 s, two of the three voters have
+//! missed its pings for the whole silence timeout. The controller then decides for each partition:
+//!
+//! | partition | leader | ISR | outcome at 1.25 s |
+//! |---|---|---|---|
+//! | `orders-0` | 4 | 4, 5, 6 | Broker 4 leaves the ISR, and broker 5 or 6 becomes the leader. |
+//! | `audit-0` | 5 | 4, 5 | Broker 4 stays, because only one replica would remain. |
+//! | `clicks-0` | 4 | 4, 5, 6 | Broker 4 stays, because it has claimed `clicks` for writes with acks=1. |
+//!
+//! Broker 4 loses the last two partitions only when its session expires. Had its process been killed instead, the
+//! closed and then refused connections would have proved that, and it would have been fenced at once.
 
 mod silence;
 mod unreachable;
@@ -19,7 +33,7 @@ pub use self::silence::SilentBroker;
 pub use self::unreachable::{BrokerUnreachable, Evidence};
 use crate::sessions::Elapsed;
 
-/// Evidence that has proved wrong is ignored for this long.
+/// After a kind of evidence has proved wrong for a broker, it is ignored for this long.
 const DISTRUST_MS: i64 = 600_000;
 /// The maximum time between a closed connection and the evidence that confirms it.
 const EVIDENCE_WINDOW_MS: i64 = 2_000;
@@ -30,12 +44,13 @@ const LATE_HEARTBEAT_MS: i64 = 500;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Liveness {
     state: State,
-    /// When a connection was last closed, and one refused, since the last heartbeat.
+    /// When a connection to the broker was last closed, and when one was last refused, since the last heartbeat.
     closed_at: Option<Elapsed>,
     refused_at: Option<Elapsed>,
-    /// Until when refusals prove nothing, because a proxy or a firewall has refused for a broker that ran.
+    /// Refused connections prove nothing until this time, because connections were once refused while the broker was
+    /// running, for example by a proxy or a firewall.
     distrusted_until: Elapsed,
-    /// Until when a missing answer proves nothing, because the broker was once only slow.
+    /// A missing answer proves nothing until this time, because the broker once gave no answer when it was only slow.
     slow_until: Elapsed,
 }
 
@@ -43,11 +58,13 @@ pub(crate) struct Liveness {
 enum State {
     #[default]
     Heard,
-    /// Its process has ended by this time.
+    /// The broker's process had ended by this time.
     Ended(Elapsed),
-    /// At this time, a new process seemed to listen at its address. A slow broker looks the same, so it is not fenced.
+    /// At this time, a new process seemed to listen at the broker's address. A slow broker looks the same, so the
+    /// broker is not fenced.
     Replaced(Elapsed),
-    /// It has left the partitions that could do without it, while this many brokers were missed.
+    /// The broker has left the ISRs that could do without it. `missed` is the number of brokers whose pings were
+    /// missing at that time.
     Silent { missed: usize },
 }
 

@@ -1,4 +1,4 @@
-//! The state of mirrors and of their topics.
+//! Applies the changes that brokers request to the state of mirrors and of their topics.
 
 mod marks;
 mod topics;
@@ -16,12 +16,13 @@ use crate::configs::config_record;
 use crate::topics::policy;
 use crate::{ApiError, Controller, Decision, Reply};
 
-/// Marks the registration of a broker that runs mirrors.
+/// The name of the feature by which a broker's registration says that it can run mirrors.
 pub const MIRRORS_FEATURE: &str = "ottla.mirrors";
 
-/// How far a leader epoch is raised above the source's, so that not each election there needs a change here.
+/// How far a copy's leader epoch is raised above the source's. The margin means that not every election at the source
+/// needs a change here.
 const EPOCH_LEAD: i32 = 10;
-/// The same for the next producer id.
+/// How far the next producer id is raised above the highest copied one, for the same reason.
 const PRODUCER_ID_LEAD: i64 = 1_000_000_000;
 
 /// A change that a broker asks for.
@@ -40,8 +41,8 @@ pub struct ChangeMirror {
 impl Controller {
     pub(crate) fn change_mirror(&mut self, image: &Image, request: ChangeMirror) -> Decision {
         let mut failures = Changed::new();
-        // A topic must not exist without its tag, a definition without its certificates, or a second-hand copy without
-        // its first marks.
+        // Write these changes atomically. A topic must not exist without its tag, a definition without its
+        // certificates, or a second-hand copy without its first marks.
         let atomic = matches!(request.change, Change::Copy { .. } | Change::Define { .. } | Change::SecondHand { .. });
         match self.mirror_records(image, request, &mut failures) {
             Ok(records) => Decision { records, reply: Reply::ChangeMirror(Ok(failures)), atomic },
@@ -113,7 +114,8 @@ fn runs_mirrors(features: &[BrokerFeature]) -> bool {
     features.iter().any(|feature| feature.name == MIRRORS_FEATURE)
 }
 
-/// Refuses a broker that would let producers write to a copy.
+/// While a mirror exists, refuses the registration of a broker that does not know mirrors. Such a broker would let
+/// producers write to a copy.
 pub(crate) fn check_broker(image: &Image, features: &[BrokerFeature]) -> Result<(), ApiError> {
     match Definition::names(image).next().filter(|_| !runs_mirrors(features)) {
         Some(name) => Err(ApiError::new(
@@ -124,7 +126,8 @@ pub(crate) fn check_broker(image: &Image, features: &[BrokerFeature]) -> Result<
     }
 }
 
-/// Refuses more partitions than the source has.
+/// Refuses to add partitions to a copy that has not stopped, because it would then have more partitions than its
+/// source.
 pub(crate) fn check_growth(image: &Image, topic: &str) -> Result<(), ApiError> {
     match Tag::of(image, topic).filter(|tag| tag.state != State::Stopped) {
         Some(tag) => Err(policy(&format!("The mirror {} copies {topic}: add partitions at its source.", tag.mirror))),
@@ -153,7 +156,8 @@ fn orphan(image: &Image, mirror: &str, topic_id: &str) -> Option<Record> {
     Some(tag_record(&topic.name, Some(Tag { is_orphan: true, ..tag })))
 }
 
-/// Fetchers mark the gaps that they pass from now on. One comparison deals with the earlier ones.
+/// Marks a topic as the copy of a copy. From now on, fetchers mark every gap that they pass. If `compares` is true, one
+/// comparison with the source covers the gaps that were passed earlier.
 fn second_hand(image: &Image, mirror: &str, topic_id: &str, compares: bool) -> Vec<Record> {
     let Some(topic) = topic_id.parse().ok().and_then(|id| image.topic_by_id(id)) else { return Vec::new() };
     let Some(tag) = Tag::of(image, &topic.name) else { return Vec::new() };
@@ -175,7 +179,7 @@ fn topic_record(topic: &str, key: &str, value: Option<String>) -> Record {
     config_record(&ConfigResource::topic(topic), key, value).into()
 }
 
-/// Returns the partition, if it is still being copied in that leader epoch.
+/// Returns the partition that `by` names, if it is still being copied and is still in that leader epoch.
 fn copied<'a>(image: &'a Image, mirror: &str, by: &Leadership) -> Option<(TopicPartition, Tag<'a>)> {
     let topic = image.topic_by_id(by.topic_id.parse().ok()?)?;
     topic.partitions.get(&PartitionIndex(by.partition)).filter(|it| it.leader_epoch.0 == by.epoch)?;
@@ -247,7 +251,9 @@ fn move_to(image: &Image, name: &str, names: &[String], to: State) -> Result<Vec
     Ok(records)
 }
 
-/// A later leader seals again, and would then forget the first new producers.
+/// Opens a stopping topic for writes, unless a leader epoch has changed since the stop records were written. A new
+/// leader appends its own stop record. If the topic were already open, that record would make the replicas forget the
+/// first new producers.
 fn open(
     image: &Image,
     mirror: &str,
@@ -263,16 +269,18 @@ fn open(
     if !is_stopping || !has_same_leaders {
         return Vec::new();
     }
-    // Nothing is compared with the source after the stop, so a mark that is left stays for good.
+    // Nothing is compared with the source after the stop. So if a comparison is still pending, record permanently that
+    // deletes may be missing.
     let may_lack_deletes = tag.may_lack_deletes || !Mark::MayLackTombstones.all_of(image, name).is_empty();
     let mut records = marks::end(image, &topic.name, ends, aborted);
     records.push(tag_record(name, Some(Tag { state: State::Stopped, may_lack_deletes, ..tag })));
-    // The seals are committed, so no leader needs the starts any more.
+    // The stop records are committed, so no leader needs the stored start offsets any more.
     records.extend(marks::forget(image, name, &[Mark::Start, Mark::MayLackTombstones]));
     records
 }
 
-/// A PartitionChangeRecord could add only one.
+/// Raises a partition's leader epoch above the given one. This rewrites the PartitionRecord, because a
+/// PartitionChangeRecord can raise the epoch only by one.
 fn raise_epoch(image: &Image, mirror: &str, (name, index, above): &(String, i32, i32)) -> Option<Record> {
     Tag::of(image, name).filter(|tag| tag.mirror == mirror && !tag.state.has_ended())?;
     let (topic, partition_id) = (image.topic(name)?, PartitionIndex(*index));

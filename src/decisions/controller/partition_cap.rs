@@ -22,7 +22,8 @@ impl Controller {
 }
 
 impl PartitionRoom {
-    /// Counts new partitions, unless they exceed the cap. The brokers' own topics are never refused.
+    /// Counts new partitions, or refuses them if they would exceed the cap. The brokers' internal topics are never
+    /// refused.
     pub(crate) fn take(&mut self, topic: &str, partitions: usize) -> Result<(), ApiError> {
         if let Some(cap) = self.cap
             && self.taken + partitions > cap

@@ -11,7 +11,7 @@ use crate::draft::Draft;
 use crate::sessions::Elapsed;
 use crate::{Controller, Decision, Reply};
 
-/// The most configs that one tick rewrites.
+/// The maximum number of configs that one tick rewrites into a form that Apache Kafka can read.
 const MAX_RESPELLED: usize = 100;
 
 /// The times at which the periodic tasks are due; `None` before the first tick.

@@ -32,7 +32,8 @@ impl Random {
 
 /// Places `partitions` partitions with `replicas` replicas each. The first replica of each is its preferred leader.
 ///
-/// The brokers that are `low_on_space` get none, unless that would cost a running replica or a rack.
+/// The brokers in `low_on_space` get no replicas, unless the other brokers cannot provide enough unfenced replicas, or
+/// as many racks.
 pub(crate) fn place(
     image: &Image,
     low_on_space: &BTreeSet<NodeId>,

@@ -38,7 +38,7 @@ impl Controller {
         Decision::atomic(draft.into_records(), Reply::AlterReassignments(results))
     }
 
-    /// Asks the rules about a reassignment that lowers the replication factor.
+    /// Checks a reassignment against the topic rules if it lowers the replication factor.
     fn check_fewer_replicas(
         &mut self,
         image: &Image,

@@ -1,7 +1,21 @@
-//! Elects the most complete replica of a partition that has no in-sync or eligible one left (KIP-966's recovery).
+//! Elects the most complete replica of a partition that has no in-sync or eligible replica left to elect (the unclean
+//! recovery of KIP-966).
 //!
-//! Brokers report the logs of such partitions with their heartbeats. If a replica's broker cannot do that, as Apache
-//! Kafka's cannot, `partition_change.rs` elects by Kafka's rules instead.
+//! After an outage, any replica may have lost records, so the metadata no longer shows which one is safe to elect.
+//! Brokers therefore report the logs of leaderless partitions with their heartbeats, and the controller compares them.
+//! If a replica's broker cannot report, for example because it runs Apache Kafka, `partition_change.rs` elects by
+//! Kafka's rules instead.
+//!
+//! For example, a partition has the replicas 1, 2 and 3, and `min.insync.replicas` is 2. All three brokers lose power:
+//!
+//! 1. Brokers 2 and 3 restart. Their logs end at offsets 1000 and 990, in the same leader epoch.
+//! 2. Broker 1 is still down, and still counts as eligible. It may have committed records that the others had not
+//!    synced to disk, so the controller waits for it.
+//! 3. Broker 1 returns with an empty disk, and is no longer eligible.
+//! 4. Each committed record was on at least two replicas, and only one replica has lost its log. So every committed
+//!    record that reached the disks is on broker 2 or 3. Broker 2 has all that broker 3 has, and is elected cleanly.
+//!
+//! The modules divide the work as follows:
 //!
 //! | module | decides |
 //! |---|---|
@@ -37,7 +51,8 @@ use crate::{BrokerReport, Controller, Decision, Reply};
 
 type Key = (TopicId, PartitionIndex);
 
-/// The feature that the registration of a broker has if it sends a [`BrokerReport`]. It is never finalized.
+/// The name of the feature by which a broker's registration says that it sends a [`BrokerReport`]. This feature is
+/// never finalized.
 pub const REPORTS_FEATURE: &str = "ottla.broker.reports";
 
 /// The latest report of each broker. Like the sessions, they are kept only in memory.
@@ -47,12 +62,13 @@ pub(crate) struct Reports {
     pub(crate) memories: Memories,
 }
 
-/// The most complete of the replicas that run.
+/// The most complete of the running replicas, and when it may be elected.
 pub(crate) struct Choice {
     leader: NodeId,
     case: Case,
     when: When,
-    /// The offset below which it still has records that another replica has deleted.
+    /// The log start offset that the chosen replica must advance to first, if it still has records that another replica
+    /// has deleted.
     required_start: Option<Offset>,
 }
 
@@ -83,7 +99,7 @@ impl Reports {
         self.by_broker.keys().copied().filter(is_low).collect_set()
     }
 
-    /// Returns `None` until all replicas that run have reported.
+    /// Chooses the replica to elect. Returns `None` until all running replicas have reported.
     pub(crate) fn choose(
         &self,
         image: &Image,
@@ -94,7 +110,8 @@ impl Reports {
         let mut logs = Vec::new();
         for id in running(image, partition) {
             let (epoch, log) = self.of(image, id)?.leaderless.get(&key)?;
-            // The log may have changed since an earlier epoch. Without a leader, it stays as it is.
+            // A report from an earlier epoch may be outdated. One from the current epoch is still valid, because a log
+            // does not change while there is no leader.
             if *epoch != partition.leader_epoch {
                 return None;
             }
@@ -151,7 +168,8 @@ impl Controller {
         Decision::of(records.into_iter().map(Record::from).collect(), Reply::Healed(notices))
     }
 
-    /// Returns the election of a partition's leader, with a line for the log, unless it has to wait.
+    /// Returns the record that elects a partition's leader, with a line for the controller's log. Returns `None` if the
+    /// election has to wait.
     fn recover(&mut self, image: &Image, now: Elapsed, key: Key) -> Option<(PartitionChangeRecord, String)> {
         let (topic, partition) = find(image, key)?;
         if partition.leader != NodeId::NONE || !compares_logs(image, partition) {

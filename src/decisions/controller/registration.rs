@@ -34,7 +34,8 @@ impl Controller {
         if id == self.config.node_id {
             return reject(ErrorCode::InvalidRequest, "Controller cannot unregister itself while it is active.");
         }
-        // The quorum still counts on a voter, so its levels must hold back upgrades (KAFKA-20865).
+        // The quorum still relies on a voter, so its supported feature levels must continue to limit upgrades
+        // (KAFKA-20865).
         if is_voter {
             let message = format!("Controller {id} is a voter. Remove it from the quorum before you unregister it.");
             return reject(ErrorCode::InvalidRequest, &message);

@@ -1,6 +1,6 @@
 //! Enforces the operator's rules for topics (`CreateTopicPolicy`, `AlterConfigPolicy`).
 //!
-//! Rules judge effective values, on every broker.
+//! Rules apply to a topic's effective config values, including inherited defaults, and must hold on every broker.
 
 mod defaults;
 mod pins;
@@ -28,7 +28,7 @@ pub(crate) fn has_rules(image: &Image) -> bool {
     image.config(&broker_defaults()).is_some_and(|configs| configs.keys().any(|key| key.starts_with(RULE_PREFIX)))
 }
 
-/// Refuses to trim a protected topic.
+/// Refuses to delete records from the start of a protected topic, as DeleteRecords would.
 ///
 /// # Errors
 /// POLICY_VIOLATION.
@@ -62,7 +62,7 @@ impl Size {
 }
 
 impl Controller {
-    /// Judges an existing topic that gets another size.
+    /// Checks the rules for an existing topic whose partition count or replication factor changes.
     pub(crate) fn check_new_size(
         &mut self,
         image: &Image,
@@ -73,7 +73,7 @@ impl Controller {
         self.check_size(image, &topic.name, &overrides(image, topic), Some(before), after)
     }
 
-    /// Judges a topic that gets another size, or with no size `before`, a new one.
+    /// Checks the rules for a topic of the size `after`. `before` is its current size, or `None` for a new topic.
     pub(crate) fn check_size(
         &mut self,
         image: &Image,
@@ -96,7 +96,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Judges the records that change the configs of an existing topic, of a broker, or of all brokers.
+    /// Checks the rules for records that change the configs of an existing topic, of a broker, or of all brokers.
     pub(crate) fn check_configs(
         &mut self,
         image: &Image,
@@ -148,8 +148,9 @@ fn judge(
     Ok(())
 }
 
-/// Returns what a change stores under a key. A rule is deleted by setting it to nothing: tools that do not know rules
-/// delete whichever defaults their file lacks.
+/// Returns the value that a config change stores under a key. To delete a rule, a client must set it to the empty
+/// string. An ordinary deletion is refused, because tools that do not know rules delete every default that their own
+/// file lacks.
 pub(crate) fn stored_value(key: &str, old: Option<&String>, new: Option<String>) -> Result<Option<String>, ApiError> {
     let Some(name) = key.strip_prefix(RULE_PREFIX) else { return Ok(new) };
     match new {
@@ -180,7 +181,8 @@ pub(crate) fn check_new_rules(resource: &ConfigResource, old: &Settings, new: &S
     Ok(())
 }
 
-/// The states of topics on one broker. Most topics have the same overrides.
+/// The effective settings of topics on one broker. They are cached by the topics' overrides, because most topics have
+/// the same ones.
 struct States<'a> {
     node: &'a NodeConfig,
     image: &'a Image,

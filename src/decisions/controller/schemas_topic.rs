@@ -1,4 +1,4 @@
-//! The rules for topics that follow from which brokers have the schema registry on.
+//! The restrictions on topics that depend on which brokers have the schema registry enabled.
 
 use metadata::Image;
 use model::{ErrorCode, InternalTopic, NodeId};
@@ -6,10 +6,11 @@ use model::{ErrorCode, InternalTopic, NodeId};
 use crate::ApiError;
 use crate::topics::policy;
 
-/// Marks the registration of a broker that serves the schema registry.
+/// The name of the feature by which a broker's registration says that it serves the schema registry.
 pub const REGISTRY_FEATURE: &str = "ottla.schema.registry";
 
-/// A broker that follows the topic must see each tombstone.
+/// The minimum `delete.retention.ms` of the schemas topic. Every broker that reads the topic must see each tombstone
+/// before it is removed.
 const MIN_DELETE_RETENTION_MS: i64 = 3_600_000;
 
 /// Returns a registered broker that serves the schema registry.
@@ -18,7 +19,7 @@ pub fn broker_with_registry(image: &Image) -> Option<NodeId> {
     Some(brokers.find(|broker| broker.features.iter().any(|it| it.name == REGISTRY_FEATURE))?.broker_id)
 }
 
-/// Refuses to make a topic demand a schema while some broker could not check it.
+/// Refuses to enable schema validation for a topic while some broker has no schema registry, and so could not validate.
 pub(crate) fn check_validation(image: &Image, old: &config::Settings, new: &config::Settings) -> Result<(), ApiError> {
     let is_on = |configs: &config::Settings, key: &str| {
         configs.get(key).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
@@ -53,7 +54,8 @@ pub(crate) fn guard_configs(image: &Image, topic: &str, configs: &config::Settin
     }
 }
 
-/// Refuses a change of `topic` if it has the registry's schemas. `rule` says what the change would break.
+/// Refuses a change if `topic` is the schemas topic and some broker serves the registry. `rule` describes the
+/// requirement that the change would break.
 pub(crate) fn guard(image: &Image, topic: &str, rule: &str) -> Result<(), ApiError> {
     if topic != InternalTopic::Schemas.name() {
         return Ok(());

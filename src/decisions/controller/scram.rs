@@ -13,7 +13,7 @@ use crate::{AlterScramCredentials, ApiError, Decision, Reply, ScramDeletion, Scr
 /// Changes at most one credential of each user: if a request names a user twice, both changes are rejected.
 pub(crate) fn alter_credentials(image: &Image, request: AlterScramCredentials) -> Decision {
     let is_supported = image.metadata_version().is_some_and(MetadataVersion::has_scram);
-    // A record is large, and in a large request most changes are errors.
+    // Box the records, because a record is large, and most entries of a large request are errors.
     let mut changes: BTreeMap<String, Result<Box<Record>, ApiError>> = BTreeMap::new();
     let deletions = request.deletions.into_iter().map(|it| (it.user.clone(), delete(image, it)));
     let upsertions = request.upsertions.into_iter().map(|it| (it.user.clone(), upsert(it)));

@@ -16,14 +16,15 @@ pub(super) fn changes(before: &Image, records: &[Record], reply: &Reply) -> Vec<
     let mut after = before.clone();
     records.iter().for_each(|record| after.replay(record));
     let mut changes = Changes { before, after: &after, by_resource: BTreeMap::new(), acls: Vec::new() };
-    // The partitions that lose a broker are a consequence, and may be many.
+    // Do not log the partitions that lose an unregistered broker. Those changes are only a consequence, and there may
+    // be many.
     let removes_broker = records.iter().any(|record| matches!(record, Record::UnregisterBroker(_)));
     for record in records {
         if !(removes_broker && matches!(record, Record::PartitionChange(_))) {
             changes.add(record);
         }
     }
-    // The record of a deletion has only the id.
+    // Take deleted ACLs from the reply, because the record of a deletion has only the id.
     if let Reply::DeleteAcls(Ok(filters)) = reply {
         for acl in filters.iter().flatten().flatten() {
             changes.acls.push(AuditedChange { resource: acl_name(acl), old: acl_text(acl), ..Default::default() });
@@ -66,7 +67,8 @@ impl Changes<'_> {
         }
     }
 
-    /// Adds to a resource's line what `describe` finds before and after.
+    /// Calls `describe` on the images before and after the decision, and adds the results to the resource's old and new
+    /// values.
     fn compare(&mut self, resource: String, describe: impl Fn(&Image) -> Option<String>) {
         let new_change = AuditedChange { resource: resource.clone(), ..Default::default() };
         let change = self.by_resource.entry(resource).or_insert(new_change);

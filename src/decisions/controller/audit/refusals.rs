@@ -5,7 +5,7 @@ use model::ErrorCode;
 use super::{AuditedChange, audited_name, quota_name};
 use crate::{ApiError, Reply};
 
-/// Clients cause these in their ordinary work, and go on or retry.
+/// The errors that are not logged, because clients get them in their ordinary work, and simply go on or retry.
 const ROUTINE: [ErrorCode; 4] = [
     ErrorCode::TopicAlreadyExists,
     ErrorCode::ElectionNotNeeded,
@@ -62,7 +62,7 @@ pub(super) fn of(reply: &Reply) -> Vec<AuditedChange> {
 struct Refusals(Vec<AuditedChange>);
 
 impl Refusals {
-    /// A request may have far more invalid entries than the log would take.
+    /// The maximum number of refusals. A request may have far more invalid entries than are worth logging.
     const MAX: usize = 1_000;
 
     fn add<T>(&mut self, result: &Result<T, ApiError>, resource: impl FnOnce() -> String) {

@@ -82,14 +82,15 @@ pub struct ReassignedPartition {
     pub replicas: Option<Vec<NodeId>>,
 }
 
-/// What the controller needs to know of a broker in order to heal the cluster.
+/// A broker's report of what the controller needs for elections after an outage, and for placing replicas.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BrokerReport {
     /// The broker.
     pub broker: NodeId,
     /// The broker epoch.
     pub epoch: BrokerEpoch,
-    /// Its logs of partitions without a leader, each with the leader epoch in which the broker has seen that.
+    /// The broker's logs of leaderless partitions, each with the leader epoch in which the broker saw the partition
+    /// without a leader.
     pub leaderless: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, LogSummary)>,
     /// The usable space of its emptiest log directory; 0 if all are short of space.
     pub usable_bytes: Option<u64>,
@@ -99,34 +100,38 @@ pub struct BrokerReport {
     pub wanted_replicas: BTreeMap<InternalTopic, WantedReplicas>,
 }
 
-/// What a broker asks for an internal topic.
+/// The replication that a broker's configuration asks for an internal topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WantedReplicas {
     /// The replication factor.
     pub count: usize,
-    /// True if the broker, as a leader, does not count new replicas towards `min.insync.replicas`.
+    /// True if the broker, as a leader, does not count new replicas towards `min.insync.replicas`. It then keeps
+    /// committing records while replicas are added.
     pub commits_meanwhile: bool,
 }
 
-/// Replicas that lack committed records, although the metadata says that they have all.
+/// A broker's report of replicas that lack committed records, although the metadata says that they have them all.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Doubts {
     /// The broker.
     pub broker: NodeId,
     /// The broker epoch.
     pub epoch: BrokerEpoch,
-    /// Its own replicas that are short.
+    /// The broker's own replicas that are *short*: they know that they have lost records at the end of their logs.
     pub short: Vec<(TopicId, PartitionIndex)>,
-    /// Its followers that are told to drop committed records, each with the epoch of the leader that says so.
+    /// The broker's followers that refuse to truncate committed records, each with the epoch of the leader that demands
+    /// the truncation.
     pub objections: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, LogSummary)>,
 }
 
-/// What a broker has to do about its [`Doubts`], and for elections.
+/// The controller's answer to a broker's [`Doubts`], and its instructions for pending elections.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rulings {
-    /// The followers that keep their records, and wait for a new leader epoch. The others obey.
+    /// The followers whose objections are upheld. They keep their records, and wait for a new leader epoch. The other
+    /// followers must truncate.
     pub upheld: Vec<(TopicId, PartitionIndex)>,
-    /// The log start offsets that replicas need to be elected, each with the leader epoch that has no leader.
+    /// The log start offsets that the broker's replicas must advance to before they are elected, each with the leader
+    /// epoch in which the partition has no leader.
     pub starts: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, Offset)>,
     /// Lines for the controller's log.
     pub notices: Vec<String>,

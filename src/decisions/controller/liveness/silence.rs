@@ -1,12 +1,15 @@
-//! Takes a broker that hangs, or has lost its power or network, out of its partitions before its session expires.
+//! Removes a broker from its partitions before its session expires, if the broker hangs or has lost its power or its
+//! network.
 //!
-//! Brokers ping all controllers. A majority of the voters, and at least two, must have missed a broker's pings, so a
-//! controller that is itself slow or cut off removes nobody. The broker keeps its place, until its session expires:
+//! Brokers ping all controllers. A broker counts as *silent* if a majority of the voters, and at least two, have missed
+//! its pings. So a controller that is itself slow or cut off removes nobody. A silent broker still keeps its place
+//! until its session expires:
 //!
-//! - in each ISR in which too few replicas that are heard would stay ([`may_leave_isr_early`]);
-//! - as the leader of each topic that it has claimed (`replication::lease`): a successor may lack acknowledged records.
+//! - in each ISR that would be left with too few replicas whose brokers are still heard ([`may_leave_isr_early`]);
+//! - as the leader of each topic that it has claimed for writes with acks=1 (`replication::lease`), because a successor
+//!   might lack acknowledged records.
 //!
-//! It leaves the other ISRs. If it keeps none, it is fenced.
+//! The broker leaves all other ISRs. If it keeps no place in any ISR, it is fenced.
 
 use machine::EventContext;
 use metadata::{Image, Partition, Record};
@@ -24,11 +27,12 @@ use crate::{Controller, Decision, Reply, invariants};
 pub struct SilentBroker {
     /// The broker.
     pub broker: NodeId,
-    /// The incarnation that has pinged.
+    /// The broker epoch of the incarnation that sent the pings.
     pub epoch: BrokerEpoch,
-    /// For how long a majority of the voters have missed them; 0 if they have not.
+    /// How long a majority of the voters have missed the pings; 0 if no majority misses them.
     pub silent_ms: i64,
-    /// The topics whose records it acknowledges alone. The id zero stands for all topics.
+    /// The topics for which the broker acknowledges records without waiting for its followers. The id zero stands for
+    /// all topics.
     pub claims: Vec<TopicId>,
 }
 
@@ -76,14 +80,15 @@ impl Controller {
             return false;
         }
         let is_new = match session.liveness.state {
-            // If a broker that was missed too is back, more partitions may do without this one.
+            // If another missing broker has come back, more ISRs may now be able to do without this one.
             State::Silent { missed: before } => missed < before,
             _ => session.last_heartbeat().is_none_or(|at| now - at >= timeout_ms),
         };
         is_new && report.silent_ms >= timeout_ms
     }
 
-    /// Returns the number of partitions in which the broker keeps its place. If there is none, it is fenced.
+    /// Removes a silent broker from the ISRs that can do without it. Returns the number of partitions in which it keeps
+    /// its place. If there is none, the broker is fenced.
     fn remove_silent(
         &mut self,
         image: &Image,

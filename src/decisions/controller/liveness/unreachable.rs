@@ -9,15 +9,16 @@
 //! - they arrive within two seconds of each other, with no heartbeat in between;
 //! - no recent refusal has proved wrong.
 //!
-//! A proxy or a firewall can close and refuse connections for a broker that runs. So no refusal is reported while the
-//! broker's pings arrive (`controller_server/liveness/probe.rs`). The last condition is for brokers that send none, and
-//! for firewalls that reset the pings too. Such a broker is fenced once, and its next heartbeat unfences it. Evidence
-//! against it is then ignored until no connection has been refused for ten minutes.
+//! A proxy or a firewall can close and refuse connections while the broker is still running. So no refusal is reported
+//! while the broker's pings still arrive (`controller_server/liveness/probe.rs`). The last condition above covers
+//! brokers that send no pings, and firewalls that reset the pings too. Such a broker is wrongly fenced once, and its
+//! next heartbeat unfences it. Evidence against it is then ignored until no connection has been refused for ten
+//! minutes.
 //!
-//! A broker that restarts within milliseconds may be listening again before any connection is refused, if it is of a
-//! release that listens before it has registered, or behind a proxy. It does not respond ([`Evidence::NotServing`]).
-//! A slow broker looks the same, so the controller does not fence on this evidence. The controller does, however, let a
-//! new incarnation on the same disk register at once.
+//! A broker that restarts within milliseconds may be listening again before any connection is refused. That can happen
+//! behind a proxy, or with a release that listens before it has registered. The new process accepts connections, but
+//! does not respond ([`Evidence::NotServing`]). A slow broker looks the same, so the controller does not fence on this
+//! evidence. The controller does, however, let a new incarnation on the same disk register at once.
 
 use machine::EventContext;
 use metadata::Image;

@@ -1,4 +1,4 @@
-//! Changes the numbers that are kept for the partitions of copies.
+//! Changes the marks of mirrored partitions: the numbers that the metadata stores for each partition of a copy.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,8 @@ fn set(image: &Image, mark: Mark, numbers: Vec<(TopicPartition, Option<i64>)>) -
     mark.set(image, numbers).into_iter().map(|(topic, key, value)| topic_record(&topic, &key, value)).collect()
 }
 
-/// Raises the starts, and counts the offsets that are left out. A repeated request counts nothing.
+/// Stores the offsets that partitions skip to, and adds the skipped offsets to their counts. A repeated request changes
+/// nothing.
 pub(super) fn skip(image: &Image, mirror: &str, starts: &[(Leadership, i64)], ends: &[i64]) -> Vec<Record> {
     let mut raised = Vec::new();
     let mut counts = Vec::new();
@@ -22,7 +23,8 @@ pub(super) fn skip(image: &Image, mirror: &str, starts: &[(Leadership, i64)], en
         if *start <= before {
             continue;
         }
-        // A copy that begins at the source's start has missed nothing.
+        // A new copy that simply begins at the source's log start has missed nothing, so count no skipped offsets for
+        // it.
         let end = ends.get(at).copied().unwrap_or(0);
         if (1..*start).contains(&end) {
             let earlier = Mark::Skipped.of(image, &partition).unwrap_or(0);
@@ -44,7 +46,8 @@ pub(super) fn require_comparison(image: &Image, mirror: &str, by: &Leadership, b
     }
 }
 
-/// Has each replica of a topic compared with the source, as far as it has got by then.
+/// Marks all partitions of a topic for a comparison with the source. The mark is offset 0, so each replica compares
+/// whatever it has copied by then.
 pub(super) fn require_comparison_of_all(image: &Image, topic: &Topic) -> Vec<Record> {
     let known = Mark::MayLackTombstones.all_of(image, &topic.name);
     let others = topic.partitions.keys().filter(|index| !known.contains_key(&index.0));
@@ -55,7 +58,8 @@ pub(super) fn require_comparison_of_all(image: &Image, topic: &Topic) -> Vec<Rec
     )
 }
 
-/// Any replica may become the leader, so a mark ends only when all have been compared.
+/// Removes the `MayLackTombstones` marks of partitions whose replicas have all been compared with the source. All
+/// replicas are required, because any of them may become the leader.
 pub(super) fn trust(image: &Image, mirror: &str, compared: &[ComparedReplica]) -> Vec<Record> {
     let mut by_partition = BTreeMap::<(&str, i32), Vec<&ComparedReplica>>::new();
     for replica in compared {

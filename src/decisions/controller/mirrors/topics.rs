@@ -1,4 +1,4 @@
-//! Creates and changes the topics of a mirror, by the rules for those of clients.
+//! Creates and changes the topics of a mirror. The same checks apply as for topics that clients create or change.
 
 use metadata::{ConfigResource, Image, Record};
 use mirroring::{Changed, DELETE_RETENTION, Definition, Refusal, State, Tag, TopicCopy, is_state_key};
@@ -12,7 +12,7 @@ use crate::placement::Random;
 use crate::topics::{MAX_RECORDS, new_partitions, policy};
 use crate::{ApiError, Controller, CreateTopics, DeleteTopics, NewPartitions, NewTopic, Reply, TopicRef};
 
-/// The number of partitions that a topic gains at once.
+/// The maximum number of partitions that are added to a topic in one change.
 const STEP: i32 = 2_000;
 
 impl Controller {
@@ -57,8 +57,8 @@ impl Controller {
         Ok(draft.into_records())
     }
 
-    /// Puts an empty topic in the place of a copy, with the same configs and as many replicas. It gets a new id, which
-    /// makes every replica drop its log, also one that is down now.
+    /// Replaces a copy with an empty topic that has the same configs and the same number of replicas. The topic gets a
+    /// new id, which makes every replica drop its log, including a replica that is down now.
     fn refill(&mut self, image: &Image, topic: &TopicCopy, id: TopicId, tag: Tag<'_>) -> Result<Vec<Record>, ApiError> {
         let Some(old) = image.topic(&topic.name).filter(|old| Some(old.id.to_string()) == topic.replaces) else {
             return Ok(Vec::new());
@@ -69,11 +69,12 @@ impl Controller {
                 new.configs.entry(key.clone()).or_insert_with(|| Some(value.clone()));
             }
         }
-        // A reassignment adds replicas for a while.
+        // Use the smallest replica count of any partition, because a reassignment temporarily adds replicas.
         if let Some(count) = old.partitions.values().map(|partition| partition.replicas.len()).min() {
             new.replication_factor = count as i16;
         }
-        // Whatever protects a topic from deletion also protects it from this.
+        // Go through the normal deletion, so that whatever protects a topic from deletion also protects it from a
+        // refill.
         let deletion = self.delete_topics(image, DeleteTopics { topics: vec![TopicRef { name: None, id: old.id }] });
         if let Reply::DeleteTopics(results) = deletion.reply {
             results?.into_iter().try_for_each(|it| it.result)?;
@@ -110,7 +111,8 @@ impl Controller {
     }
 
     fn change_copy(&mut self, image: &Image, topic: &TopicCopy, seed: u64) -> Result<Vec<Record>, ApiError> {
-        // Partitions come first: a config that is refused here must not keep records from being copied.
+        // Add partitions first, and change configs in a later request. A config that this cluster refuses must not keep
+        // records from being copied.
         let current = image.topic(&topic.name).map_or(0, |it| it.partitions.size() as i32);
         if topic.partitions > current {
             let wanted = NewPartitions {

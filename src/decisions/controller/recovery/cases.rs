@@ -1,19 +1,21 @@
-//! When the most complete of the reported logs is elected. `docs/reference/healing.md` shows the same table.
+//! Decides when the most complete of the reported logs is elected. `docs/reference/healing.md` shows the same table.
 
 use super::evidence::Evidence;
 
 /// What is known of the most complete log. The first case that holds applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Case {
-    /// It has every committed record, synced or not.
+    /// The log has every committed record, whether or not that record was synced to disk.
     Proven,
-    /// It has every committed record that has reached a disk, and no replica is in sync or eligible.
+    /// The log has every committed record that has reached a disk, and no replica is in sync or eligible.
     Synced,
-    /// It has those, but an eligible replica that is down may have others that were not synced.
+    /// The log has every committed record that has reached a disk. But an eligible replica is down, and may have
+    /// further records that were not synced.
     EligibleIsDown,
-    /// It is no worse than the leader that an objection has deposed. An objection must not cost the service.
+    /// A follower's objection has deposed the leader, and the log is no worse than that leader's. It is elected even
+    /// without proof, because an objection must not leave the partition without a leader.
     Objection,
-    /// A replica that is down or has lost its log may have had more.
+    /// A replica that is down or has lost its log may have had committed records that this log lacks.
     Unproven,
 }
 
@@ -28,7 +30,8 @@ pub(super) enum When {
 }
 
 impl Case {
-    /// `is_complete` says that the log has all that the reported ones may have committed.
+    /// Returns the case that applies. `is_complete` is true if the log has every record that the reported logs may have
+    /// committed.
     pub(super) fn of(evidence: &Evidence<'_>, is_complete: bool) -> Self {
         let has_eligible = !evidence.partition.isr.is_empty() || !evidence.partition.elr.is_empty();
         if is_complete && evidence.has_enough_intact() {
@@ -42,7 +45,8 @@ impl Case {
         }
     }
 
-    /// Returns when the log is elected without `unclean.leader.election.enable`, and true if that election is clean.
+    /// Returns when the log is elected if `unclean.leader.election.enable` is false, and whether that election is
+    /// clean.
     pub(super) fn rule(self) -> (When, bool) {
         match self {
             Self::Proven | Self::Synced => (When::AfterWait, true),
@@ -55,7 +59,8 @@ impl Case {
     pub(super) fn when(self, evidence: &Evidence<'_>, allows_unclean: bool) -> When {
         let when = match allows_unclean {
             false => self.rule().0,
-            // A broker with little to load tends to be back first.
+            // If all reported logs have lost records or are blank, wait for more reports. A broker with little to load
+            // tends to be back first.
             true if evidence.are_all_lacking() => When::AfterWait,
             true => When::AtOnce,
         };

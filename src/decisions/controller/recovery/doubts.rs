@@ -1,8 +1,9 @@
-//! Takes the trust away from replicas that lack committed records.
+//! Removes replicas that lack committed records from the ISR and from the eligible leader replicas.
 //!
-//! A short replica says so before its broker is unfenced, and leaves the ISR and the eligible replicas. One that does
-//! not know may get to lead. Its followers then object to their truncation, and it is deposed: the partition has no
-//! leader until the logs are compared.
+//! A *short* replica knows that it has lost records at the end of its log. It reports that before its broker is
+//! unfenced, and is removed. A replica that does not know of its loss may become the leader. Its followers
+//! then *object*: they refuse to truncate their committed records. The controller deposes that leader, and the
+//! partition has no leader until the logs have been compared.
 
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Topic};
@@ -40,7 +41,7 @@ impl Controller {
             let Some((topic, partition)) = find(image, key) else { continue };
             let is_current = epoch == partition.leader_epoch && partition.leader != NodeId::NONE;
             if !is_current || !partition.replicas.contains(&broker) {
-                // The follower will learn of a new epoch.
+                // The objection is outdated. Let the follower keep its records until it learns of the new leader epoch.
                 rulings.upheld.push(key);
                 continue;
             }
@@ -75,11 +76,12 @@ impl Controller {
         broker: NodeId,
     ) -> Option<PartitionChangeRecord> {
         let is_trusted = partition.isr.contains(&broker) || partition.elr.contains(&broker);
-        // A leader was elected after it had sent this, for want of a better one.
+        // If the broker is the leader, it was elected after it sent this report, because there was no better replica.
         if !is_trusted || partition.leader == broker {
             return None;
         }
-        // Without a comparison, no other replica could take the place of the last one.
+        // Keep the last trusted replica if the logs cannot be compared, because no other replica could then take its
+        // place.
         let is_last = partition.isr.len() + partition.elr.len() == 1;
         if is_last && !compares_logs(image, partition) {
             return None;
@@ -93,7 +95,8 @@ impl Controller {
         let Some((topic, partition)) = find(image, key) else { return false };
         let (_, allows_unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
         let has_missed_one = self.reports.memories.of(key).unclean_election > log.last_epoch();
-        // Nobody has ordered the election that ends a comparison, so a replica that was down then gets its own.
+        // The unclean election after an objection was not ordered by anybody, so it does not count as an accepted loss.
+        // A replica that was down at that time gets a comparison of its own.
         let follows_objection = !self.earlier_objectors(key, partition).is_empty();
         allows_unclean || (!follows_objection && (partition.recovering || has_missed_one))
     }
@@ -106,7 +109,8 @@ impl Controller {
         }
     }
 
-    /// Leaves no replica in sync or eligible: they all have that from the deposed leader.
+    /// Returns the record that deposes the leader. It also empties the ISR and the eligible replicas, because their
+    /// members were only known to be in sync with the deposed leader.
     fn depose(&mut self, key: Key, partition: &Partition, objector: NodeId) -> PartitionChangeRecord {
         let mut objectors = self.earlier_objectors(key, partition);
         debug_assert!(!objectors.contains(&objector), "a follower should get one comparison in a row");
@@ -119,7 +123,7 @@ impl Controller {
             partition_id: key.1,
             leader: NodeId::NONE,
             isr: Some(Vec::new()),
-            // An older metadata version lacks the field.
+            // Set the field only if necessary, because older metadata versions do not have it.
             eligible_leader_replicas: if partition.elr.is_empty() { None } else { Some(Vec::new()) },
             ..Default::default()
         };

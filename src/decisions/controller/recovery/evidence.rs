@@ -1,7 +1,8 @@
 //! What the reported logs of a partition prove about the committed records.
 //!
-//! Each committed record has been on the last leader, and on at least `min.insync.replicas` replicas. So it is in a
-//! reported log if the last leader still has what it had, or if fewer than that many replicas may have lost it.
+//! Each committed record was once on the last leader, and on at least `min.insync.replicas` replicas. So a reported log
+//! must contain it if the last leader has lost nothing, or if fewer than `min.insync.replicas` replicas may have lost
+//! it. Replicas are classified as follows:
 //!
 //! | a replica is | if | and then has |
 //! |---|---|---|
@@ -20,9 +21,10 @@ pub(super) struct Evidence<'a> {
     min_isr: usize,
     /// The logs of the replicas that run.
     pub(super) logs: Vec<(NodeId, &'a LogSummary)>,
-    /// The metadata forgets a last leader that returns with a new disk.
+    /// The partition's last leader, if it is known. The metadata forgets a last leader that returns with a new disk.
     last_leader: Option<NodeId>,
-    /// Set if a follower has just found the leader to lack committed records. That one is short without knowing it.
+    /// Set if a follower has just found that the leader lacks committed records. That leader is short without knowing
+    /// it.
     deposition: Option<&'a Deposition>,
     absentees: &'a [NodeId],
     last_commit: Option<LeaderEpoch>,
@@ -35,9 +37,10 @@ impl<'a> Evidence<'a> {
         logs: Vec<(NodeId, &'a LogSummary)>,
         memory: &'a Memory,
     ) -> Self {
-        // A partition with few replicas has committed records without those that a move is adding.
+        // A partition with few replicas has committed records without waiting for the replicas that a reassignment is
+        // adding. So cap the minimum at the number of the other replicas.
         let settled = partition.replicas.len().saturating_sub(partition.adding_replicas.len());
-        // A leader that was deposed lacked committed records, so those of its epoch show nothing.
+        // A deposed leader lacked committed records, so the records of its epoch prove nothing.
         let deposed_in = memory.deposition.as_ref().map(|it| it.leaderless_epoch);
         Self {
             partition,
@@ -65,7 +68,8 @@ impl<'a> Evidence<'a> {
         self.logs.iter().find(|(id, _)| *id == replica).map(|(_, log)| *log)
     }
 
-    /// Returns the most complete log, and true if it has every record of the others that may be committed.
+    /// Returns the replica with the most complete log. The flag is true if that log has every record of the other logs
+    /// that may be committed.
     pub(super) fn most_complete(&self) -> Option<(NodeId, bool)> {
         let (best, covers_all) = LogSummary::most_complete(&self.logs, self.last_leader)?;
         if covers_all {
@@ -79,9 +83,12 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Returns a replica that settles a fork in place of a last leader whose log is away or blank. A log that ends with
-    /// a record of that leader's epoch is a prefix of its log, so a branch that forks from it was never committed.
-    /// The record of an earlier leader shows as much, if nothing could be committed after its epoch.
+    /// Returns a replica that can decide between diverging logs in place of the last leader, if that leader's log is
+    /// unavailable or blank.
+    ///
+    /// A log that ends with a record of the last leader's epoch is a prefix of that leader's log. So a branch that
+    /// diverges from it was never committed. A record of an earlier leader proves the same, if nothing could be
+    /// committed after that leader's epoch.
     fn witness_of_last_leader(&self) -> Option<NodeId> {
         let last_leaders_log = self.last_leader.and_then(|id| self.log_of(id));
         if last_leaders_log.is_some_and(|log| !log.is_blank()) {
@@ -102,8 +109,8 @@ impl<'a> Evidence<'a> {
         self.logs.iter().all(|(_, log)| log.is_blank())
     }
 
-    /// Returns true if the last leader is intact, or if the replicas that are not are too few to have committed a record
-    /// among themselves.
+    /// Returns true if every committed record is in some intact log. That holds if the last leader is intact, or if the
+    /// replicas that are not intact are too few to have committed a record on their own.
     pub(super) fn has_enough_intact(&self) -> bool {
         if let Some(id) = self.last_leader
             && let Some(log) = self.log_of(id)
@@ -129,7 +136,7 @@ impl<'a> Evidence<'a> {
         }
         let mut unaccounted = self.partition.replicas.len();
         for (id, log) in &self.logs {
-            // A replica that a move is adding is blank without having lost a disk.
+            // A replica that a reassignment is adding may be blank without having lost a disk.
             let is_new = self.has_heard_all() && self.partition.adding_replicas.contains(id);
             if is_new || self.is_witness(*id, log) {
                 unaccounted -= 1;
@@ -138,7 +145,8 @@ impl<'a> Evidence<'a> {
         unaccounted < self.min_isr
     }
 
-    /// Returns true if `best` has the last leader's whole log. What other logs have beyond that is not committed.
+    /// Returns true if `best` has the last leader's whole log. Any records that other logs have beyond that are not
+    /// committed.
     pub(super) fn covers_last_leader(&self, best: &LogSummary) -> bool {
         let Some(id) = self.last_leader else { return false };
         let Some(last) = self.log_of(id) else { return false };
@@ -146,19 +154,22 @@ impl<'a> Evidence<'a> {
         !may_be_new && !last.is_short() && !self.lacks_known_commit(last) && best.covers(last)
     }
 
-    /// Returns true if a replica has lost records that `best` lacks too, and one that is down may have them.
+    /// Returns true if some replica has lost records that `best` lacks too, and a replica that is down may still have
+    /// them.
     pub(super) fn may_find_lost_end(&self, best: &LogSummary) -> bool {
         !self.has_heard_all() && self.logs.iter().any(|(_, log)| log.lost_end > Some(best.end))
     }
 
-    /// Returns the start that `best` needs, so that it serves no record that another replica has deleted.
+    /// Returns the log start offset that `best` must advance to, so that it serves no record that another replica has
+    /// deleted. Returns `None` if its start is high enough.
     pub(super) fn required_start(&self, best: &LogSummary) -> Option<Offset> {
-        // A broker that reports no origin does not take a start either.
+        // A broker whose release reports no origin cannot be told to advance its start offset either.
         best.origin?;
         let mut start = best.start;
         for (_, log) in &self.logs {
             if log.origin == Some(Origin::Trimmed) && !log.is_short() {
-                // Beyond a fork, `best` has other records than those that were deleted.
+                // Stop where the logs diverge. Beyond that offset, `best` has different records than those that were
+                // deleted.
                 start = start.max(log.start.min(best.keeps_of(log)));
             }
         }
@@ -170,7 +181,8 @@ impl<'a> Evidence<'a> {
     }
 
     fn is_intact(&self, id: NodeId, log: &LogSummary) -> bool {
-        // Under a lower minimum, fewer replicas could commit without this one.
+        // The replica must have been in sync under at least today's minimum. Under a lower minimum, fewer replicas
+        // could have committed records without it.
         log.intact_min_isr >= Some(self.min_isr) && !self.has_lost_records(id, log)
     }
 
@@ -190,8 +202,8 @@ impl<'a> Evidence<'a> {
         if log.was_found_empty && (self.are_all_blank() || self.has_heard_all()) {
             return true;
         }
-        // A log that was removed before its first checkpoint is blank too. So a second blank log must confirm that
-        // the partition has had no records, and no other may speak against that.
+        // The last leader's log is blank, but so is a log that was removed before its first checkpoint. So a second
+        // blank log must confirm that the partition never had records, and no other log may contradict that.
         let blank = self.logs.iter().filter(|(_, other)| other.is_blank()).count();
         let any_has_lost_records = self.logs.iter().any(|(_, other)| other.is_short());
         if blank < 2 || any_has_lost_records || self.lacks_known_commit(log) {

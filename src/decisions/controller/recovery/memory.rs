@@ -1,5 +1,6 @@
-//! What the active controller knows of a partition's past, beyond the metadata: one record for each partition that has
-//! had trouble. A new controller starts without them, which can only make an election wait, or be compared again.
+//! What the active controller remembers of a partition's past, beyond the metadata. There is one entry for each
+//! partition that has had trouble. A new controller starts without these entries. That is safe: at worst, an election
+//! waits longer, or the logs are compared again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,33 +13,36 @@ use crate::configs::MIN_ISR;
 use crate::effective_config::ElectionDefaults;
 use crate::sessions::Elapsed;
 
-/// The record of one partition.
+/// The entry of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Memory {
-    /// The replicas that were neither in sync nor eligible when the rules for a commit may have changed.
+    /// The replicas that were neither in sync nor eligible at a time when the requirements for a commit may have
+    /// changed.
     ///
-    /// An election counts on each committed record being on `min.insync.replicas` of today's replicas. That is not so
-    /// for records from a time with a lower minimum, or with replicas of a move that was cancelled since. But a replica
-    /// that had all committed records after the last such change has those too.
+    /// An election assumes that each committed record is on `min.insync.replicas` of today's replicas. That does not
+    /// hold for records that were committed under a lower minimum, or with the replicas of a reassignment that was
+    /// later cancelled. But any replica that had all committed records after the last such change has those records
+    /// too.
     pub(crate) absentees: Vec<NodeId>,
-    /// The last leader epoch that could commit records, while the ISR is too small for that.
+    /// The last leader epoch in which records could be committed. It is set only while the ISR is too small to commit.
     ///
-    /// After an outage, the leadership may pass through replicas that are alone in the ISR, or not even running. Their
-    /// epochs have no bearing on what is committed.
+    /// After an outage, the leadership may pass through replicas that are alone in the ISR, or not even running.
+    /// Nothing can be committed in their epochs.
     pub(crate) last_commit: Option<LeaderEpoch>,
-    /// The leader epoch of the last unclean election. The metadata shows one only until the ISR changes.
+    /// The leader epoch of the last unclean election. The metadata shows such an election only until the ISR next
+    /// changes.
     pub(crate) unclean_election: Option<LeaderEpoch>,
     pub(crate) deposition: Option<Deposition>,
     pub(crate) pending: Option<PendingElection>,
 }
 
-/// The last time that an objection has ended a leadership.
+/// The last time that a follower's objection has deposed a leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Deposition {
     pub(crate) leader: NodeId,
     /// The leader epoch in which the logs are compared.
     pub(crate) leaderless_epoch: LeaderEpoch,
-    /// The followers that have caused this comparison, or those directly before it.
+    /// The followers whose objections caused this comparison, and any comparisons that directly preceded it.
     pub(crate) objectors: Vec<NodeId>,
 }
 
@@ -47,14 +51,14 @@ pub(crate) struct Deposition {
 pub(crate) struct PendingElection {
     pub(crate) leaderless_epoch: LeaderEpoch,
     pub(crate) since: Elapsed,
-    /// The replica that is elected once it reports this log start offset.
+    /// The chosen replica, and the log start offset that it must report before it is elected.
     pub(crate) required_start: Option<(NodeId, Offset)>,
 }
 
 static BLANK: Memory =
     Memory { absentees: Vec::new(), last_commit: None, unclean_election: None, deposition: None, pending: None };
 
-/// The records of all partitions.
+/// The entries of all partitions.
 #[derive(Default)]
 pub(crate) struct Memories {
     pub(super) partitions: BTreeMap<Key, Memory>,
@@ -70,7 +74,8 @@ impl Memories {
         self.partitions.entry(key).or_default()
     }
 
-    /// Call this before each event. A controller that has just become active cannot tell what has changed before.
+    /// Call this before each event. The first call notes the absentees of all partitions, because a controller that has
+    /// just become active cannot tell what changed before.
     pub(crate) fn note_first_metadata(&mut self, image: &Image) {
         if !std::mem::replace(&mut self.has_seen_metadata, true) {
             image.topics().for_each(|topic| self.note_new_rules_of_topic(topic));
@@ -91,7 +96,8 @@ impl Memories {
         }
     }
 
-    /// Notes the absentees of a partition whose replicas or minimum ISR may change.
+    /// Notes the replicas that are neither in sync nor eligible, for a partition whose replicas or minimum ISR may be
+    /// about to change.
     pub(crate) fn note_new_rules(&mut self, key: Key, partition: &Partition) {
         for id in &partition.replicas {
             if !partition.isr.contains(id) && !partition.elr.contains(id) && !self.of(key).absentees.contains(id) {
@@ -100,7 +106,8 @@ impl Memories {
         }
     }
 
-    /// Notes the last commits. Call this with the records of each decision, and the metadata before them.
+    /// Keeps track of the last epoch in which each partition could commit. Call this with the records of each decision,
+    /// and the metadata from before those records.
     pub(crate) fn note_decision(&mut self, image: &Image, defaults: ElectionDefaults, records: &[Record]) {
         let mut changed = BTreeSet::new();
         for record in records {
@@ -111,7 +118,8 @@ impl Memories {
             let key = (change.topic_id, change.partition_id);
             let Some((topic, before)) = find(image, key) else { continue };
             let min_isr = defaults.for_topic(image, topic).0.min(before.replicas.len());
-            // After an earlier change, the metadata no longer shows what this one starts from.
+            // `before` is the state before the whole decision, so it is accurate only for the first change of each
+            // partition.
             let is_first_change = changed.insert(key);
             if may_commit_after(before, change, min_isr) {
                 self.partitions.entry(key).and_modify(|memory| memory.last_commit = None);
@@ -133,7 +141,7 @@ impl Memories {
 }
 
 fn may_commit_after(before: &Partition, change: &PartitionChangeRecord, min_isr: usize) -> bool {
-    // A move changes the number of replicas that a commit needs.
+    // A reassignment changes the number of replicas that a commit needs.
     let is_moving = before.is_reassigning() || change.replicas.is_some();
     is_moving || change.isr.as_ref().is_some_and(|isr| isr.len() >= min_isr)
 }

@@ -1,7 +1,7 @@
 //! The defaults that topics inherit on each broker.
 //!
-//! Some are in a broker's own file, which the controller cannot see. So a broker sends those when it registers, and they
-//! are kept in its registration.
+//! Some defaults are in a broker's own configuration file, which the controller cannot see. So a broker sends those
+//! defaults when it registers, and the controller stores them in the registration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::effective_config::to_settings;
 
 /// The tag of the field in a BrokerRegistration request that has the text of [`file_defaults`].
 pub const FILE_DEFAULTS_TAG: i32 = own_tags::FILE_DEFAULTS;
-/// That text follows this one in the name of a feature, which Apache Kafka ignores.
+/// The defaults are stored in the name of a feature, after this prefix. Apache Kafka ignores that feature.
 const FEATURE_PREFIX: &str = "ottla.topic.defaults:";
 const MAX_TEXT_BYTES: usize = 8 << 10;
 const MAX_CACHED: usize = 32;
@@ -27,13 +27,13 @@ pub fn file_defaults(node: &NodeConfig) -> String {
     Vec::from_iter(defaults.iter().map(|(key, value)| format!("{key}={value}"))).join(";")
 }
 
-/// Returns what a broker's registration keeps of the field that it has sent.
+/// Converts the tagged field that a broker has sent into the feature that stores it in the broker's registration.
 pub fn file_defaults_feature(field: &[u8]) -> Option<BrokerFeature> {
     let text = str::from_utf8(field).ok().filter(|text| text.len() <= MAX_TEXT_BYTES)?;
     Some(BrokerFeature { name: format!("{FEATURE_PREFIX}{text}"), ..BrokerFeature::default() })
 }
 
-/// The three layers of defaults on one broker, the weakest first.
+/// The three layers of defaults on one broker, from the lowest precedence to the highest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Defaults {
     file: Settings,
@@ -41,10 +41,11 @@ pub(super) struct Defaults {
     own: Settings,
 }
 
-/// Returns each distinct pair of a broker's defaults before and after a change. That includes a broker that is yet to be
-/// added, which has no dynamic configs of its own.
+/// Returns each distinct pair of a broker's defaults before and after a change. The result also covers a broker that
+/// may be added later, which would have no dynamic configs of its own.
 pub(super) fn of_brokers(controller: &NodeConfig, before: &Image, after: &Image) -> BTreeSet<(Defaults, Defaults)> {
-    // The best guess for a broker of Apache Kafka or of an older release.
+    // Brokers that run Apache Kafka or an older release send no defaults. The controller's own file is the best guess
+    // for them.
     let controllers_file = only_topic_defaults(Settings::clone(&controller.layers().file));
     let pair = |file: &Settings, id: Option<&str>| {
         let defaults = |image: &Image| Defaults {
@@ -66,7 +67,7 @@ pub(super) fn of_brokers(controller: &NodeConfig, before: &Image, after: &Image)
     pairs
 }
 
-/// Returns the defaults of the brokers that have told theirs.
+/// Returns the defaults of each broker that has sent the defaults of its file.
 pub(super) fn by_broker(image: &Image) -> BTreeMap<model::NodeId, Defaults> {
     let shared = dynamic(image, "");
     let mut all = BTreeMap::new();
@@ -78,7 +79,8 @@ pub(super) fn by_broker(image: &Image) -> BTreeMap<model::NodeId, Defaults> {
     all
 }
 
-/// Configurations that have nothing but certain defaults. Building one takes far longer than judging a topic.
+/// A cache of node configurations, each built from one set of defaults. Building a configuration takes far longer than
+/// checking a topic against the rules.
 #[derive(Default)]
 pub(crate) struct NodesByDefaults(BTreeMap<Defaults, Arc<NodeConfig>>);
 

@@ -1,7 +1,8 @@
-//! Sets what a protected topic inherits on the topic itself, as soon as some broker would keep less.
+//! *Pins* the inherited configs of a protected topic: sets them on the topic itself, as soon as the defaults of some
+//! broker would keep fewer records.
 //!
-//! A broker's file cannot be refused like a request. Without this, a move to a new broker or an edit of a file would
-//! shorten the retention.
+//! Unlike a request, a change to a broker's configuration file cannot be refused. Without pinning, moving a replica to
+//! a new broker or editing a file could shorten the topic's retention.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ use crate::configs::config_record;
 use crate::topics::MAX_RECORDS;
 
 impl Controller {
-    /// Adds the topic configs that the `records` of a decision call for.
+    /// Adds the records that pin topic configs, if the `records` of a decision make that necessary.
     pub(crate) fn pin_protected_topics(&mut self, before: &Image, records: &mut Vec<Record>) {
         let is_registration = records.iter().any(|record| matches!(record, Record::RegisterBroker(_)));
         let matters = |record: &Record| match record {

@@ -40,8 +40,8 @@ pub(super) fn partition(
 }
 
 /// Validates the manual assignment of one partition. `replication_factor`, if given, is the replica count of the
-/// topic's other partitions. This partition must have the same count. A cordon keeps only new replicas off a broker, so
-/// it does not apply to the partition's `current` ones.
+/// topic's other partitions. This partition must have the same count. Cordoned log directories keep only new replicas
+/// off a broker, so the partition's `current` replicas are exempt from that check.
 pub(crate) fn check_manual(
     image: &Image,
     replicas: &[NodeId],

@@ -201,7 +201,7 @@ fn assigned(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionRecord>, Api
 /// distinguish the two (`Topic.hasCollision`).
 fn colliding(image: &Image, name: &str) -> Option<String> {
     let mut parts = name.split(['.', '_']);
-    // The spellings of the name so far with which some topic begins.
+    // Build the possible spellings part by part, and keep only those that are a prefix of some topic's name.
     let mut spellings = vec![parts.next()?.to_owned()];
     for part in parts {
         spellings = spellings.iter().flat_map(|start| [format!("{start}.{part}"), format!("{start}_{part}")]).collect();
