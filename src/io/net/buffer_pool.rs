@@ -12,7 +12,7 @@ const PROCESSORS_PER_SHARD: usize = 8;
 /// A pool of free buffers.
 pub(crate) struct BufferPool {
     free: Sharded<Mutex<Free>>,
-    /// For each shard.
+    /// The limit for the free buffers of each shard.
     max_bytes: usize,
 }
 

@@ -26,7 +26,8 @@ pub(crate) struct LargeFrame {
     bytes: Vec<u8>,
     len: usize,
     permit: Permit,
-    /// What an ordinary frame has taken from the pool that is kept for such frames.
+    /// The memory that an ordinary frame, of at most `ORDINARY_FRAME` bytes, has taken from the pool that is reserved
+    /// for such frames.
     ordinary_permit: Permit,
     buffer_pool: Arc<BufferPool>,
 }

@@ -288,7 +288,8 @@ impl<S: Service> Reader<S> {
         self.service.measures_requests().then(monotonic)
     }
 
-    /// Ends the connection's trial if a request shows who has sent it. What is sent before a login shows nothing.
+    /// Ends the connection's trial if this request shows whether a client or a peer has sent it. Requests before the
+    /// login are not trusted for that.
     fn judge(&mut self, request: &[u8]) -> Step {
         if self.trial.is_none() || self.service.request_max_bytes(&self.connection).is_some() {
             return Continue(());
@@ -314,7 +315,7 @@ impl<S: Service> Reader<S> {
         }
         let len = frame.bytes.len() as u64;
         let started = arrived.map(|_| monotonic());
-        // What is sent before a login may only look like such a request.
+        // Never abandon a frame that is sent before the login. It may only look like a request that can be abandoned.
         let may_abandon =
             self.service.may_abandon(&frame.bytes) && self.service.request_max_bytes(&self.connection).is_none();
         let outcome = {
@@ -372,8 +373,8 @@ async fn before_login_deadline<T>(deadline: Option<Instant>, wait: impl Future<O
     }
 }
 
-/// Awaits a request, or gives it up without a response if the client leaves first. Reading goes on, because writes that
-/// expect no response may follow.
+/// Awaits a request, or abandons it without a response if the client disconnects first. Reading continues afterwards,
+/// because the client may have sent further writes that expect no response.
 async fn unless_client_leaves(
     shared: &Shared,
     read: &ReadHalf,
@@ -384,7 +385,7 @@ async fn unless_client_leaves(
         outcome = &mut request => return outcome,
         () = read.closed() => {}
     }
-    // A server that stops ends the stream itself, and still sends the response.
+    // When the server stops, it closes the read side itself. The client is still there, so finish the request.
     if matches!(shared.responses.phase(), Phase::Stopping | Phase::Draining) {
         return request.await;
     }

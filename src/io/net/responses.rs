@@ -1,8 +1,8 @@
 //! The queue of responses that a connection still has to send, in the order of its requests. The reader adds an entry
 //! per request, and the writer takes the entries that are ready.
 //!
-//! A response that comes later needs a task to poll it. If no other request is in flight, the writer has nothing else to
-//! do, so it is that task.
+//! A response that is not ready yet needs a task to poll it. If no other request is in flight, the writer has nothing
+//! else to do, so the writer polls the response and no task is spawned.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -31,7 +31,8 @@ pub(crate) struct ResponseQueue {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Comes before all entries. It is taken out while it is polled.
+    /// The response that the writer polls, which is sent before all `entries`. It is taken out of this field while it
+    /// is polled.
     awaited: Option<Awaited>,
     entries: VecDeque<Entry>,
     in_flight: usize,
@@ -194,7 +195,7 @@ impl ResponseQueue {
     /// Queues the future of the response for the most recently registered request.
     pub(crate) fn push_later(&self, response: BoxFuture<'static, Response>, request_bytes: u64, timer: Option<Timer>) {
         let mut state = self.state.lock();
-        // Without its waker, the writer is still busy with the last response.
+        // If the writer has not stored its waker, it is still busy with the previous response.
         let idle_writer = if state.in_flight == 1 { state.writer.take() } else { None };
         drop(state);
         match idle_writer {
@@ -203,7 +204,8 @@ impl ResponseQueue {
         }
     }
 
-    /// Polls a response once on behalf of the writer, which then need not wake before the response can go on.
+    /// Polls a response once with the writer's waker, and then leaves the response to the writer. The writer then need
+    /// not wake until the response can make progress.
     fn leave_to_writer(&self, mut awaited: Awaited, writer: Waker) {
         let polled = awaited.poll(&mut Context::from_waker(&writer));
         if let Poll::Ready(response) = polled {
@@ -298,7 +300,7 @@ impl ResponseQueue {
     }
 
     /// Polls the awaited response, if there is one, and makes it the first entry once it is ready. Returns the lock, so
-    /// that none is added before the writer has left its waker.
+    /// that no awaited response can be added before the writer has stored its waker.
     fn poll_awaited(&self, cx: &mut Context<'_>) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         if state.phase == Phase::Closed {

@@ -25,10 +25,11 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
-    /// Learns that a connection is closed because of the length prefix at the start of `received`.
+    /// Called when a connection is closed because the length prefix at the start of `received` is invalid.
     fn note_invalid_size(&self, _connection: &Self::Connection, _received: &[u8], _max_bytes: i32) {}
 
-    /// Returns who connects to a listener. It matters when only the descriptors reserved for peers are left.
+    /// Returns who connects to a listener. This matters when only the file descriptors that are reserved for peers are
+    /// left.
     fn callers(&self, _listener: &str) -> Callers {
         Callers::Clients
     }
@@ -88,11 +89,11 @@ pub enum Callers {
 /// Who has opened a connection with a reserved descriptor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
-    /// It is closed at once.
+    /// A client. Its connection is closed at once.
     Client,
-    /// It is served for a few seconds, which is enough for a health check.
+    /// A tool. Its connection is served for a few seconds, which is enough for a health check.
     Tool,
-    /// It is served like any connection.
+    /// Another node. Its connection is served like any other.
     Peer,
 }
 

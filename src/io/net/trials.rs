@@ -1,7 +1,8 @@
-//! Keeps the descriptors that are reserved for peers from clients that use the same listener.
+//! Prevents clients from using up the file descriptors that are reserved for peers, on a listener that both use.
 //!
-//! Only a request shows who has connected. Until then, a connection with such a descriptor is on trial: it lasts for a
-//! limited time, and the oldest gives way to a new one. So silent clients cannot use up the reserve either.
+//! Only a request shows who has connected. Until then, a connection with a reserved descriptor is *on trial*. A trial
+//! lasts for a limited time, and if there are too many, the oldest connection is closed to make room. So clients that
+//! send nothing cannot use up the reserve either.
 
 use std::collections::VecDeque;
 use std::sync::Weak;
@@ -15,10 +16,11 @@ use crate::responses::Phase;
 
 /// The time for the TLS handshake, the login and the first request.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
-/// The pause after a connection has given way. It lets that one close, and the newer ones send their requests.
+/// The pause after a connection was closed to make room. It gives that connection time to close, and the newer ones
+/// time to send their requests.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Tells a trial that its connection is a peer's.
+/// Ends a trial successfully, by reporting that the connection comes from a peer.
 pub(crate) type Pass = oneshot::Sender<()>;
 
 /// The connections of a listener that are on trial. Dropping it closes them.
@@ -30,7 +32,7 @@ pub(crate) struct Trials {
 
 struct Trial(JoinHandle<()>);
 
-/// Closes a connection when it is dropped, unless that has passed.
+/// Closes a connection when dropped, unless the connection has passed its trial.
 struct Pending {
     connection: Weak<Shared>,
     passed: oneshot::Receiver<()>,

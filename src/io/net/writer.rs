@@ -189,7 +189,7 @@ async fn load(file: Arc<File>, position: u64, len: u64) -> io::Result<()> {
 }
 
 async fn on_other_thread<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
-    /// Readers of a stalled disk must leave threads for the metadata log.
+    /// Limits the reads that wait for a disk, so that a stalled disk leaves threads for the metadata log.
     static COLD_READS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(256));
     let permit = COLD_READS.get().into_owned().acquire_owned().await;
     host::task::blocking(move || (read(), permit).0).await.map_err(io::Error::other)
