@@ -4,8 +4,8 @@
 //! on half of the facts. After [`Cluster::accept_partial_results`], queries return what can be known within the
 //! timeout, and record the rest in [`Cluster::missing`].
 //!
-//! A method that is generic over the request only converts types. Its twin, whose name ends in `_any`, does the work, and
-//! is compiled once for all APIs.
+//! A method that is generic over the request only converts types. The method of the same name with the suffix `_any`
+//! does the work, and is compiled once for all APIs.
 
 mod address;
 mod brokers;
@@ -50,9 +50,9 @@ pub struct Cluster {
     addresses: Vec<Address>,
     /// The broker that gets the requests that any broker can serve.
     bootstrap: (Address, Connection),
-    /// When that connection has replaced another.
+    /// When the bootstrap connection was last replaced.
     changed_at: Option<Instant>,
-    /// When other brokers were last asked whether they list its broker.
+    /// When other brokers were last asked whether they still list the bootstrap broker.
     checked_at: Option<Instant>,
     /// The addresses of the brokers, by node id.
     brokers: BTreeMap<i32, Address>,
@@ -62,7 +62,8 @@ pub struct Cluster {
     /// The time limits of requests and retries.
     pub patience: Patience,
     missing: MissingList,
-    /// Takes over once moves have begun, if they may outlast the login of this one.
+    /// A client that takes over from this one once partition moves have begun, if the moves may outlast this client's
+    /// login.
     pub successor: Option<Box<Self>>,
 }
 
@@ -111,8 +112,8 @@ impl Cluster {
         })
     }
 
-    /// Makes queries leave out what cannot be known within the timeout, instead of failing. All their waits for nodes
-    /// in trouble share one timeout, which each call of this method renews.
+    /// Makes queries leave out what cannot be found out within the timeout, instead of failing. All waits for
+    /// unresponsive nodes share one timeout, which starts again with each call of this method.
     pub fn accept_partial_results(&mut self) {
         self.patience = Patience::partial(self.patience.timeout());
     }
@@ -127,7 +128,7 @@ impl Cluster {
         self.missing.clone()
     }
 
-    /// Returns the value of `result`. If partial results are accepted and a node is in trouble, records that the
+    /// Returns the value of `result`. If partial results are accepted and the error is transient, records that the
     /// entries described by `what` are missing, and returns `None`.
     ///
     /// # Errors
@@ -202,8 +203,9 @@ impl Cluster {
         Ok(response)
     }
 
-    /// If the connection fails, reconnects to any broker. A request that timed out is sent again only if partial
-    /// results are accepted, because a change may have been applied.
+    /// Sends a request to the bootstrap broker, and reconnects to any broker if the connection fails. A request that
+    /// timed out is sent again only if partial results are accepted. Otherwise it may be a change that was already
+    /// applied.
     async fn call_bootstrap(&mut self, request: &dyn AnyRequest) -> Result<AnyResponse, ClientError> {
         let mut is_first = true;
         loop {

@@ -45,9 +45,9 @@ impl ClientError {
     }
 }
 
-/// An error that may stand for a [`ClientError`], such as a caller's own.
+/// An error that may wrap a [`ClientError`], such as a caller's own error type.
 pub trait Failure: std::fmt::Display {
-    /// Returns true if it stands for an error for which [`ClientError::is_transient`] is true.
+    /// Returns true if this is, or wraps, an error for which [`ClientError::is_transient`] is true.
     fn may_pass(&self) -> bool;
 }
 

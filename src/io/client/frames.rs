@@ -21,7 +21,7 @@ const INITIAL_BUFFER: usize = 64 << 10;
 const MIN_READ: usize = 512;
 /// The size of a response's length prefix, in bytes.
 const PREFIX: usize = 4;
-/// The end of the error of a connection whose deadline passes before its host has an address.
+/// The end of the error message if a connection's deadline passes before its host name is resolved.
 pub(crate) const DNS_TIMEOUT: &str = "the DNS lookup timed out";
 
 /// The sending half of a connection.
@@ -91,7 +91,7 @@ pub async fn open(
             tokio::select! {
                 biased;
                 stream = connecting => break stream?,
-                // Nothing may ever respond at the address of a machine that is gone.
+                // The host has a new address, so start again. An attempt at the old address may never get an answer.
                 () = names::until_moved(host, &addresses) => {}
             }
         };
@@ -203,8 +203,8 @@ impl ResponseReceiver {
         self.response.is_empty() && self.read.is_quiet()
     }
 
-    /// Reads until the buffer holds `length` bytes. A short response takes one system call: the room for it is ample, and
-    /// a read that leaves room shows that nothing more has arrived.
+    /// Reads until the buffer holds `length` bytes. A short response takes only one system call: the buffer has spare
+    /// room, and a read that does not fill the buffer shows that nothing more has arrived.
     async fn fill(&mut self, length: usize, idle_timeout: Option<Duration>) -> io::Result<()> {
         while self.response.len() < length {
             let received = self.response.len();

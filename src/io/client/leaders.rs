@@ -145,7 +145,8 @@ async fn call_leaders_any(
         is_last_round = !(is_worth_waiting && cluster.patience.backs_off(retries).await);
         pending = failed.iter().map(|(partition, _)| partition.clone()).collect_set();
         match refresh_leaders(cluster, &pending).await {
-            // The caller must learn what is done. The other partitions keep their last errors.
+            // Do not fail the whole call, because the caller must learn which partitions have succeeded. The other
+            // partitions keep their last errors.
             Err(_) if done.values().any(Result::is_ok) => break,
             refreshed => refreshed?,
         }
@@ -171,7 +172,7 @@ pub fn failures<T>(results: &Results<T>) -> Vec<(&TopicPartition, &ClientError)>
 }
 
 /// Returns the values of the partitions that succeeded. If partial results are accepted, records that `what` is missing
-/// for the partitions in trouble.
+/// for the partitions with a transient error.
 ///
 /// # Errors
 /// Any other partition has an error. The message names it.

@@ -1,8 +1,9 @@
 //! Writes records (`KafkaProducer`).
 //!
-//! For the records of an [`Input`], the [`Accumulator`] makes batches by partition, and the [`Sender`] keeps one
+//! The [`Accumulator`] collects the records of an [`Input`] in batches by partition, and the [`Sender`] keeps one
 //! request in flight to each leader. A batch is sent as soon as no request to its leader is in flight, so a single
-//! record goes out immediately and bulk input forms large batches. [`produce`] writes one record without all that.
+//! record goes out immediately and bulk input forms large batches. [`produce`] writes one record directly, without
+//! these parts.
 
 mod accumulator;
 mod one;

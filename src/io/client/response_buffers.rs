@@ -1,7 +1,8 @@
 //! Reuses the buffers of large responses: fresh memory costs a page fault every 4 KiB.
 //!
-//! A connection has a buffer only from the first bytes of a response until that response is dropped, so a fetch that
-//! waits has none. Nobody waits for a buffer: a reader that is stuck on its disk must not hold up the others.
+//! A connection holds a buffer only from the first bytes of a response until that response is dropped, so a waiting
+//! fetch holds none. If no buffer is free, a new one is allocated, because a reader that is stuck on its disk must not
+//! hold up the others.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ const IDLE_MS: u64 = 2_000;
 /// Free buffers that connections share, see [`Connection::reuse_buffers`](crate::Connection::reuse_buffers).
 #[derive(Debug)]
 pub struct ResponseBuffers {
-    /// The longest unused comes first.
+    /// The free buffers, starting with the one that has been unused longest.
     free: Mutex<VecDeque<Free>>,
     max_bytes: usize,
 }
@@ -56,8 +57,8 @@ impl ResponseBuffers {
         size > SMALL && size.checked_next_power_of_two().is_some_and(|capacity| capacity <= self.max_bytes)
     }
 
-    /// Returns an empty buffer for a size that [is reused](Self::is_reused). It is the one of that size class that was
-    /// used last, so the others become idle when the load falls.
+    /// Returns an empty buffer for a size that [is reused](Self::is_reused). Picks the most recently used buffer of
+    /// that size class, so that the others become idle when the load falls.
     pub(crate) fn take(&self, size: usize) -> BytesMut {
         let capacity = size.next_power_of_two();
         let mut free = self.free.lock();

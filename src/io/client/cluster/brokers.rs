@@ -1,4 +1,4 @@
-//! Requests to particular brokers, side by side.
+//! Sends requests to particular brokers, concurrently.
 
 use futures_util::future::join_all;
 use host::clock::monotonic;
@@ -152,7 +152,8 @@ impl Cluster {
         self.start_connecting(id).await.await
     }
 
-    /// Returns a new client that has this broker as its bootstrap broker, and so sees the cluster as it does.
+    /// Returns a new client that has this broker as its bootstrap broker, and so gets this broker's view of the
+    /// cluster.
     ///
     /// # Errors
     /// As for [`Cluster::connect_to`].

@@ -132,8 +132,8 @@ impl Cluster {
     /// the entries that a coordinator lists, in case some are missing.
     ///
     /// # Errors
-    /// A response has an error code. Unless partial results are accepted: a broker does not respond, or a partition of
-    /// the coordinators' topic has no leader, so that nobody lists its entries.
+    /// A response has an error code. Unless partial results are accepted, the call also fails if a broker does not
+    /// respond, or if a partition of the coordinators' topic has no leader to list its entries.
     pub async fn call_coordinators<R: ClientRequest>(
         &mut self,
         kind: CoordinatorType,

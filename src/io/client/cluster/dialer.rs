@@ -30,7 +30,8 @@ pub struct Dialer {
     pub client_id: String,
     /// Where the settings came from, in the caller's words and for the caller's messages.
     pub origin: Vec<String>,
-    /// How long work that outlasts a restart, such as producing, retries while a leader or coordinator is away.
+    /// How long to retry while a leader or coordinator is unavailable, for work that should survive a broker's restart,
+    /// such as producing.
     pub outage_timeout: Duration,
 }
 
@@ -40,8 +41,8 @@ impl Dialer {
         Self { channel, client_id: "ottla".to_owned(), origin: Vec::new(), outage_timeout: OUTAGE_TIMEOUT }
     }
 
-    /// Connects to the first address that responds. A frozen broker accepts connections, so the others do not wait for
-    /// it to fail.
+    /// Connects to the first address that responds. The attempts overlap, because a frozen broker accepts connections
+    /// and would otherwise hold up the remaining addresses.
     ///
     /// # Errors
     /// No broker responds in time, or one rejects the login.
@@ -120,8 +121,8 @@ impl Dialer {
         })
     }
 
-    /// Returns an explanation if a broker closes connections because they have no login. Such a broker answers a
-    /// handshake for an unknown mechanism with the mechanisms that it has.
+    /// Returns an explanation if a broker closes connections because the client has not logged in. To find out, sends a
+    /// SASL handshake with an unknown mechanism, which such a broker answers with its list of mechanisms.
     pub async fn login_hint(&self, address: &Address, timeout: Duration) -> Option<String> {
         if self.channel.login.is_some() {
             return None;

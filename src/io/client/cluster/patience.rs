@@ -1,4 +1,4 @@
-//! How long a client waits for nodes in trouble.
+//! Decides how long a client waits for nodes that do not respond.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,15 +10,15 @@ use crate::error::ClientError;
 
 /// The time limits of a client.
 ///
-/// A client that needs complete results waits the whole timeout for each step. One that accepts partial results waits
-/// a third of what is left of it, so that the healthy nodes are still asked after a frozen one. Only waits in vain use
-/// up the timeout: long work on a healthy cluster is never cut short.
+/// A client that needs complete results waits the whole timeout for each step. A client that accepts partial results
+/// waits only a third of the remaining timeout, so that it still has time to ask the healthy nodes after a frozen one.
+/// Only unsuccessful waits use up the timeout, so long work on a healthy cluster is never cut short.
 #[derive(Debug)]
 pub struct Patience {
     timeout: Duration,
     /// What is left of the timeout; `None` if complete results are needed.
     left: Option<Duration>,
-    /// The end of the last wait in vain. Nested waits are counted once.
+    /// The end of the last unsuccessful wait. It prevents nested waits from being counted twice.
     spent_until: Instant,
     /// The brokers that are not asked again until the given time, with the error that they caused.
     given_up: BTreeMap<i32, (Instant, ClientError)>,
@@ -52,7 +52,8 @@ impl Patience {
         self.left.is_some()
     }
 
-    /// Returns the time to wait for a connection or a response. A healthy node needs some even after many waits.
+    /// Returns the time to wait for a connection or a response. This is at least a tenth of the timeout, because even a
+    /// healthy node needs some time.
     pub fn for_response(&self) -> Duration {
         self.for_retries().max(self.timeout / 10)
     }
@@ -77,7 +78,7 @@ impl Patience {
         true
     }
 
-    /// Records that the wait since `started` was in vain.
+    /// Records that the wait since `started` was unsuccessful, and subtracts it from the remaining timeout.
     pub fn spend(&mut self, started: Instant) {
         let now = monotonic();
         let spent = now.duration_since(started.max(self.spent_until));

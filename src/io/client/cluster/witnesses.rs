@@ -1,7 +1,7 @@
 //! Finds out whether the bootstrap broker is cut off from its cluster.
 //!
-//! Such a broker goes on answering from its last metadata, and serves the partitions that it led without any error. Only
-//! the other brokers show it: they no longer list it.
+//! Such a broker keeps answering from its last metadata, and serves the partitions that it used to lead without any
+//! error. Only the other brokers reveal the problem: their metadata no longer lists that broker.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::error::ClientError;
 const INTERVAL_MS: u64 = 5_000;
 /// The number of brokers that a check asks.
 const SAMPLE: usize = 2;
-/// The longest wait for them. A dead broker is still listed for some seconds.
+/// The longest wait for the sampled brokers. It is short because a dead broker is still listed for some seconds.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn ids(response: &MetadataResponse) -> BTreeSet<i32> {
@@ -32,8 +32,8 @@ fn testimony(answer: Result<MetadataResponse, ClientError>, own: &MetadataRespon
 }
 
 impl Cluster {
-    /// Works like [`Cluster::metadata`], but now and then asks other brokers too. One that no longer lists the bootstrap
-    /// broker takes its place.
+    /// Works like [`Cluster::metadata`], but from time to time also asks other brokers. If one of them no longer lists
+    /// the bootstrap broker, that broker becomes the new bootstrap broker.
     ///
     /// # Errors
     /// As for [`Cluster::call`].
@@ -61,8 +61,9 @@ impl Cluster {
         Ok(response)
     }
 
-    /// Asks all known brokers, and says why the bootstrap broker's answers from `since` on may be outdated. Returns
-    /// `None` if it was one connection, most of the brokers that it lists answer, and all answers list it.
+    /// Asks all known brokers, and returns a reason why the bootstrap broker's answers after `since` may be outdated.
+    /// Returns `None` if three conditions hold: the bootstrap connection has not changed, most of the brokers that the
+    /// bootstrap broker lists respond, and every response lists the bootstrap broker.
     ///
     /// # Errors
     /// As for [`Cluster::call`].

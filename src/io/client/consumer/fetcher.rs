@@ -27,7 +27,7 @@ const MAX_WAIT_MS: i32 = 500;
 const MAX_BYTES: i32 = 16 << 20;
 /// The default fetch size per partition.
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
-/// The number of empty responses in a row after which the rest of a partition may be taken for compacted.
+/// After this many empty responses in a row, the remaining offsets of a partition may be assumed to be compacted away.
 const EMPTY_FETCHES: u32 = 3;
 /// The ListOffsets timestamp that requests the start of the local log (KIP-405).
 const EARLIEST_LOCAL: i64 = -4;
@@ -322,9 +322,9 @@ impl Fetcher {
         Ok(fetched)
     }
 
-    /// Ends the partitions whose fetches stay empty below their end because compaction has removed the last records.
-    /// A broker also sends empty responses while a quota holds back its reads from remote storage (KIP-956), so this
-    /// holds only for offsets in the local log.
+    /// Stops reading the partitions whose fetches stay empty below their end offset because compaction has removed the
+    /// last records. This applies only to offsets in the local log. For remote offsets, a broker also sends empty
+    /// responses while a quota holds back its reads (KIP-956).
     async fn end_compacted(&mut self, stuck: &[TopicPartition]) {
         let local_starts = leaders::list_offsets(&mut self.cluster, &leaders::at(stuck, EARLIEST_LOCAL), false).await;
         for (key, local_start) in local_starts.unwrap_or_default() {

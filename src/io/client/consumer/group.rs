@@ -57,8 +57,8 @@ pub struct GroupConsumer {
 }
 
 impl GroupConsumer {
-    /// Joins a group that reads `topics`. Heartbeats have connections of their own, those of `heartbeats`, so that they
-    /// do not wait for other requests. `from` applies to partitions without a committed offset.
+    /// Joins a group that reads `topics`. Heartbeats use the separate client `heartbeats`, so that they do not wait for
+    /// other requests. `from` applies to partitions without a committed offset.
     pub fn join(
         cluster: Cluster,
         heartbeats: Cluster,

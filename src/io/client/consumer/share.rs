@@ -66,7 +66,8 @@ struct Round {
 
 impl ShareConsumer {
     /// Joins a share group that reads `topics`. Heartbeats use the connections of `heartbeats`, so that they do not
-    /// wait for other requests. `on_unacknowledged` is told when records that were delivered may come again.
+    /// wait for other requests. `on_unacknowledged` is called when an acknowledgement fails, so that delivered records
+    /// may be delivered again.
     pub fn join(
         cluster: Cluster,
         heartbeats: Cluster,
@@ -182,7 +183,8 @@ impl ShareConsumer {
         });
     }
 
-    /// Looks up the leaders. A topic that was deleted leaves the assignment, and must not stop the others until then.
+    /// Looks up the leaders. A deleted topic is not an error: it will leave the assignment, and must not stop the other
+    /// topics until then.
     async fn find_leaders(&mut self) -> Result<(), ClientError> {
         let topics = self.topics.iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
         let request = MetadataRequest::default().with_topics(Some(topics.collect()));

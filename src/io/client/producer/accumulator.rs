@@ -19,7 +19,7 @@ const DEFAULT_LIMIT: usize = 1_048_588;
 /// The batches of all partitions. The sender calls `append` for each record, `take` when no request to a partition's
 /// leader is in flight, and `put_back` if the batch must be sent again.
 ///
-/// Each record has a number, such as its line, which rises with the input.
+/// Each record has a number, such as its line number, which increases through the input.
 #[derive(Debug)]
 pub struct Accumulator {
     settings: BatchSettings,
@@ -32,8 +32,8 @@ pub struct Accumulator {
     partitions: Vec<Partition>,
     /// The size above which the topic is expected to refuse a batch.
     limit: usize,
-    /// The records above that size that are not acknowledged yet. Only the leader can tell whether one fits, and later
-    /// records wait for that, so that a refusal leaves no gaps.
+    /// The records larger than `limit` that are not acknowledged yet. Only the leader can tell whether such a record
+    /// fits. Later records wait for its answer, so that a refusal does not leave a gap in what was written.
     oversized: VecDeque<u64>,
     /// The first record that was refused. Only those before it are still sent.
     refused: Option<u64>,
@@ -45,7 +45,8 @@ pub(super) struct ReadyBatch {
     pub bytes: Bytes,
     /// The numbers of its records; never empty.
     pub numbers: Vec<u64>,
-    /// True if an attempt may have written it. It must then stay as it is, for the leader to recognize it.
+    /// True if an earlier attempt may have written the batch. The batch must then stay unchanged, so that the leader
+    /// recognizes the retry.
     pub may_be_written: bool,
 }
 
@@ -230,7 +231,8 @@ impl Accumulator {
         }
     }
 
-    /// Holds back this record and all later ones for good. Returns false if they already are.
+    /// Marks a record as refused, so that neither it nor any later record is sent. Returns false if this record or an
+    /// earlier one was already refused.
     pub(super) fn refuse(&mut self, number: u64) -> bool {
         let is_first = self.refused.is_none_or(|refused| number < refused);
         if is_first {
@@ -239,7 +241,8 @@ impl Accumulator {
         is_first
     }
 
-    /// Returns the sorted numbers of the records that are left: those that are not written, and those that may be.
+    /// Returns the sorted numbers of the remaining records: first those that were not written, then those that may have
+    /// been written.
     pub(super) fn into_rest(self) -> (Vec<u64>, Vec<u64>) {
         let (mut unwritten, mut maybe_written) = (Vec::new(), Vec::new());
         for partition in self.partitions {
@@ -270,7 +273,8 @@ impl Partition {
         self.open.as_ref().is_some_and(|open| open.uncompressed_len() > max_open_len)
     }
 
-    /// Splits the first ready batch at the index that `at` chooses from its numbers, unless it may be written.
+    /// Splits the first ready batch at the index that `at` chooses from its record numbers. Does nothing if the batch
+    /// may already have been written.
     fn split_first(&mut self, settings: BatchSettings, at: impl FnOnce(&[u64]) -> usize) -> Result<(), BatchError> {
         let Some(first) = self.ready.front_mut().filter(|first| !first.may_be_written) else { return Ok(()) };
         let at = at(&first.numbers);

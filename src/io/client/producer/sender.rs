@@ -33,7 +33,7 @@ const MAX_REQUEST: usize = 8 << 20;
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for the broker to auto-create the topic.
 const TOPIC_TIMEOUT_MS: u64 = 10_000;
-/// A shorter wait is part of any failover, and is not mentioned.
+/// A shorter wait is normal during a failover, so the user is not told about it.
 const SILENT_WAIT_MS: u64 = 3_000;
 const NOTE_INTERVAL_MS: u64 = 30_000;
 /// The errors with which a leader refuses a batch for its size, or for one of its records.
@@ -60,9 +60,9 @@ pub trait Input: Send + 'static {
     /// The input cannot be read.
     fn fill(&mut self) -> io::Result<()>;
 
-    /// Calls `visit` for the records that [`Input::fill`] has completed. Returns false if the input has ended. A record
-    /// that names a partition must name one below `partition_count`. Each has a number, such as its line, which is
-    /// higher than that of the record before.
+    /// Calls `visit` for the records that [`Input::fill`] has completed. Returns false if the input has ended. If a
+    /// record names a partition, that partition must be below `partition_count`. Each record has a number, such as its
+    /// line number, which is higher than that of the previous record.
     ///
     /// # Errors
     /// A record is invalid. `visit` has already been called for the earlier ones.
@@ -183,8 +183,8 @@ impl<I: Input> Sender<I> {
         })
     }
 
-    /// Sends the records of the input, up to the first that is invalid or refused, until delivery times out, or until
-    /// `stop` returns the reason to end.
+    /// Sends the records of the input. Stops early at the first record that is invalid or refused, when delivery times
+    /// out, or when `stop` completes with a reason.
     pub async fn run(mut self, input: I, stop: impl Future<Output = I::Error>) -> Delivery<I::Error> {
         let failure = tokio::select! {
             biased;
@@ -380,7 +380,8 @@ impl<I: Input> Sender<I> {
         }
     }
 
-    /// A batch that is refused for its contents is halved until the halves fit, or one record is to blame.
+    /// Handles a failed batch. A batch that is refused for its contents is halved repeatedly, until the halves are
+    /// accepted or a single record is found to be the cause.
     fn handle_failure(&mut self, partition: i32, mut batch: ReadyBatch, error: ClientError) {
         let is_bad_batch = BAD_BATCH.iter().any(|code| error.is(*code));
         // Earlier attempts had the same contents, so a bad batch was never written.
@@ -429,7 +430,8 @@ fn base_offset(result: &PartitionProduceResponse) -> Result<i64, ClientError> {
     Ok(result.base_offset)
 }
 
-/// Returns false if DescribeConfigs would be denied. The broker would log that, although a producer needs no such right.
+/// Returns false if DescribeConfigs would be denied. The request is then not sent: the broker would log the denial,
+/// although a producer does not need that permission.
 fn may_describe_configs(topic: &MetadataResponseTopic) -> bool {
     const NOT_REPORTED: i32 = i32::MIN;
     let operations = topic.topic_authorized_operations;

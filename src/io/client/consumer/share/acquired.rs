@@ -9,8 +9,9 @@ use wire::messages::share_fetch::PartitionData;
 use crate::consumer::{ConsumedRecord, Fetched};
 use crate::error::ClientError;
 
-/// Calls `write` for up to `remaining` acquired records, and returns the offsets that are done with. These include
-/// offsets without a record, such as compacted ones. The other records of the batches belong to other members.
+/// Calls `write` for up to `remaining` acquired records, and returns the offsets that can be acknowledged. These
+/// include offsets without a record, such as compacted ones. Records in the batches that were not acquired belong to
+/// other members, and are skipped.
 ///
 /// # Errors
 /// The records are corrupt.

@@ -18,7 +18,8 @@ use crate::error::{self, ClientError};
 const JOIN: i32 = 0;
 /// The member epoch with which a member leaves.
 const LEAVE: i32 = -1;
-/// The heartbeat interval of a member without partitions. A new group gets them only after their state is stored.
+/// The heartbeat interval of a member without partitions. It is short because a new group gets its partitions only
+/// after their state is stored.
 const UNASSIGNED_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The ids that a member's requests carry.
@@ -124,7 +125,8 @@ impl Task {
         Ok(if is_unassigned { interval.min(UNASSIGNED_INTERVAL) } else { interval })
     }
 
-    /// Each heartbeat names the topics. The response then has the assignment, even if an earlier one was lost.
+    /// Sends a heartbeat. Every heartbeat lists the topics, so that the response includes the assignment even if an
+    /// earlier response was lost.
     async fn send(&mut self, member_epoch: i32) -> Result<ShareGroupHeartbeatResponse, ClientError> {
         let request = ShareGroupHeartbeatRequest {
             group_id: self.identity.group.clone(),

@@ -97,7 +97,8 @@ impl Session {
         Ok(fetched.collect())
     }
 
-    /// Sends the acknowledgements, if there are any. Those that fail cannot be repeated: the records come again.
+    /// Sends the acknowledgements, if there are any. Failed acknowledgements cannot be retried, so their records will
+    /// be delivered again.
     pub async fn acknowledge(&mut self) -> Result<(), ClientError> {
         if !self.has_accepted() {
             return Ok(());
