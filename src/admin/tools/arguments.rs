@@ -7,9 +7,10 @@ use clap::{Args as _, Subcommand as _};
 use crate::Tool;
 use crate::options::Options;
 
-/// Returns the arguments of the program, with the common options moved behind the last word of the command. They are
-/// not options of the program itself, because `ottla -b HOST:PORT` alone would then start a broker. And of an option
-/// that stands both before and after a subcommand, clap would keep only the latter values.
+/// Returns the arguments of the program, with the common options moved behind the last word of the command.
+///
+/// These options cannot be declared on the program itself, because `ottla -b HOST:PORT` alone would then start a
+/// broker. Also, if an option stood both before and after a subcommand, clap would keep only the later values.
 pub fn with_options_after_tool(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = arguments.into_iter().collect();
     let log_format = clap::Arg::new("log_format").long("log-format");

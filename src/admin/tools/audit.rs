@@ -132,7 +132,7 @@ impl ClusterCommand for AuditArgs {
     }
 }
 
-/// Asks all nodes.
+/// Collects the recent audit lines of all nodes.
 ///
 /// # Errors
 /// The client may not alter the cluster, or no node keeps such lines.

@@ -70,7 +70,7 @@ async fn run_until(
         let message = message.split("\n\n").next().unwrap_or_default();
         ToolError::Usage(message.trim_start_matches("error: ").to_owned())
     })?;
-    // Commands that only read accept partial results by themselves.
+    // Require complete results by default. Commands that only read switch to partial results themselves.
     cluster.require_complete_results();
     let result = host::task::detached(move || async move {
         let missing = cluster.missing();

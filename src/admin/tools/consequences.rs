@@ -1,7 +1,8 @@
 //! Finds out which records a change removes, and which groups have not read them.
 //!
-//! A [`Forecast`] is made before the change, in a dry run and in a real one alike. It never fails: what it cannot find
-//! out within half of the timeout is reported as unknown, so that a topic can be deleted in a cluster in trouble.
+//! A [`Forecast`] is made before the change, both in a dry run and in a real run. It never fails: what it cannot find
+//! out within half of the timeout is reported as unknown. So a topic can still be deleted in a cluster that is in
+//! trouble.
 
 mod extent;
 mod removal;
@@ -30,14 +31,15 @@ pub struct Forecast {
     topics: BTreeMap<String, TopicForecast>,
     /// The position of each group in the partitions that lose records; `None` if the groups are unknown.
     groups: Option<unread::Positions>,
-    /// Why topics may be missing.
+    /// Why some affected topics may be missing from `topics`.
     gap: Option<String>,
 }
 
 #[derive(Debug)]
 struct TopicForecast {
     cause: Cause,
-    /// `None` for a partition whose leader does not tell. Empty if not even the partitions are known.
+    /// The value is `None` for a partition whose leader does not give enough information. The map is empty if not even
+    /// the partitions are known.
     partitions: BTreeMap<TopicPartition, Option<Removed>>,
 }
 
@@ -51,7 +53,7 @@ impl Forecast {
             return forecast;
         }
         let Ok(mut cluster) = connect(cluster).await else { return forecast };
-        // A request by name would fail as a whole if one of the topics does not exist.
+        // List all topics. A request by name would fail as a whole if one of the topics did not exist.
         let mut found = leaders::topics(&mut cluster, &[]).await.unwrap_or_default();
         found.retain(|topic| forecast.topics.contains_key(leaders::name(topic).as_str()));
         let cuts = found.iter().flat_map(leaders::partitions_of).map(|partition| (partition, Cut::Deletion));
@@ -67,8 +69,8 @@ impl Forecast {
         forecast
     }
 
-    /// Returns what new configurations of topics and brokers remove, if they are all made. Lists each topic that will
-    /// keep less than before, even if it has nothing to lose yet.
+    /// Returns what these changes to the configurations of topics and brokers remove, if all of them are made. Lists
+    /// each topic that will keep less than before, even if it has no such records yet.
     pub async fn of_configs(cluster: &Cluster, changes: &ConfigChanges) -> Self {
         let mut forecast = Self::default();
         let changes = retention::relevant(changes);
@@ -125,7 +127,7 @@ impl Forecast {
 
     fn removal(&self, name: &str, topic: &TopicForecast) -> Removal {
         let known = Vec::from_iter(topic.partitions.values().flatten());
-        // A partial sum would make the change look harmless.
+        // Give a sum only if all partitions are known. A partial sum would make the change look harmless.
         let is_complete = !known.is_empty() && known.len() == topic.partitions.len();
         let mut removal = Removal {
             topic: name.to_owned(),
@@ -144,7 +146,7 @@ impl Forecast {
     }
 }
 
-/// Returns the groups that read a topic, and have not reached the end of what is removed.
+/// Returns the groups that read a topic and have not yet read all the records that are removed from it.
 fn unread_records(groups: &unread::Positions, topic: &TopicForecast) -> Vec<UnreadRecords> {
     let mut unread = Vec::new();
     let Some(first) = topic.partitions.keys().next() else { return unread };
@@ -152,7 +154,8 @@ fn unread_records(groups: &unread::Positions, topic: &TopicForecast) -> Vec<Unre
         let mut records = 0;
         for (partition, removed) in &topic.partitions {
             let Some(Removed { offsets, .. }) = removed else { continue };
-            // A group that has committed nothing in one of its topic's partitions has all of it ahead.
+            // If a group reads the topic but has no committed offset in this partition, count all removed records as
+            // unread.
             let position = positions.get(&partition.partition.0).copied().unwrap_or(offsets.start);
             records += offsets.end - position.clamp(offsets.start, offsets.end);
         }

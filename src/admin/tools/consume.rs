@@ -123,7 +123,8 @@ impl Run for ConsumeArgs {
                 "hint: reading starts at the end, so --until leaves nothing to print: add --from-beginning or --from -10",
             );
         }
-        // An endless command must not go on without a partition: it would never read it.
+        // Accept missing partitions only with `--until`. Without it the command runs on for ever, and would never read
+        // a partition that was missing at the start.
         if self.until.is_some() {
             cluster.accept_partial_results();
         }
@@ -135,10 +136,10 @@ impl Run for ConsumeArgs {
             None => None,
         };
         starts.retain(|partition, _| ends.as_ref().is_none_or(|ends| ends.contains_key(partition)));
-        // Say it before the records, as the command may take long.
+        // Report missing partitions before the records are printed, because the command may take long.
         let (missing, unread) = (cluster.missing(), cluster.missing().take());
         note_missing(&unread);
-        // Unless the user has set a limit, outlast the restart of a leader.
+        // Unless the user has set `--timeout`, keep waiting while a leader restarts.
         if options.timeout.is_none() {
             cluster.require_complete_results();
         }

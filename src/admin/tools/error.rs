@@ -93,7 +93,8 @@ impl ToolError {
         self
     }
 
-    /// Returns the message, followed by what the user can do, unless it already names a command.
+    /// Returns the message, followed by what the user can do. The advice is left out if the message already names a
+    /// command.
     pub fn with_remedy(&self) -> String {
         let text = self.to_string();
         let Self::Kafka { code, message } = self else { return text };

@@ -60,7 +60,7 @@ pub fn text_within(path: &Path, max_bytes: u64) -> Result<String, ToolError> {
     utf8_text(path, &bytes(path, max_bytes)?)
 }
 
-/// Works like [`text_within`], and also takes UTF-16, which PowerShell makes of a command's output.
+/// Works like [`text_within`], but also accepts UTF-16, which PowerShell writes when a command's output is redirected.
 pub fn unicode_text(path: &Path, max_bytes: u64) -> Result<String, ToolError> {
     let bytes = bytes(path, max_bytes)?;
     if !wide_encoding(&bytes).is_some_and(|name| name.starts_with("UTF-16")) {
@@ -91,8 +91,9 @@ pub fn properties(path: &Path) -> Result<Vec<(String, String)>, ToolError> {
     config::parse_properties(&text).map_err(|error| ToolError::file(path, error))
 }
 
-/// Decodes the `server.properties` of a node. As in Apache Kafka, a byte-order mark hides the setting after it, which may
-/// never have been in force. That is only a warning: such a file has always started a node.
+/// Decodes the `server.properties` of a node. As in Apache Kafka, a byte-order mark makes the setting right after it
+/// unrecognizable. The mark is kept, because that setting may never have been in force. It causes only a warning,
+/// because such a file has always been good enough to start a node.
 ///
 /// # Errors
 /// The file is in UTF-16.
@@ -102,7 +103,7 @@ pub fn server_properties(path: &Path, bytes: &[u8]) -> Result<String, ToolError>
     if !bytes.starts_with(BYTE_ORDER_MARK) || first_line.is_empty() || first_line.starts_with(['#', '!']) {
         return Ok(text);
     }
-    // The value may be a secret.
+    // Print only the key, because the value may be a secret.
     let key = first_line.split(['=', ':', ' ', '\t']).next().unwrap_or_default();
     let reason = format!(
         "line 1: a byte-order mark hides {key}, as in Apache Kafka, so that setting is NOT in force: save the file \
@@ -112,7 +113,7 @@ pub fn server_properties(path: &Path, bytes: &[u8]) -> Result<String, ToolError>
     Ok(BYTE_ORDER_MARK.iter().copied().map(char::from).chain(text.chars()).collect())
 }
 
-/// Decodes ISO 8859-1, so that a file means the same as to Java. Warns of a setting that is evidently in UTF-8.
+/// Decodes ISO 8859-1, so that a file means the same as it does to Java. Warns if a setting is evidently in UTF-8.
 fn decode_properties(path: &Path, bytes: &[u8]) -> String {
     let is_garbled = |line: &str| !line.is_ascii() && !line.trim_ascii_start().starts_with(['#', '!']);
     if let Some(at) = str::from_utf8(bytes).unwrap_or_default().lines().position(is_garbled) {

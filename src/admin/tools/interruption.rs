@@ -1,7 +1,8 @@
-//! Ends a command at SIGINT or SIGTERM, after it has said what it has done.
+//! Handles SIGINT and SIGTERM: prints what the command has done so far, and ends it.
 //!
-//! A task of its own watches for the signals, because a command may be blocked on stdin or stdout. Commands leave their
-//! progress here, or [`take_over`] to end by themselves. In the console nothing is watched, and nothing is recorded.
+//! A separate task watches for the signals, because a command may be blocked on stdin or stdout. Commands record their
+//! progress here, or call [`take_over`] to handle the signals themselves. In the console, no signal is watched and no
+//! progress is recorded.
 
 use std::io::{IsTerminal as _, stderr};
 use std::os::unix::process::CommandExt as _;
@@ -19,9 +20,10 @@ static STATE: OnceLock<Mutex<State>> = OnceLock::new();
 #[derive(Default)]
 struct State {
     progress: Progress,
-    /// The command that has taken over. The channel closes when it hands back.
+    /// Passes signals to a command that has taken over their handling. The channel closes when the command is done with
+    /// that.
     handler: Option<mpsc::UnboundedSender<&'static str>>,
-    /// The last signal that was passed to it.
+    /// The last signal that was passed to that command.
     passed_on: Option<&'static str>,
 }
 
@@ -63,7 +65,7 @@ pub fn watch(as_json: bool) -> Result<(), ToolError> {
             if state.handler.as_ref().is_some_and(|handler| handler.send(signal).is_ok()) {
                 state.passed_on = Some(signal);
             } else if ignored & (1 << (number(signal) - 1)) == 0 {
-                // The lock stays taken, so the command cannot go on to print a second result.
+                // Keep holding the lock, so that the command cannot go on and print a second result.
                 print(std::mem::take(&mut state.progress), signal, as_json);
                 end_by(signal);
             }
@@ -90,14 +92,14 @@ fn print(progress: Progress, signal: &str, as_json: bool) {
     }
 }
 
-/// Sets the output for a signal from here on.
+/// Sets the report that is printed if a signal arrives from now on.
 pub fn record(report: impl FnOnce() -> Report) {
     if let Some(mut state) = state() {
         state.progress = Progress::Report(Box::new(report()));
     }
 }
 
-/// Adds to the changes that a signal reports.
+/// Adds to the changes that are printed if a signal arrives.
 pub fn record_change(add: impl FnOnce(&mut Changes)) {
     let Some(mut state) = state() else { return };
     if matches!(state.progress, Progress::Nothing) {
@@ -108,14 +110,14 @@ pub fn record_change(add: impl FnOnce(&mut Changes)) {
     }
 }
 
-/// Sets the number of records that are printed.
+/// Sets the number of records that have been printed so far.
 pub fn record_printed(count: u64) {
     if let Some(mut state) = state() {
         state.progress = Progress::Printed(count);
     }
 }
 
-/// Makes a signal end the process without a word, because the command's own result follows.
+/// Makes a signal end the process without printing anything, because the command is about to print its own result.
 pub fn record_finished() {
     if let Some(mut state) = state() {
         state.progress = Progress::Finished;
@@ -125,7 +127,7 @@ pub fn record_finished() {
 /// The signals, for a command that must clean up before it ends.
 pub struct Signals(mpsc::UnboundedReceiver<&'static str>);
 
-/// Passes the signals to the caller, until it drops the result.
+/// Passes the signals to the caller, until the caller drops the returned value.
 pub fn take_over() -> Signals {
     let (sender, receiver) = mpsc::unbounded_channel();
     if let Some(mut state) = state() {
@@ -151,9 +153,11 @@ pub fn end_if_signalled() {
     }
 }
 
-/// Dies of a signal. An exit code would not do: after Ctrl-C, a shell leaves its loop only if the command was killed.
+/// Kills the process with `signal`. An exit code is not enough: after Ctrl-C, a shell leaves a loop only if the command
+/// was killed by the signal.
 fn end_by(signal: &str) -> ! {
-    // Only `exec` restores the default action without unsafe code. It returns if there is no shell.
+    // The signal needs its default action back, and only `exec` restores that without unsafe code. `exec` returns only
+    // if the shell cannot be run.
     let _ = std::process::Command::new("/bin/sh").args(["-c", &format!("kill -{} $$", number(signal))]).exec();
     std::process::exit(128 + number(signal))
 }
@@ -162,8 +166,8 @@ fn number(signal: &str) -> i32 {
     if signal == "SIGINT" { Kind::INT.as_raw() } else { Kind::TERM.as_raw() }
 }
 
-/// Returns a bit for each signal that the process was told to ignore, as a script's background jobs ignore Ctrl-C.
-/// Only Linux tells.
+/// Returns a bit for each signal that the process was told to ignore. For example, the background jobs of a script
+/// ignore Ctrl-C. Only Linux reports this; elsewhere the result is 0.
 fn ignored_signals() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

@@ -67,7 +67,7 @@ impl Extent {
     }
 }
 
-/// Returns the user's operations on the cluster; none unless Describe is among them.
+/// Returns the operations that the user may perform on the cluster. Brokers report none to a user without Describe.
 ///
 /// # Errors
 /// The broker does not respond.

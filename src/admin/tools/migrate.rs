@@ -64,7 +64,7 @@ pub struct MigrationCheck {
 impl ClusterCommand for Migrate {
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError> {
         let Self(Command::Check(args), startup_check, read_config) = self;
-        // What cannot be read in time is an obstacle.
+        // Go on after a failure: what cannot be read in time is reported as an obstacle.
         cluster.accept_partial_results();
         let mut findings = of_file(args.config.clone(), startup_check).await?;
         let levels = features::finalized(cluster).await?;
@@ -77,7 +77,8 @@ impl ClusterCommand for Migrate {
         findings.extend(of_mirrors(cluster).await);
         findings.extend(of_topic_rules(cluster).await);
         findings.extend(of_roles(cluster, &brokers, &levels).await);
-        // Last, so that a silent authorization server does not use up the time for the cluster.
+        // Do this last, so that an authorization server that does not respond cannot use up the time for the other
+        // checks.
         if let Some(file) = &args.config {
             findings.extend(of_oauth_keys(file, read_config).await);
         }
@@ -112,11 +113,12 @@ async fn of_file(file: Option<PathBuf>, startup_check: StartupCheck) -> Result<V
     Ok(found.into_iter().map(finding).chain(of_reporters).chain(of_segments).collect())
 }
 
-/// Apache Kafka may get keys that a node does not, as from a server whose CA is only in Java's `cacerts`.
+/// Checks that a node can get the OAuth keys. It may fail where Apache Kafka succeeds, for example with a server whose
+/// CA is only in Java's `cacerts`.
 async fn of_oauth_keys(file: &Path, read_config: ReadConfig) -> Vec<Finding> {
-    // Invalid settings are an obstacle already.
+    // Invalid settings have already been reported as an obstacle.
     let Some(config) = read_config(file) else { return Vec::new() };
-    // Another machine need not reach what the node does.
+    // A failure is an obstacle only on the node's own machine. Another machine need not reach the same servers.
     let is_on_node = config.log_dirs.iter().any(|dir| host::fs::exists(Path::new(dir)));
     let subject = file.display().to_string();
     let mut findings = Vec::new();
@@ -131,12 +133,13 @@ async fn of_oauth_keys(file: &Path, read_config: ReadConfig) -> Vec<Finding> {
 }
 
 fn of_segments(settings: Settings) -> Vec<Finding> {
-    // Invalid settings are an obstacle already.
+    // Invalid settings have already been reported as an obstacle.
     let Ok(config) = config::NodeConfig::from_settings(settings) else { return Vec::new() };
     config.log_dirs.iter().flat_map(|dir| formats::of_log_dir(Path::new(dir))).collect()
 }
 
-/// Returns the ids of the brokers, and the findings in their settings. Brokers with equal findings share them.
+/// Returns the ids of the brokers, and the findings in their settings. A finding that several brokers have is listed
+/// once, with all their ids.
 async fn of_brokers(
     cluster: &mut Cluster,
     partitions: &[PartitionState],
@@ -193,7 +196,7 @@ async fn of_topics(cluster: &mut Cluster, partitions: &[PartitionState]) -> Resu
 }
 
 async fn of_roles(cluster: &mut Cluster, brokers: &[i32], levels: &BTreeMap<String, i16>) -> Vec<Finding> {
-    // ZooKeeper is an obstacle already.
+    // No metadata version means ZooKeeper, which has already been reported as an obstacle.
     let Some(&metadata_version) = levels.get("metadata.version") else { return Vec::new() };
     let quorum = match quorum::read(cluster).await {
         Ok(quorum) => quorum,
@@ -206,7 +209,7 @@ async fn of_roles(cluster: &mut Cluster, brokers: &[i32], levels: &BTreeMap<Stri
     steps::Progress { combined, dedicated, are_controllers_ottla, is_quorum_dynamic, metadata_version }.findings()
 }
 
-/// Mirrors stand only in the way back to Apache Kafka, so they are notes.
+/// Reports mirrors as notes, not obstacles, because they only hinder the way back to Apache Kafka.
 async fn of_mirrors(cluster: &mut Cluster) -> Vec<Finding> {
     let message = "before going back to Apache Kafka, run `ottla mirror promote` or `failover`, then `delete`: Ottla's \
                    controllers refuse Kafka's brokers while a mirror exists, and Kafka would stop copying and let \
@@ -218,11 +221,11 @@ async fn of_mirrors(cluster: &mut Cluster) -> Vec<Finding> {
     }
 }
 
-/// Rules are kept by Apache Kafka, so they too are notes.
+/// Reports topic rules as notes, not obstacles, because Apache Kafka keeps them, although it does not enforce them.
 async fn of_topic_rules(cluster: &mut Cluster) -> Vec<Finding> {
     let message = "Apache Kafka keeps this rule, but does not enforce it: it holds only while the active controller and \
                    the leaders of its topics run Ottla";
-    // A client that cannot read them has an obstacle for each broker already.
+    // Ignore a failure: a client that cannot read the rules has already got an obstacle for each broker.
     let names = crate::rule::stored(cluster).await.unwrap_or_default().into_keys();
     names.map(|name| Finding::note(format!("rule {name}"), message)).collect()
 }

@@ -98,7 +98,7 @@ impl<C: clap::Subcommand + Run> WithOptions<C> {
 }
 
 impl<C: clap::Subcommand> WithOptions<C> {
-    /// Runs a command that needs more than its arguments: `complete` adds that.
+    /// Runs a command that needs more than its arguments. `complete` adds what is missing.
     pub fn run_as<R: Run>(self, complete: impl FnOnce(C) -> R) -> ExitCode {
         run(complete(self.command), &self.options)
     }

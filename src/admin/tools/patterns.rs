@@ -19,7 +19,7 @@ impl TopicArguments<'_> {
     /// is deleted by accident.
     ///
     /// # Errors
-    /// A pattern matches no topic. To many commands, an empty list would mean all topics.
+    /// A pattern matches no topic. That must be an error, because many commands take an empty list to mean all topics.
     pub async fn expand(self, cluster: &mut Cluster) -> Result<(), ToolError> {
         match self {
             Self::Names(names) => expand(cluster, names, |name| name).await,

@@ -245,7 +245,8 @@ fn entity_of<'a>(parts: impl IntoIterator<Item = (&'a str, Option<&'a str>)>) ->
     entity
 }
 
-/// Returns a warning for an entity that almost certainly matches no client. Brokers store it, as Kafka's do.
+/// Returns a warning for an entity that almost certainly matches no client. Brokers store such a quota without
+/// complaint, as Kafka's brokers do.
 pub fn warning(entity: &[EntityPart]) -> Option<String> {
     let reason = entity.iter().find_map(|part| {
         let name = part.name.as_deref()?;

@@ -10,10 +10,11 @@ use serde_json::Value;
 use crate::error::{ErrorReport, ToolError};
 use crate::printable::{printable, printable_lines};
 
-/// The last line of a preview that looks like the output of the change itself.
+/// The line that ends a dry run whose output would otherwise look like that of the real change.
 pub const DRY_RUN: &str = "nothing was changed (dry run)\n";
 
-/// A type that the JSON schemas of the commands can describe. A test writes those, so only tests compile and demand them.
+/// A type that the JSON schemas of the commands can describe. A test generates those schemas, so the bound applies only
+/// in test builds; elsewhere every type has this trait.
 pub trait HasSchema {}
 
 #[cfg(test)]
@@ -28,7 +29,7 @@ pub struct Report {
     json: Value,
     has_failures: bool,
     missing: Vec<Missing>,
-    /// What the user may not expect of a change. They go to stderr, so that scripts can go on reading stdout.
+    /// Effects of a change that the user may not expect. They go to stderr, so that scripts can still parse stdout.
     warnings: Vec<String>,
     /// The error that ended the command midway.
     error: Option<ToolError>,
@@ -56,8 +57,8 @@ impl From<&Missing> for MissingPart {
 impl Report {
     /// Creates a report. `text` is the human-readable output; `json` must be an object.
     ///
-    /// Control characters in `text` are escaped, except line breaks and tabs. Build it with [`Table`] or [`lines`],
-    /// which escape those too.
+    /// Control characters in `text` are escaped, except line breaks and tabs. Build the text with [`Table`] or
+    /// [`lines`], which also escape line breaks and tabs inside values.
     pub fn new<T: Serialize + HasSchema>(text: impl Into<String>, json: &T) -> Self {
         Self::of(&text.into(), serde_json::to_value(json))
     }
@@ -87,7 +88,7 @@ impl Report {
     }
 
     /// Records the error, if any, that ended the command after it had done what the report says. The JSON object gets
-    /// the field `error` of a failed command.
+    /// an `error` field, like that of a failed command.
     pub fn ended_by(mut self, error: Option<ToolError>) -> Self {
         if let (Some(error), Some(object)) = (&error, self.json.as_object_mut()) {
             object.insert("error".to_owned(), serde_json::to_value(ErrorReport::from(error)).unwrap_or_default());

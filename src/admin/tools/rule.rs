@@ -239,7 +239,7 @@ pub fn allowed(key: &str, text: &str) -> Result<Allowed, String> {
     Allowed::parse(key, &values.join(separator))
 }
 
-/// Returns the stored text of each rule, by name. It is empty where the broker hides it, as Apache Kafka does.
+/// Returns the stored text of each rule, by name. The text is empty if the broker hides it, as Apache Kafka does.
 pub async fn stored(cluster: &mut Cluster) -> Result<BTreeMap<String, String>, ToolError> {
     let mut texts = BTreeMap::new();
     for config in configs::describe_all(cluster, &[Resource::broker_defaults()], None).await?.concat() {
@@ -252,7 +252,7 @@ pub async fn stored(cluster: &mut Cluster) -> Result<BTreeMap<String, String>, T
 
 /// Returns true if the active controller would enforce a rule, which Apache Kafka does not.
 pub async fn is_enforced(cluster: &mut Cluster, name: &str) -> Result<bool, ToolError> {
-    // Only a controller that knows rules refuses one without topics.
+    // Try an invalid rule, one without topics, in a dry run. Only a controller that knows rules refuses it.
     let invalid = (format!("{RULE_PREFIX}{name}"), Some("topics=".to_owned()));
     match configs::alter(cluster, &Resource::broker_defaults(), &[invalid], true).await {
         Ok(()) => Ok(false),
@@ -264,7 +264,7 @@ pub async fn is_enforced(cluster: &mut Cluster, name: &str) -> Result<bool, Tool
 /// Stores a rule, or deletes it.
 ///
 /// # Errors
-/// Also if the controller would store the rule without enforcing it.
+/// The request fails, or the controller would store the rule without enforcing it.
 pub async fn store(
     cluster: &mut Cluster,
     name: &str,
@@ -283,19 +283,21 @@ pub async fn store(
             return Err(ToolError::kafka(ErrorCode::UnsupportedVersion, message));
         }
         Some(rule) => Some(rule.to_string()),
-        // This is the only way in which such a controller deletes a rule.
+        // A controller that enforces rules deletes one only if it is set to an empty text.
         None if is_enforced => Some(String::new()),
         None => None,
     };
     configs::alter(cluster, &defaults, &[(key, value)], is_dry_run).await
 }
 
-/// Says beforehand whether a rule protects a topic from deletion. Finds none if the client may not read the rules.
+/// Fails if a rule protects a topic from deletion, without trying to delete it. Finds no rule if the client may not
+/// read the rules.
 pub async fn check_deletion(cluster: &mut Cluster, topic: &str) -> Result<(), ToolError> {
     check_protection(cluster, topic, TopicRule::protects, "deleted").await
 }
 
-/// As [`check_deletion`], for trimming. The response to DeleteRecords has no room for the rule's name.
+/// Works like [`check_deletion`], for trimming. This gives the rule's name, for which the response to DeleteRecords has
+/// no field.
 pub async fn check_trim(cluster: &mut Cluster, topic: &str) -> Result<(), ToolError> {
     check_protection(cluster, topic, TopicRule::forbids_trimming, "trimmed").await
 }

@@ -18,10 +18,10 @@ pub fn parse_datetime(text: &str) -> Result<i64, String> {
 /// Returns milliseconds.
 ///
 /// # Errors
-/// The format is invalid. Months and years are, because they have no fixed length.
+/// The format is invalid. Months and years are invalid too, because they have no fixed length.
 pub fn parse_duration(text: &str) -> Result<i64, String> {
     let lower = text.to_ascii_lowercase();
-    // Before any T or H, an M means months in ISO 8601, and a capital one is likely meant so in the short form too.
+    // In ISO 8601, an M before any T or H means months. In the short form, a capital M probably means months too.
     let first_m = lower.find('m').filter(|at| !lower[..*at].contains(['t', 'h']));
     let is_month =
         first_m.is_some_and(|at| lower.starts_with('p') || text[at..].starts_with('M') && !text.contains('S'));

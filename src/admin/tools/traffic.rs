@@ -11,7 +11,7 @@ use wire::own_fields::{self, ProducerBytes, ReplicaRates, TrafficQuery, TrafficR
 use crate::error::ToolError;
 use crate::units::format_size;
 
-/// Rates that were measured for less time are too young to plan by.
+/// A rate must have been measured for this long before a plan may rely on it.
 pub const MATURE_MS: i64 = 60_000;
 const MAX_PRODUCERS: usize = 10;
 const NOT_MEASURED: &str = "it runs Apache Kafka or an earlier release of Ottla";
@@ -27,7 +27,7 @@ pub enum TrafficScope<'a> {
     Totals,
 }
 
-/// The traffic of a cluster. What is absent is unknown.
+/// The traffic of a cluster. A partition or broker that is absent has unknown traffic.
 #[derive(Debug, Default)]
 pub struct Traffic {
     /// The partitions that the user may describe and whose leaders have reported, idle ones too.
@@ -58,11 +58,12 @@ pub struct PartitionTraffic {
     pub on_leader: Rates,
     /// The bytes per second that consumers read from followers in their racks.
     pub on_followers: i64,
-    /// The bytes per second that other consumers read from each follower, since they still take it for the leader.
+    /// The bytes per second that other consumers read from each follower, because they still take that follower for the
+    /// leader.
     pub on_former_leaders: BTreeMap<i32, i64>,
     /// The bytes per second from producers in the last 15 seconds.
     pub recent_bytes_in: i64,
-    /// The time over which the youngest of these rates is averaged.
+    /// The shortest of the times over which these rates are averaged.
     pub measured_ms: i64,
 }
 
@@ -83,8 +84,8 @@ pub struct BusyProducer {
 }
 
 impl Traffic {
-    /// Returns the traffic as it will be when all consumers have found their leaders. One that sends no leader epoch
-    /// gets no error from a former leader, and reads there until it refreshes its metadata.
+    /// Returns the traffic as it will be when all consumers have found their leaders. A consumer that sends no leader
+    /// epoch gets no error from a former leader, and goes on reading there until it refreshes its metadata.
     pub fn settled(mut self) -> Self {
         for partition in self.partitions.values_mut() {
             for (former, rate) in std::mem::take(&mut partition.on_former_leaders) {

@@ -1,11 +1,11 @@
-//! Recognizes ACLs that can match no request. Brokers store them, as Kafka's do.
+//! Recognizes ACLs that can match no request. Brokers store such ACLs without complaint, as Kafka's brokers do.
 
 use std::net::IpAddr;
 
 use model::TopicName;
 use model::acl::{Acl, PatternType, ResourceType, WILDCARD};
 
-/// Returns a warning for an ACL that matches nothing, or almost certainly not what it is meant for.
+/// Returns a warning if an ACL matches nothing, or almost certainly does not match what it is meant to.
 pub fn warning(acl: &Acl) -> Option<String> {
     let reason = of_resource(acl)
         .or_else(|| of_principal(&acl.principal))
@@ -62,7 +62,8 @@ fn of_group(acl: &Acl) -> Option<String> {
     (is_denial && acl.principal.starts_with("Group:")).then(|| reason.to_owned())
 }
 
-/// Brokers compare the host with the text that Java makes of the client's address. They check subnets themselves.
+/// Brokers compare the host of an ACL, as text, with the client's address in the form that Java prints. A subnet needs
+/// no check here, because the brokers validate it.
 fn of_host(host: &str) -> Option<String> {
     if host == WILDCARD || host.contains('/') {
         return None;

@@ -11,11 +11,12 @@ use crate::error::ToolError;
 use crate::partition::progress::bar;
 use crate::report;
 
-/// A controller writes at most 10,000 records for a request.
+/// The limit for one batch. It stays well below the 10,000 records that a controller writes at most for a request.
 const RECORDS_PER_REQUEST: usize = 1_000;
 
-/// Makes the steps from `first` on, up to the first batch with a failure. A dry run goes on to find all mistakes,
-/// unless the cluster is in trouble. `on_progress` gets all outcomes whenever they change.
+/// Sends the steps from `first` on, and stops after the first batch that has a failure. A dry run goes on in order to
+/// find all mistakes, unless the failure is a transient one. `on_progress` is called with all outcomes whenever they
+/// change.
 pub async fn send(
     cluster: &mut Cluster,
     outcomes: &mut [Outcome],
@@ -53,7 +54,8 @@ pub async fn send(
 
 async fn send_batch(cluster: &mut Cluster, steps: &[&Step], is_dry_run: bool) -> Vec<Result<(), ToolError>> {
     let results = step::send(cluster, steps, is_dry_run).await;
-    // A request with too many partitions is refused as a whole, and the cluster's default for them is not known here.
+    // The controller refuses a whole request if it creates too many partitions. That cannot always be foreseen here,
+    // because the cluster's default number of partitions is not known. So send the steps of such a request one by one.
     let is_refused =
         |result: &Result<(), ToolError>| result.as_ref().is_err_and(|it| it.is(ErrorCode::PolicyViolation));
     if steps.len() == 1 || !results.iter().all(is_refused) {

@@ -16,7 +16,7 @@ use crate::topic;
 #[derive(Debug, Default)]
 pub struct Topic {
     pub partitions: usize,
-    /// The numbers of replicas that its partitions have once their moves are done.
+    /// The distinct numbers of replicas that the topic's partitions will have once their moves are done.
     pub replication_factors: BTreeSet<usize>,
 }
 
@@ -26,7 +26,7 @@ pub type OwnConfigs = BTreeMap<String, Option<String>>;
 /// Returns the topics that the client may describe, without the internal ones.
 pub async fn topics(cluster: &mut Cluster) -> Result<BTreeMap<String, Topic>, ToolError> {
     let mut partitions = state::read_metadata(cluster, None).await?;
-    // A move ends when its new replicas are in sync.
+    // A move ends when its new replicas are in sync, so look for moves only if some replica is not in sync.
     if partitions.iter().any(|partition| !partition.lagging().is_empty()) {
         match state::add_known_reassignments(cluster, &mut partitions).await {
             // The owner of a few topics need not have rights on the cluster.

@@ -150,7 +150,7 @@ impl ClusterCommand for ExportArgs {
         if wants(Section::Rules) {
             file.rules = rules::export(cluster).await.map_err(failed("rules"))?;
         }
-        // The output is a file to apply, so it has no place for these.
+        // Print what is missing as a note, because the output is a file to apply and has no place for it.
         crate::report::note_missing(&cluster.missing().take());
         let mut text = block(&serde_json::to_value(&file).unwrap_or_default());
         if text.is_empty() {
@@ -174,8 +174,9 @@ async fn configs(cluster: &mut Cluster, resources: Vec<Resource>) -> Result<BTre
     Ok(all)
 }
 
-/// The controller stores `min.insync.replicas` by itself, from its own settings (KIP-966). That value is left out: in
-/// the file of a laptop, it would weaken every topic of the cluster that the file is applied to.
+/// Returns the defaults of all brokers. The controller stores `min.insync.replicas` among them by itself, taking the
+/// value from its own settings (KIP-966). Such a value is left out, because an export from a laptop would otherwise
+/// weaken every topic of the cluster that it is applied to.
 async fn broker_defaults(cluster: &mut Cluster) -> Result<Configs, ToolError> {
     const MIN_ISR: &str = "min.insync.replicas";
     /// `STATIC_BROKER_CONFIG` and `DEFAULT_CONFIG`.
@@ -193,7 +194,8 @@ async fn broker_defaults(cluster: &mut Cluster) -> Result<Configs, ToolError> {
 
 async fn topics(cluster: &mut Cluster) -> Result<Vec<ExportedTopic>, ToolError> {
     let mut topics = current::topics(cluster).await?;
-    // The brokers' registry creates its topic by itself, with as many replicas as its cluster has room for.
+    // Leave out the topic of the built-in schema registry. The registry creates that topic by itself, with as many
+    // replicas as its cluster has room for.
     let schemas = InternalTopic::Schemas.name();
     if topics.contains_key(schemas) && has_registry(cluster).await? {
         topics.remove(schemas);

@@ -54,7 +54,7 @@ impl fmt::Display for Place {
 /// What all documents of all files ask for.
 #[derive(Debug, Default)]
 pub struct File {
-    /// The only cluster to which they may be applied.
+    /// The only cluster to which the files may be applied.
     pub cluster_id: Option<(Place, String)>,
     /// The topics, the groups and the broker defaults.
     pub resources: BTreeMap<Resource, Declared>,
@@ -66,11 +66,13 @@ pub struct File {
     pub count: usize,
     /// The file that is being read.
     path: Rc<PathBuf>,
-    /// The first file that does not show that it is whole, and how to mend it.
+    /// The first file that lacks proof of being complete (a single `...`, on its last line), with advice on how to fix
+    /// it.
     unmarked: Option<(Rc<PathBuf>, &'static str)>,
-    /// The last lines that may end in the middle of a value.
+    /// The last line of each file that may have been cut off in the middle of a value.
     unfinished_lines: BTreeSet<Place>,
-    /// The entries of lists that end on those lines, each with that line.
+    /// The list entries that end on one of `unfinished_lines`: the line where the entry starts, and that unfinished
+    /// line.
     unfinished_entries: BTreeMap<Place, Place>,
 }
 
@@ -113,7 +115,7 @@ impl File {
         Ok(())
     }
 
-    /// Fails if a file may be cut off between two entries.
+    /// Fails if a file may have been cut off between two entries.
     pub fn check_whole(&self) -> Result<(), ToolError> {
         match &self.unmarked {
             Some((path, reason)) => Err(ToolError::file(path, reason)),
@@ -121,7 +123,7 @@ impl File {
         }
     }
 
-    /// Fails if a file may be cut off in the value on this line.
+    /// Fails if a file may have been cut off in the middle of the value on this line.
     pub fn check_value(&self, place: &Place) -> Result<(), ToolError> {
         if self.unfinished_lines.contains(place) {
             return place.refuse("the file may be cut off in this value; if it is whole, end it with a line break");
@@ -129,7 +131,7 @@ impl File {
         Ok(())
     }
 
-    /// Fails if a file may be cut off in the entry that starts on this line.
+    /// Fails if a file may have been cut off in the middle of the entry that starts on this line.
     pub fn check_entry(&self, place: &Place) -> Result<(), ToolError> {
         self.unfinished_entries.get(place).map_or(Ok(()), |last_line| self.check_value(last_line))
     }
@@ -304,7 +306,8 @@ fn require_true(node: &Node) -> Result<(), Invalid> {
     }
 }
 
-/// Returns the only one of `choices` whose key the entry has, with its value.
+/// Returns the one of `choices` whose key is in the entry, and the value of that key. Fails unless there is exactly
+/// one.
 fn one_of<'a, T: Copy>(entry: &'a Node, choices: &[(&str, T)]) -> Result<(T, &'a Node), Invalid> {
     let mut found = choices.iter().filter_map(|(key, choice)| Some((*choice, entry.get(key)?)));
     if let (Some(only), None) = (found.next(), found.next()) {

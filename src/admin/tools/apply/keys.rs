@@ -8,7 +8,7 @@ use crate::configs::{Resource, ResourceType};
 pub const RETENTION: [&str; 5] =
     ["cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms"];
 
-/// Returns the key of [`RETENTION`] for which a key of the brokers is the default.
+/// If the broker key `name` is the default for one of the topic keys in [`RETENTION`], returns that topic key.
 pub fn retention_with_default(name: &str) -> Option<&'static str> {
     RETENTION.into_iter().find(|key| config::topic_synonyms(key).iter().any(|(synonym, _)| *synonym == name))
 }
@@ -18,8 +18,8 @@ pub fn decides_retention(name: &str) -> bool {
     RETENTION.contains(&name) || retention_with_default(name).is_some() || name == "remote.storage.enable"
 }
 
-/// Returns true if a new value lowers a limit of [`RETENTION`]. A forecast misses the limits of compaction, and those that
-/// no topic is subject to yet.
+/// Returns true if a new value may lower a limit of [`RETENTION`]. The forecast of what a change deletes is not enough
+/// for this: it misses the limits of compaction, and limits that apply to no topic yet.
 pub fn may_lower_limit(name: &str, old: Option<&str>, new: &str) -> bool {
     // A negative number means that there is no limit.
     let Ok(new) = new.trim().parse::<u64>() else { return false };
@@ -68,8 +68,8 @@ pub fn is_throttle(name: &str) -> bool {
     name.contains(".replication.throttled.")
 }
 
-/// Returns true if `--prune` may remove a key. The controller sets `min.insync.replicas` of the brokers by itself, and
-/// refuses to remove it (KIP-966).
+/// Returns true if `--prune` may remove a key. It keeps the throttles of moves. It also keeps the brokers'
+/// `min.insync.replicas`, which the controller sets by itself and refuses to remove (KIP-966).
 pub fn is_prunable(resource: &Resource, name: &str) -> bool {
     !(is_throttle(name) || resource.kind == ResourceType::Broker && name == "min.insync.replicas")
 }

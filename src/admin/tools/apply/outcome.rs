@@ -156,7 +156,7 @@ fn without_secrets(resource: &Resource, changes: &[Difference]) -> Vec<Differenc
 #[derive(Debug, Default)]
 pub struct Summary {
     pub is_dry_run: bool,
-    /// True if there are several files, so that a line needs the name of its file.
+    /// True if there are several files, so that a line number must come with the name of its file.
     pub names_files: bool,
     pub warnings: Vec<String>,
     pub preview: Preview,

@@ -19,11 +19,11 @@ use crate::connect::command_line;
 use crate::error::ToolError;
 use crate::{acl, quota};
 
-/// A step, with the line that asks for it. What is pruned has no line.
+/// A step, with the line of the file that asks for it. A step that comes only from `--prune` has no line.
 pub type Planned = (Step, Option<Place>);
 
-/// Returns the steps that make the cluster match the file, in their order. Only reads what the file or `prune` names,
-/// so the client needs no other rights.
+/// Returns the steps that make the cluster match the file, in the order in which they must be made. Reads only what the
+/// file or `prune` names, so the client needs no rights on anything else.
 pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<Vec<Planned>, ToolError> {
     let mut steps = resources(cluster, file, prune).await?;
     steps.extend(quotas(cluster, file, prune).await?);
@@ -51,8 +51,9 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
     Ok(steps)
 }
 
-/// Returns the topics whose retention must change before the defaults do, so that no state in between deletes records
-/// that both ends keep. Refuses a topic that would have a mix of both ends for a while.
+/// Returns the topics whose retention must change before the brokers' defaults do. In the other order, the state in
+/// between could delete records that both the old and the new settings keep. Refuses the plan if a topic would have a
+/// mix of old and new settings for a while in either order.
 fn before_defaults(file: &File, steps: &[Planned]) -> Result<BTreeSet<Resource>, ToolError> {
     let (mut defaults, mut topics) = (Vec::new(), BTreeSet::new());
     for (step, _) in steps {
@@ -158,7 +159,7 @@ fn differences(file: &File, resource: &Resource, own: &OwnConfigs, prunes: bool)
         if old.as_ref().is_some_and(|old| keys::is_same(resource, key, old, new)) {
             continue;
         }
-        // The cluster knows best which keys topics and groups have, but takes any key for brokers.
+        // The cluster validates the keys of topics and groups, but accepts any key for brokers. So check those here.
         if resource.kind == ResourceType::Broker && old.is_none() && keys::declared(resource, key).is_none() {
             return place.refuse(format!("unknown key {key:?}; for that of a plug-in, use `ottla config set`"));
         }
@@ -229,7 +230,8 @@ async fn acls(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<Vec<P
     Ok(steps)
 }
 
-/// CreateAcls has no dry run, and would add the ACLs that allow while it refuses one that denies.
+/// Checks a subnet before anything is sent. CreateAcls has no dry run, so the cluster could refuse an ACL that denies
+/// and still add the ACLs that allow.
 async fn check_subnet(cluster: &mut Cluster, host: &str, place: &Place) -> Result<(), ToolError> {
     if !host.contains('/') {
         return Ok(());
@@ -244,7 +246,8 @@ async fn check_subnet(cluster: &mut Cluster, host: &str, place: &Place) -> Resul
     Ok(())
 }
 
-/// Refuses an ACL that could have no effect. One that the cluster already has is not checked, so that any export applies.
+/// Refuses a new ACL that could never have an effect. ACLs that the cluster already has are not checked, so that a
+/// cluster's own export can always be applied to it.
 fn check_new(acl: &Acl, place: &Place) -> Result<(), ToolError> {
     if let Err(reason) = acl::arguments::principal(&acl.principal) {
         return place.refuse(format!("principal: {reason}"));

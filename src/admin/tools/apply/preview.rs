@@ -24,7 +24,7 @@ pub struct Preview {
     retention: Vec<Removal>,
     gap: Option<String>,
     of_rules: Vec<String>,
-    /// Known only if the plan creates a topic with a replication factor.
+    /// The cluster's default replication factor. It is read only if the plan creates a topic with an explicit factor.
     default_replicas: Option<i16>,
 }
 
@@ -98,7 +98,8 @@ impl Preview {
         warnings
     }
 
-    /// The export of a laptop's node gives each topic one replica.
+    /// Warns of new topics with fewer replicas than the cluster's default. This happens with a file that was exported
+    /// from a single node on a laptop, where each topic has one replica.
     fn few_replicas(&self, steps: &[&Step]) -> Option<String> {
         let default = self.default_replicas?;
         let mut topics = Vec::new();
@@ -149,7 +150,7 @@ impl Preview {
     }
 }
 
-/// Returns `None` if the client may not see it.
+/// Returns the cluster's default replication factor, or `None` if the client may not read it.
 async fn default_replicas(cluster: &mut Cluster) -> Option<i16> {
     configs::of_bootstrap_broker(cluster, DEFAULT_REPLICAS).await?.value?.parse().ok()
 }

@@ -39,7 +39,8 @@ impl Prune {
         self.prune.contains(&kind)
     }
 
-    /// `None` stands for what belongs to everybody, and so to no scope.
+    /// Returns true if `--prune` may delete what has this kind and name. `name` is `None` for something that everybody
+    /// shares, such as the broker defaults; no `--scope` includes that.
     fn covers(&self, kind: Kind, name: Option<&str>) -> bool {
         let is_in_scope = name.is_some_and(|name| self.scope.iter().any(|pattern| pattern.is_match(name)));
         self.has(kind) && (self.scope.is_empty() || is_in_scope)
@@ -60,20 +61,21 @@ impl Prune {
         if acl.resource_type == ResourceType::Cluster {
             return self.covers(Kind::Acls, None);
         }
-        // Only a pattern that ends in `*` matches a name that goes on for longer than any pattern's `?` could.
+        // A prefix or a wildcard also applies to longer names. Test that with a very long name, which only a pattern
+        // that ends in `*` can match: no pattern has that many `?`.
         let longer = format!("{}{}", acl.resource_name, "\0".repeat(256));
         let has_longer_names = acl.pattern_type == PatternType::Prefixed || acl.resource_name == model::acl::WILDCARD;
         self.covers(Kind::Acls, Some(&acl.resource_name))
             && (!has_longer_names || self.covers(Kind::Acls, Some(&longer)))
     }
 
-    /// A rule is in the scope if its name is, and all its topics.
+    /// A rule is in the scope if its name and all its topic patterns are.
     pub fn covers_rule(&self, name: &str, text: &str) -> bool {
         let topics = TopicRule::parse(text).map_or_else(|_| vec!["*".to_owned()], |rule| rule.topics);
         self.covers(Kind::Rules, Some(name)) && topics.iter().all(|topic| self.covers(Kind::Rules, Some(topic)))
     }
 
-    /// A quota goes by its user, or else by its client id or address.
+    /// A quota is in the scope if its user is. If it has no user, its client id or address decides.
     pub fn covers_quota(&self, entity: &Entity) -> bool {
         self.covers(Kind::Quotas, entity.first().and_then(|part| part.name.as_deref()))
     }

@@ -87,7 +87,8 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
     Ok(steps)
 }
 
-/// Refuses a plan that deletes a topic which the file's rules protect. The cluster would do so only half way.
+/// Refuses a plan that deletes a topic which the file's rules protect. The cluster would refuse the deletion too, but
+/// only after the earlier steps were made.
 pub fn check_deletions(file: &File, steps: &[Planned]) -> Result<(), ToolError> {
     for (step, _) in steps {
         let Step::SetRule { name, new: Some(rule), .. } = step else { continue };
@@ -104,7 +105,8 @@ pub fn check_deletions(file: &File, steps: &[Planned]) -> Result<(), ToolError> 
     Ok(())
 }
 
-/// Says how the file's topics break the rules that it sets. The cluster cannot tell, since rules are set last.
+/// Returns a warning for each way in which the file's topics break the rules that the file sets. The cluster cannot
+/// report this, because the rules are set after the topics.
 pub async fn breaches(
     cluster: &mut Cluster,
     file: &File,

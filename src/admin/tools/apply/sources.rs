@@ -10,7 +10,7 @@ use crate::input;
 
 /// The limit for all files together.
 const MAX_BYTES: u64 = 16 << 20;
-/// Ends the walk through a link that leads to its own folder.
+/// The deepest nesting of folders. It ends the walk if a symbolic link leads back to its own folder.
 const MAX_DEPTH: usize = 16;
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
@@ -41,8 +41,8 @@ pub fn read(arguments: &[PathBuf]) -> Result<File, ToolError> {
     Ok(file)
 }
 
-/// Adds the files of a folder and its subfolders, sorted by name. Hidden ones are left out: a volume of Kubernetes has
-/// a second copy of each file in `..data`.
+/// Adds the files of a folder and its subfolders, sorted by name. Hidden files and folders are left out, because a
+/// Kubernetes volume has a second copy of each file in `..data`.
 fn walk(folder: &Path, depth: usize, paths: &mut Vec<PathBuf>) -> Result<(), ToolError> {
     if depth > MAX_DEPTH {
         return Err(ToolError::file(folder, "the folders are nested too deeply"));
@@ -56,7 +56,8 @@ fn walk(folder: &Path, depth: usize, paths: &mut Vec<PathBuf>) -> Result<(), Too
     }
     entries.order();
     for path in entries {
-        // A broken link may stand for a folder, whose topics `--prune` would take for unwanted.
+        // Fail on a broken link. It may stand for a folder, and `--prune` would take the topics in that folder for
+        // unwanted.
         let metadata = std::fs::metadata(&path).map_err(|error| ToolError::file(&path, error))?;
         let extension = path.extension().unwrap_or_default();
         if metadata.is_dir() {

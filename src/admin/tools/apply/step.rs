@@ -37,10 +37,11 @@ pub enum Step {
 }
 
 impl Step {
-    /// Returns true if two steps go in one request. ACLs must, because the first alone may lock the client out.
+    /// Returns true if two steps can be sent in one request. ACLs must be sent together, because the first one alone
+    /// may lock the client out.
     pub fn goes_with(&self, other: &Self) -> bool {
         match (self, other) {
-            // A controller looks for such a collision only among the topics that exist.
+            // Names that differ only in `.` and `_` collide, but a controller checks that only against existing topics.
             (Self::CreateTopic { name: a, .. }, Self::CreateTopic { name: b, .. }) => {
                 a.replace('.', "_") != b.replace('.', "_")
             }
@@ -65,7 +66,8 @@ impl Step {
         }
     }
 
-    /// Returns true if `error` may mean that another client has just made this change, or that a quota puts it off.
+    /// Returns true if a new plan may get past `error`: another client may just have made this change, or a quota
+    /// delays it.
     pub fn may_pass(&self, error: &ToolError) -> bool {
         match self {
             _ if error.is(ErrorCode::ThrottlingQuotaExceeded) => true,
@@ -76,7 +78,7 @@ impl Step {
     }
 }
 
-/// Makes or only checks steps that [go together](Step::goes_with). Returns a result for each.
+/// Makes steps that [go together](Step::goes_with), or only checks them in a dry run. Returns a result for each step.
 pub async fn send(cluster: &mut Cluster, steps: &[&Step], is_dry_run: bool) -> Vec<Result<(), ToolError>> {
     let results = request(cluster, steps, is_dry_run).await;
     let mut results = results.unwrap_or_else(|error| vec![Err(error); steps.len()]);

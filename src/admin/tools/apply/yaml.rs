@@ -59,7 +59,7 @@ impl Node {
         }
     }
 
-    /// Returns the texts of a list, or a single one.
+    /// Returns the texts of a list. A single value counts as a list of one.
     pub fn texts(&self) -> Result<Vec<&str>, Invalid> {
         match &*self.value {
             Value::List(items) => items.iter().map(Node::text).collect(),
@@ -197,7 +197,8 @@ fn scalar(text: String, style: ScalarStyle, line: usize) -> Result<Value, Invali
     if style != ScalarStyle::Plain {
         return Ok(Value::Text(text));
     }
-    // Pasted from a web page, these would become part of a name, and an ACL would apply to nobody.
+    // These characters come from text that was pasted from a web page. They would become part of a name, and an ACL
+    // with that name would apply to nobody.
     let is_invisible = |c: &char| matches!(c, '\u{a0}' | '\u{202f}' | '\u{200b}' | '\u{feff}');
     let quote = text.chars().next().filter(|c| ('\u{2018}'..='\u{201f}').contains(c));
     if let Some(c) = quote.or(text.chars().find(is_invisible)) {
@@ -207,7 +208,7 @@ fn scalar(text: String, style: ScalarStyle, line: usize) -> Result<Value, Invali
     Ok(if ["", "~", "null", "Null", "NULL"].contains(&text.as_str()) { Value::Null } else { Value::Text(text) })
 }
 
-/// Writes a text as a scalar that any reader of YAML leaves as it is.
+/// Formats a text as a YAML scalar, with quotes where a reader could otherwise change it.
 pub fn quoted(text: &str) -> String {
     const TYPED: [&str; 9] = ["null", "true", "false", "yes", "no", "on", "off", "y", "n"];
     let is_word = text.starts_with(|c: char| c.is_ascii_alphabetic())

@@ -1,4 +1,4 @@
-//! Settings that work, and cost something that is easy to miss.
+//! Notes on settings that are valid, but have a cost that is easy to miss.
 
 use config::{NodeConfig, Settings};
 use model::InternalTopic;
@@ -6,7 +6,7 @@ use model::InternalTopic;
 /// A key, and what its setting costs.
 pub type Note = (&'static str, String);
 
-/// Finds the timeouts that turn off an early detection by being set, even to their defaults.
+/// Finds the timeouts that turn off the early detection of a failure merely by being set, even to their defaults.
 pub fn of_timeouts(settings: &Settings) -> Vec<Note> {
     const SESSION: &str = "broker.session.timeout.ms";
     const SILENCE: &str = "ottla.broker.silence.timeout.ms";
@@ -27,7 +27,8 @@ pub fn of_timeouts(settings: &Settings) -> Vec<Note> {
     notes
 }
 
-/// Finds the replication factors of 1 in the file of a node whose cluster is meant to outlive the loss of one.
+/// Finds replication factors of 1 in a cluster with at least three voters, which is meant to survive the loss of a
+/// node.
 pub fn of_replication_factors(config: &NodeConfig) -> Vec<Note> {
     const DEFAULT: &str = "default.replication.factor";
     let voters = config.voters.len().max(config.bootstrap_servers.len());
@@ -36,7 +37,8 @@ pub fn of_replication_factors(config: &NodeConfig) -> Vec<Note> {
     }
     let is_one = |key: &str| config.settings().get(key).is_some_and(|value| value.trim() == "1");
     let mut keys = Vec::from_iter(InternalTopic::REPLICATION_FACTOR_KEYS.into_iter().filter(|key| is_one(key)));
-    // Its default is 1. A broker that does not set it leaves the choice to the controller.
+    // This key defaults to 1. The default counts only on a controller, because a broker that does not set the key
+    // leaves the choice to the controller.
     if is_one(DEFAULT) || (config.is_controller && config.topics.default_replication_factor == 1) {
         keys.push(DEFAULT);
     }

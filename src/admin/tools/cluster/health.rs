@@ -117,7 +117,7 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
         }
         Err(error) => return Err(error),
     };
-    // Ask the brokers first: one that is frozen may be fenced by the time that the wait for it ends.
+    // Ask the brokers before reading the partitions. A frozen broker may get fenced while the tool waits for it.
     let before = registered(cluster, &[]).await?;
     let dirs = log_dirs(cluster, &before).await;
     let partitions = match is_quorum_down {
@@ -171,14 +171,15 @@ async fn examine(cluster: &mut Cluster, args: &HealthArgs) -> Result<Health, Too
     warnings.extend(clients::group_problems(&groups));
     problems.extend(topic_problems);
     problems.extend(probes::offsets_topic(cluster, &reachable, running.len()).await?);
-    // The partitions without a reachable leader have been reported.
+    // Probe only the partitions with a reachable leader. The others have been reported above.
     let led = partitions.iter().filter(|partition| partition.leader.is_some_and(|id| reachable.contains(&id)));
     let led = Vec::from_iter(led.map(|it| TopicPartition::new(it.topic.as_str(), it.partition)));
     let (served, unserved) = probes::leaders(cluster, &led).await?;
     problems.extend(unserved);
     problems.extend(transactions::hanging(cluster, served).await);
     problems.extend(transactions::long_open(cluster, &reachable, args.max_transaction_age).await);
-    // The sort is stable, so the quorum and the brokers stay ahead of the topics. Offline partitions come first there.
+    // The sort is stable, so within a severity the quorum and the brokers stay ahead of the topics. Among the topics,
+    // those with offline partitions come first.
     problems.order_by_key(|it| (it.severity, it.subject.starts_with("topic ") && !it.message.ends_with("no leader")));
 
     let (is_healthy, brokers) = (problems.is_empty(), registered.len());

@@ -63,7 +63,7 @@ pub async fn run(cluster: &mut Cluster, args: &TrafficArgs) -> Result<Report, To
     cluster.accept_partial_results();
     let mut scope = TrafficScope::All;
     if let Some(topic) = &args.topic {
-        // A topic that is misspelt or hidden must not look idle.
+        // Fail if the topic is misspelt or hidden from the client. Otherwise it would look idle.
         state::read_metadata(cluster, Some(std::slice::from_ref(topic))).await?;
         scope = TrafficScope::Topic(topic);
     }

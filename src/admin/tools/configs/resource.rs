@@ -123,7 +123,7 @@ pub fn is_invisible(error: &ToolError) -> bool {
     error.is(ErrorCode::UnknownTopicOrPartition) || error.is(ErrorCode::TopicAuthorizationFailed)
 }
 
-/// Returns the configurations of each resource, or its error. Brokers are asked side by side.
+/// Returns the configurations of each resource, or its error. The brokers are asked concurrently.
 ///
 /// # Errors
 /// The bootstrap broker does not respond.
@@ -204,8 +204,8 @@ pub async fn alter(
     results.into_iter().collect()
 }
 
-/// Works like [`alter`] for several resources in one request, and returns their results in order. A single broker must
-/// be the only resource.
+/// Works like [`alter`] for several resources in one request, and returns their results in order. If a resource is one
+/// particular broker, it must be the only resource, because the request goes to that broker.
 ///
 /// # Errors
 /// The broker does not respond.

@@ -12,7 +12,7 @@ const JAAS_CONFIG: &str = "sasl.jaas.config";
 /// Applies `security.protocol`, `sasl.*` and `ssl.*`. `java_options` is the value of `KAFKA_OPTS`.
 ///
 /// # Errors
-/// A value is invalid. The message has the keys of a client.
+/// A value is invalid. The message names the keys as a client's file has them.
 pub fn build(mut client: Settings, java_options: &str) -> Result<ChannelBuilder, String> {
     let Some(protocol) = client.get("security.protocol") else { return Ok(ChannelBuilder::default()) };
     if protocol.to_uppercase().starts_with("SASL_") && !client.contains_key(JAAS_CONFIG) {

@@ -27,11 +27,13 @@ type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 #[derive(Debug)]
 pub struct Target {
     pub addresses: Vec<Address>,
-    /// Its `origin` has the options for another command with the same login, such as `--profile prod`, without secrets.
+    /// The dialer's `origin` has the options that give another command the same login, such as `--profile prod`.
+    /// Secrets are left out of them.
     pub dialer: Dialer,
 }
 
-/// Reads the settings. The addresses come from the first of `-b`, `-X`, the file or profile, and the environment.
+/// Reads the settings. The addresses come from the first of these that has any: `-b`, `-X`, the file or profile, and
+/// the environment.
 ///
 /// # Errors
 /// A file cannot be read, or a setting is invalid. The message names where it came from.
@@ -41,7 +43,7 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
     let run_file = variable(RUN_VARIABLE).filter(|_| options.command_config.is_none() && options.profile.is_none());
     let (file, security_options) = match (&options.command_config, profile) {
         (Some(file), _) => (Some(file.clone()), vec!["--command-config".to_owned(), file.display().to_string()]),
-        // `ottla run` removes the variable, but the start-up file of a shell may set it again.
+        // `ottla run` removes the profile variable, but the start-up file of a shell may set it again.
         (None, Some(name)) if run_file.is_some() => {
             return Err(ToolError::Usage(format!(
                 "{PROFILE_VARIABLE}={name} is set under `ottla run`: unset it to reach the throw-away cluster, or pass \
@@ -52,7 +54,7 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
         (None, None) => (run_file.as_ref().map(PathBuf::from), Vec::new()),
     };
     if let Some((key, _)) = options.settings.iter().find(|(key, _)| !is_supported(key.trim())) {
-        // With a mistyped separator, the key runs on into the value.
+        // If the `=` was mistyped, the key runs on into the value. Print only the key.
         let key = key.trim().split([' ', ':']).next().unwrap_or_default();
         return Err(ToolError::Usage(format!(
             "-X {key} is not supported: the keys are bootstrap.servers, client.id, security.protocol, \
@@ -60,7 +62,8 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
         )));
     }
     let mut from_file = file.as_deref().map(input::properties).transpose()?.unwrap_or_default();
-    // A test may point the variable at a single node, or at a proxy.
+    // Under `ottla run`, the variable with the addresses wins over the file, because a test may point the variable at a
+    // single node, or at a proxy.
     if run_file.is_some() && variable(SERVERS_VARIABLE).is_some() {
         from_file.retain(|(key, _)| key != BOOTSTRAP_SERVERS);
     }
@@ -71,7 +74,8 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
     // Kafka's `ConfigDef` trims every value.
     let mut settings: Settings = all.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect_map();
     let has_controllers = settings.contains_key("bootstrap.controllers");
-    // The other settings of a client's file are for producers and consumers, so their variables need not resolve.
+    // The other settings of a client's file are for producers and consumers. Drop them first, so that the `${...}`
+    // variables in them need not be resolvable.
     settings.retain(|key, _| is_used(key));
 
     let sources = file.iter().map(|file| file.display().to_string());
@@ -105,7 +109,8 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
     Ok(Target { addresses, dialer })
 }
 
-/// The parameters of a config provider are not declared, so they count as secrets.
+/// Returns true if a setting must not be printed. The parameters of a config provider are not declared anywhere, so
+/// they all count as secrets.
 fn may_be_secret(key: &str, value: &str) -> bool {
     let is_sensitive = config::key(Scope::Broker, key).is_some_and(config::Key::is_sensitive);
     is_sensitive || key.contains(".param.") || crate::has_login(value)
@@ -133,7 +138,8 @@ fn is_used(key: &str) -> bool {
         || ["config.providers", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// Returns true if a key has an effect. Brokers have all the security settings of clients, but for one.
+/// Returns true if a key has an effect. Security keys are looked up among the brokers' keys, which include all those of
+/// clients except `sasl.mechanism`.
 fn is_supported(key: &str) -> bool {
     let is_security = key.starts_with("ssl.") || key.starts_with("sasl.");
     is_used(key) && (!is_security || key == "sasl.mechanism" || config::key(Scope::Broker, key).is_some())

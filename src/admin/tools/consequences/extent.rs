@@ -21,7 +21,7 @@ pub enum Cut {
     Compaction,
 }
 
-/// The limits that become stricter.
+/// The limits of retention that a change makes stricter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
     pub ms: Option<i64>,
@@ -46,7 +46,7 @@ impl Cut {
 pub struct Removed {
     pub offsets: Range<i64>,
     pub bytes: Option<i64>,
-    /// True if the records were taken to be of equal size.
+    /// True if the result is an estimate that assumes records of equal size.
     pub is_estimate: bool,
 }
 
@@ -56,7 +56,7 @@ impl Removed {
     }
 }
 
-/// Returns what is removed from each partition whose leader tells enough.
+/// Returns what is removed from each partition whose leader gives enough information.
 pub async fn measure(cluster: &mut Cluster, cuts: &BTreeMap<TopicPartition, Cut>) -> BTreeMap<TopicPartition, Removed> {
     let partitions = Vec::from_iter(cuts.keys().cloned());
     let extents = extents(cluster, &partitions, true).await.unwrap_or_default();
@@ -79,7 +79,8 @@ pub async fn measure(cluster: &mut Cluster, cuts: &BTreeMap<TopicPartition, Cut>
     all
 }
 
-/// `first_kept` is the first offset within the new `retention.ms`, or -1 if there is none.
+/// Returns what `cut` removes from a partition, or `None` if too little is known. `first_kept` is the first offset
+/// within the new `retention.ms`, or -1 if there is none.
 fn removed(cut: Cut, extent: &Extent, first_kept: Option<i64>) -> Option<Removed> {
     let start = extent.start?;
     let end = extent.end?.max(start);

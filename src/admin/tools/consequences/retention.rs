@@ -49,7 +49,7 @@ fn default_keys() -> impl Iterator<Item = &'static str> {
     KEYS.into_iter().flat_map(config::topic_synonyms).map(|(name, _)| *name)
 }
 
-/// Returns the partitions that will keep less, and the reason why some may be missing.
+/// Returns the partitions that will keep less. If some may be missing from the result, also returns the reason.
 pub async fn cuts(
     cluster: &mut Cluster,
     changes: &Changes<'_>,
@@ -94,7 +94,8 @@ struct Defaults {
 }
 
 impl Defaults {
-    /// Asks a broker that is changed, or else any. A topic's own synonyms would lack `log.retention.hours`.
+    /// Reads the defaults from a broker that is being changed, or else from the bootstrap broker. The synonyms in a
+    /// topic's own description are not enough, because they lack `log.retention.hours`.
     async fn read(cluster: &mut Cluster, changes: &Changes<'_>) -> Result<Self, ToolError> {
         let named = changes.keys().find(|it| it.kind == ResourceType::Broker && !it.name.is_empty());
         let broker = match named {
@@ -104,7 +105,8 @@ impl Defaults {
         let described = configs::describe_all(cluster, &[broker], Some(&Vec::from_iter(default_keys()))).await?;
         let mut defaults = Self::default();
         for synonym in described.iter().flatten().flat_map(|config| &config.synonyms) {
-            // What one broker overrides does not hold for the others.
+            // A value that is set on one broker does not hold for the others, so it counts only if that broker is
+            // changed.
             let applies = synonym.source != OF_BROKER || named.is_some();
             if applies && let Some(value) = &synonym.value {
                 defaults.values.entry(synonym.name.to_string()).or_default().insert(synonym.source, value.to_string());
@@ -113,7 +115,8 @@ impl Defaults {
         Ok(defaults)
     }
 
-    /// A change of one broker counts for all topics, because it may come to lead any of their partitions.
+    /// Applies the changes of brokers. A change of one broker counts for all topics, because that broker may become the
+    /// leader of any of their partitions.
     fn change(&mut self, changes: &Changes<'_>) {
         for (resource, values) in changes.iter().filter(|(resource, _)| resource.kind == ResourceType::Broker) {
             let source = if resource.name.is_empty() { OF_ALL_BROKERS } else { OF_BROKER };
@@ -170,7 +173,7 @@ fn cut(old: &Configs, new: &Configs) -> Option<Cut> {
         drops_remote: is_tiered(old) && !is_tiered(new),
     };
     if has_policy(new, "compact") && !has_policy(old, "compact") {
-        // Its upper limit covers whatever retention removes.
+        // Compaction is reported as removing up to all records, which covers whatever retention removes.
         Some(Cut::Compaction)
     } else if limits == Limits::default() {
         None

@@ -13,7 +13,7 @@ use crate::group::{lag, list, share};
 /// The next offset to read, by topic, group and partition.
 pub type Positions = BTreeMap<TopicName, BTreeMap<String, BTreeMap<i32, i64>>>;
 
-/// Returns the positions of the groups that the client may describe; `None` if a coordinator does not tell.
+/// Returns the positions of the groups that the client may describe; `None` if a coordinator does not report them.
 pub async fn positions(cluster: &mut Cluster, removed: &BTreeMap<TopicPartition, Removed>) -> Option<Positions> {
     let losing = removed.iter().filter(|(_, removed)| removed.records() > 0);
     let topics = losing.map(|(partition, _)| &partition.topic).collect_set();

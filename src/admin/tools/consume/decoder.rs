@@ -12,12 +12,12 @@ use crate::schema::client::RegistryClient;
 
 /// The maximum number of notes about what could not be decoded.
 const MAX_NOTES: usize = 20;
-/// Binary data can look like ever new schema ids. After this many unknown ones in a row in the keys or the values of a
-/// topic, the cluster's registry is not asked for more.
+/// Binary data can look like an endless series of new schema ids. After this many unknown ids in a row in the keys or
+/// the values of a topic, the cluster's built-in registry is not asked for further ids.
 const MAX_UNKNOWN: usize = 1_000;
 
-/// Decodes records, and tells on stderr, once for each cause, what it has to leave as it is. It blocks while a new
-/// schema is downloaded.
+/// Decodes records. What it cannot decode is left as stored, and reported on stderr once for each cause. It blocks
+/// while it downloads a new schema.
 #[derive(Debug)]
 pub struct RecordDecoder {
     pub decoders: Decoders,
@@ -44,7 +44,7 @@ impl RecordDecoder {
         filter.matches(&record.record, |side, _, detail| self.decode(record, side, detail, true))
     }
 
-    /// Returns the text to print for the key and for the value, each unless it stays as it is stored.
+    /// Returns the decoded text of the key and of the value; `None` for one that is printed as it is stored.
     pub fn texts(&mut self, record: &ConsumedRecord<'_>, detail: Detail) -> [Option<Decoded>; 2] {
         Side::BOTH.map(|side| self.decode(record, side, detail, false))
     }
@@ -55,7 +55,7 @@ impl RecordDecoder {
     }
 
     fn decode(&mut self, record: &ConsumedRecord<'_>, side: Side, detail: Detail, is_search: bool) -> Option<Decoded> {
-        // A broker's own records begin with a version number, which looks like the start of a schema id.
+        // The records of internal topics begin with a version number, which looks like the start of a schema id.
         if self.decoders.of(side) == Decoder::Auto && crate::topic::is_internal(record.topic) {
             return None;
         }
@@ -75,7 +75,8 @@ impl RecordDecoder {
             Err(Undecoded::Schema(_, SchemaError::NoRegistry)) if !is_search => return None,
             Err(Undecoded::Schema(_, SchemaError::NoRegistry)) => "it seems to need --schema-registry".to_owned(),
             Err(error) => {
-                // Nobody has asked for the cluster's registry, and the bytes may only look like a schema id.
+                // A missing schema in the built-in registry is not a failure: the user has not asked for that registry,
+                // and the bytes may only look like a schema id.
                 self.has_failed |= !self.client.is_built_in() || matches!(error, Undecoded::Unfit(_));
                 error.to_string()
             }

@@ -29,8 +29,8 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Returns true if a record meets the conditions. `decode` is called only for what they need, and returns `None` for
-    /// what stays as it is stored.
+    /// Returns true if a record meets the conditions. `decode` is called only for the sides that the conditions need.
+    /// It returns `None` for a side that is to be compared as it is stored.
     pub(super) fn matches(
         &self,
         record: &Record<'_>,
@@ -84,14 +84,16 @@ impl Content<'_> {
     }
 }
 
-/// Text that a user searches for, perhaps copied from a page.
+/// Text that a user searches for. It may have been copied from a page of the console.
 #[derive(Clone, Debug)]
 pub struct Term {
     text: String,
     finder: Box<Finder<'static>>,
-    /// The bytes that the text stands for, if it is hexadecimal like `00 ff`. Pages show binary data so.
+    /// The bytes that the text stands for, if it is hexadecimal like `00 ff`. The console shows binary data in that
+    /// form.
     binary: Option<Vec<u8>>,
-    /// The text without white space, if it is a part of a JSON object. A record's own page indents JSON.
+    /// The text without white space, if it is a part of a JSON object. It may have been copied from the console's page
+    /// for a record, which indents JSON.
     json: Option<String>,
 }
 
@@ -120,7 +122,8 @@ impl Term {
                 json.starts_with('"') && decoding::is_value(json, &self.text)
             }
             (Content::Stored(_), Some(binary)) => {
-                // A list shows a schema id apart from the bytes that follow it.
+                // The console's list of records shows the schema id separately, so the user may have copied only the
+                // bytes after it.
                 let payload = decoding::schema_id(bytes).map_or(bytes, |(_, payload)| payload);
                 (binary == bytes || binary == payload) && decoding::is_binary(bytes)
             }
@@ -138,7 +141,8 @@ impl Term {
         self.json.as_ref().is_some_and(|json| without_spaces(bytes).contains(json))
     }
 
-    /// A list shows a header as `name=value`.
+    /// Also matches across the name and the value, because the console's list of records shows a header as
+    /// `name=value`.
     fn is_in_header(&self, header: Header<'_>) -> bool {
         let value = header.value.unwrap_or_default();
         if self.is_in(header.key) || self.is_in(value) {

@@ -22,7 +22,7 @@ pub struct Format(Vec<Part>);
 /// How the placeholders of a format are filled in.
 #[derive(Debug, Default)]
 pub struct Style {
-    /// True if a person reads the text. What producers wrote then cannot control the terminal.
+    /// True if the output goes to a terminal. Control characters are then escaped, so that producers cannot control it.
     pub is_terminal: bool,
     pub null_marker: Option<String>,
 }
@@ -81,7 +81,8 @@ pub struct JsonRecord<'a> {
     /// The branches of the Avro unions within the value, by JSON pointer, where there is a choice beyond null.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_branches: Option<BTreeMap<String, String>>,
-    // These two only describe the output. `write` inserts them as text, to keep their digits and their order.
+    // These two fields exist only for the JSON schema of the output. `write` inserts their values as text, to keep the
+    // digits of numbers and the order of fields.
     /// The decoded key, with a schema registry or `--key-as`.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_key: Option<serde_json::Value>,
@@ -179,7 +180,7 @@ impl std::str::FromStr for Format {
 }
 
 impl Format {
-    /// Appends a record to `out`. `decoded` has what replaces its stored key and value.
+    /// Appends a record to `out`. `decoded` has the texts to print instead of the stored key and value.
     pub fn write(&self, record: ConsumedRecord<'_>, decoded: &[Option<Decoded>; 2], style: &Style, out: &mut Vec<u8>) {
         let [key, value] = decoded.each_ref().map(|side| side.as_ref().map(|decoded| decoded.text.as_bytes()));
         for part in &self.0 {

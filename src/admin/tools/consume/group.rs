@@ -37,7 +37,8 @@ impl Consumer {
         }
     }
 
-    /// A broker that serves the group's heartbeat serves all other requests of a consumer.
+    /// Explains UNSUPPORTED_VERSION. It must come from the group's heartbeat, because a broker that supports the
+    /// heartbeat supports all other requests of a consumer.
     fn explain(&self, error: ToolError) -> ToolError {
         if !error.is(ErrorCode::UnsupportedVersion) {
             return error;

@@ -21,7 +21,8 @@ impl Printer {
         Self { decoder, format, out: Vec::new() }
     }
 
-    /// Returns the report of a command that has printed its records. It has failed if some could not be decoded.
+    /// Returns the report of a command that has printed its records. The command has failed if some records could not
+    /// be decoded.
     pub fn report(&self) -> Report {
         Report::printed().failed_if(self.decoder.has_failed())
     }

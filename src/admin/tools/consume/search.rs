@@ -1,7 +1,7 @@
 //! Searches a topic for records, one page at a time, towards older or newer records.
 //!
-//! Pages follow offsets, because timestamps may be in any order. A page takes adjacent matches from each partition, and
-//! a [`Cursor`] says where it ends in each. Timestamps only decide how partitions are interleaved.
+//! Pages are cut by offsets, because timestamps may be in any order. A page has a run of consecutive matches from each
+//! partition, and a [`Cursor`] says where each run ends. Timestamps only decide how the partitions are interleaved.
 
 mod cursor;
 mod matches;
@@ -33,11 +33,12 @@ pub use outcomes::Outcome;
 use sieve::Sieve;
 pub use sieve::Tally;
 
-/// The time for learning which of the records were aborted.
+/// The time limit for finding out which of the records were aborted.
 const OUTCOMES_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum length of a decoded key or value.
 const MAX_DECODED_BYTES: usize = 4 << 20;
-/// The maximum number of offsets that the first window has of each partition.
+/// A search reads in rounds, each of which covers a *window* of offsets in each partition. This is the largest size of
+/// the first window.
 const FIRST_WINDOW: usize = 50;
 
 /// An offset for each partition.
@@ -58,7 +59,7 @@ pub struct Search {
     pub filter: Filter,
     /// How the conditions read keys and values.
     pub decoders: Decoders,
-    /// Where their schemas come from.
+    /// Where the schemas for decoding come from.
     pub registry: SchemaRegistry,
     /// The largest number of records to return. Fewer are returned if they take more than 16 MiB.
     pub limit: usize,
@@ -73,7 +74,7 @@ pub struct Search {
 /// The result of a search.
 #[derive(Debug, Default)]
 pub struct SearchResult {
-    /// The matches next to the origin, the newest first.
+    /// The matches nearest to the origin, the newest first.
     pub records: Vec<FoundRecord>,
     /// The number of records that were read.
     pub searched: Tally,
@@ -145,8 +146,9 @@ struct Bounds {
     ends: Offsets,
 }
 
-/// Searches a topic in offset windows that double in size, until enough records match. `turn` is awaited before any
-/// records are fetched, and its result is held until the end, so that the caller can limit the memory of searches.
+/// Searches a topic in windows of offsets that double in size, until enough records match. `turn` is awaited before any
+/// records are fetched, and its result is held until the end. With a permit of a semaphore there, the caller can limit
+/// how much memory concurrent searches use.
 ///
 /// # Errors
 /// The topic does not exist, or the client is not authorized to read it.
@@ -158,11 +160,12 @@ pub async fn search<T>(
     let selected = selection::select(&mut cluster, std::slice::from_ref(&search.partitions)).await?;
     let Bounds { starts, origins, ends } = bounds(&mut cluster, search, &selected).await?;
     let _turn = turn.await?;
-    // A fetcher that gave up on a partition would look as if it had read it. The deadline limits the wait instead.
+    // If the fetcher gave up on a partition, the partition would look as if it had been read. So let it keep trying;
+    // the deadline limits the wait.
     cluster.require_complete_results();
     let limits = if search.is_forward { &ends } else { &starts };
     let mut sieve = Sieve::new(search);
-    // Start small: a search that is slow must still finish some windows, or the next page would repeat this one.
+    // Start with a small window. Even a slow search must finish some windows, or the next page would repeat this one.
     let mut window = search.limit.min(FIRST_WINDOW) as i64;
     let deadline = monotonic().plus(search.timeout);
     let mut matches = Matches::new(search.limit, search.is_forward);
@@ -178,7 +181,7 @@ pub async fn search<T>(
         let mut fetcher = Fetcher::new(cluster, from.clone(), Some(to.clone()), false);
         let (tally_before, mut cut_short) = (sieve.tally.clone(), BTreeSet::new());
         let mut visit = |record: ConsumedRecord<'_>| {
-            // Decoding the records of one response may take longer than the whole search has.
+            // Check the deadline here too: decoding one response may take longer than the whole search is allowed.
             if sieve.tally.records.is_multiple_of(16) && monotonic() >= deadline {
                 cut_short.insert(record.partition);
             } else if sieve.passes(&record.record) && matches.may_take(record.partition, record.offset) {
@@ -192,12 +195,13 @@ pub async fn search<T>(
             unread = fetcher.positions();
         }
         cluster = fetcher.into_cluster();
-        // Some records are undecided, so the window is read again: at once, or for the next page.
+        // Some records could not be decided without a schema that was not loaded yet. So the window is read again: at
+        // once if there is time left, or else for the next page.
         if sieve.load_schemas(deadline).await {
             (sieve.tally, found.is_timed_out) = (tally_before, monotonic() >= deadline);
             continue;
         }
-        // A window that was read only in part would leave a gap, so it does not count.
+        // In a partition whose window was read only in part, the window does not count, because it would leave a gap.
         cut_short.extend(unread.keys().map(|unread| unread.partition.0));
         found.is_timed_out = !cut_short.is_empty();
         next.extend(reached.into_iter().filter(|(read, _)| cut_short.contains(&read.partition.0)));
@@ -220,12 +224,13 @@ pub async fn search<T>(
 
     let (lower, upper) = if search.is_forward { (&origins, &reached) } else { (&reached, &origins) };
     found.unavailable = selected.iter().filter(|it| !ends.contains_key(it)).map(|it| it.partition.0).collect();
-    // An unavailable partition keeps its place, so that a later page has its records once it is back.
+    // An unavailable partition keeps its offset in the cursors, so that a later page shows its records once it is back.
     let cursor = |offsets: &Offsets, if_unknown: i64| {
         let kept = found.unavailable.iter().map(|partition| (*partition, search.place_of(*partition, if_unknown)));
         offsets.iter().map(|(it, offset)| (it.partition.0, *offset)).chain(kept).collect()
     };
-    // If its place is unknown, both directions get all of its records: a repeated record is better than a missed one.
+    // If that offset is unknown, the pages in both directions cover the whole partition. A repeated record is better
+    // than a missed one.
     let (older, newer) = ((*lower != starts).then(|| cursor(lower, i64::MAX)), cursor(upper, 0));
     (found.older, found.newer) = (older, newer);
     found.has_newer = *upper != ends;

@@ -2,7 +2,8 @@
 
 use model::ErrorCode as E;
 
-/// Returns the advice for a code. `is_bare` is true if the error has no message, which would be more exact.
+/// Returns the advice for a code. `is_bare` is true if the error has no message. Some advice is given only then,
+/// because a message would be more exact.
 pub fn of(code: E, is_bare: bool) -> Option<&'static str> {
     Some(match code {
         E::MessageTooLarge => "shorten or compress the record, or raise the topic's max.message.bytes",

@@ -1,4 +1,4 @@
-//! The records that a share group has been delivered and has not finished. Only Ottla's leaders report them.
+//! The records that were delivered to a share group, and that it has not finished. Only Ottla's leaders report them.
 
 use std::collections::BTreeSet;
 
@@ -107,7 +107,8 @@ pub async fn in_flight(cluster: &mut Cluster, group: &DescribedGroup) -> Result<
         cluster.missing().add_entries(format!("the records in flight on broker {id}"), &reason);
         is_complete = false;
     }
-    // A leader loads the records that wait for another delivery only when a worker fetches from it.
+    // A leader loads the records that wait for another delivery only when a member fetches from it. So the result is
+    // incomplete if a partition with lag was not reported.
     let covered = all.partitions.collect_set();
     for offset in group.offsets.iter().filter(|offset| offset.lag != Some(0)) {
         is_complete &= covered.contains(&TopicPartition::new(offset.topic.as_str(), offset.partition).to_string());

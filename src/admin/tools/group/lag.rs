@@ -47,7 +47,7 @@ pub async fn lags(
             Err(error) if error.is_transient() => {
                 let what = format!("the lag of the groups of broker {}", group.coordinator);
                 cluster.tolerate::<(), _>(what, Err(error))?;
-                // Whether the group reads `topic` is unknown too.
+                // With a `topic`, leave the group out, because it is not even known whether the group reads that topic.
                 lags.extend(topic.is_none().then(|| (group.name.clone(), None)));
             }
             Err(_) => {}

@@ -170,14 +170,15 @@ fn parse_lines(text: &str, group: &str) -> Result<BTreeMap<TopicPartition, i64>,
     let (mut offsets, mut width) = (BTreeMap::new(), None);
     for (line, number) in text.lines().zip(1..) {
         let invalid = || format!("line {number}: {line:?} is not TOPIC,PARTITION,OFFSET");
-        // Spreadsheets also separate with these, and add empty rows and columns.
+        // Spreadsheets may use `;` or a tab as the separator, and add empty rows and columns.
         let separators: &[char] = if line.contains(',') { &[','] } else { &[';', '\t'] };
         let mut fields: Vec<&str> = line.split(separators).map(|field| field.trim().trim_matches('"')).collect();
         while fields.pop_if(|field| field.is_empty()).is_some() {}
         if fields.is_empty() {
             continue;
         }
-        // Among lines of three fields, `orders,0,1,500` has a thousands separator, and is not another group's line.
+        // All lines must have the same number of fields. Otherwise `orders,0,1,500`, whose offset has a thousands
+        // separator, would be skipped as the line of another group.
         if *width.get_or_insert(fields.len()) != fields.len() {
             return Err(format!("line {number}: {line:?} has another number of fields than the lines before"));
         }

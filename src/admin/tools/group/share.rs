@@ -113,7 +113,7 @@ pub async fn seek(
     Ok(results)
 }
 
-/// Deletes what a group without members knows of `topics`, and returns the result for each.
+/// Deletes the state that a group without members has for `topics`, and returns the result for each topic.
 pub async fn delete_offsets(
     cluster: &mut Cluster,
     name: &str,

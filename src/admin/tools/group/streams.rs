@@ -78,7 +78,8 @@ pub async fn describe(cluster: &mut Cluster, name: &str) -> Result<((String, Mem
                 partitions.extend(tasks.partitions.iter().map(|index| TopicPartition::new(topic.as_str(), *index)));
             }
         }
-        // A subtopology has as many tasks as its largest source has partitions.
+        // A subtopology has as many tasks as its largest source topic has partitions. So a task may have no partition
+        // in a smaller source topic.
         partitions.retain(|partition| existing.contains(partition));
         let tasks = Tasks {
             process_id: found.process_id,

@@ -1,13 +1,13 @@
-//! What works on a running Apache Kafka, and is different once its node runs Ottla.
+//! Finds what works on a running Apache Kafka, but changes once the node runs Ottla.
 
 use config::{Effect, Scope, Settings};
 
 use super::finding::Severity;
 
-/// Kafka 4 has removed this key together with the old record formats.
+/// A key that identifies a broker before Kafka 4, which removed it together with the old record formats.
 const ONLY_BEFORE_KAFKA_4: &str = "log.message.format.version";
 
-/// Compares the defaults that a broker goes by with those of Ottla.
+/// Compares the defaults that a broker uses with those of Ottla.
 pub fn of_defaults(defaults: &Settings) -> Vec<(Severity, String)> {
     let mut found = Vec::new();
     for key in config::keys(Scope::Broker).filter(|key| matches!(key.effect(), Effect::Applied)) {
@@ -33,7 +33,7 @@ pub fn of_defaults(defaults: &Settings) -> Vec<(Severity, String)> {
     found
 }
 
-/// Names the tools around a broker that need its JVM.
+/// Reports tools around a broker that depend on its JVM.
 pub fn of_reporters(settings: &Settings) -> Option<(Severity, String)> {
     settings.get("metric.reporters").filter(|reporters| reporters.contains("CruiseControl"))?;
     let message = "Cruise Control gets no metrics from Ottla: stop it before the first broker moves, and use `ottla \
@@ -41,7 +41,7 @@ pub fn of_reporters(settings: &Settings) -> Option<(Severity, String)> {
     Some((Severity::Note, message.to_owned()))
 }
 
-/// Finds a value that Kafka 3 takes, and that is out of bounds since Kafka 4.
+/// Reports a value that Kafka 3 accepts, but that is out of bounds since Kafka 4.
 pub fn of_value(name: &str, value: &str) -> Option<(Severity, String)> {
     config::keys(Scope::Broker).find(|key| key.name == name)?;
     let alone = Settings::from([(name.to_owned(), value.to_owned())]);

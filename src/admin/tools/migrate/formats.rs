@@ -1,6 +1,6 @@
 //! Finds messages of the formats 0 and 1, which Apache Kafka still serves and Ottla does not read.
 //!
-//! They are the oldest of their log. So it is enough to look at the start of each partition, or of each segment.
+//! Such messages are the oldest in their log, so it is enough to look at the start of each partition or segment.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,8 +22,9 @@ use crate::partition::state::PartitionState;
 
 /// In all formats, the magic byte follows the offset, the length and four more bytes.
 const MAGIC_AT: usize = 16;
-/// The partitions in a request, and the bytes of each, for those that have given nothing so far. A broker sends a batch
-/// that is larger, or in remote storage, for only one partition of a request.
+/// For each pass, the number of partitions in a request and the fetch size of each. A pass asks only for the partitions
+/// that have returned nothing so far. Several passes are needed because a broker sends a batch that exceeds the fetch
+/// size, or is in remote storage, for only one partition of a request.
 const PASSES: [(usize, i32); 3] = [(500, 17 << 10), (16, 1 << 20), (1, 1)];
 const ADVICE: &str = "which Ottla does not read: see \"Old message formats\" in docs/migrate.md";
 
@@ -107,7 +108,7 @@ fn judge(formats: &Results<Option<u8>>) -> Vec<Finding> {
             Ok(None) => note("the leader sent no record"),
             Err(error) if error.is(ErrorCode::UnknownTopicOrPartition) => {}
             Err(error) if error.is(ErrorCode::OffsetOutOfRange) => note("the first record was just deleted"),
-            // The command must work with the right to describe alone.
+            // This is only a note, because the command must work for a user who may only describe.
             Err(error) if error.is(ErrorCode::TopicAuthorizationFailed) => note("the user lacks Read"),
             Err(error) => obstacle(format!("the message format cannot be read: {error}")),
         }
@@ -156,7 +157,8 @@ fn first_magic(segment: &Path) -> io::Result<Option<u8>> {
     Ok(if is_preallocated { None } else { Some(head[MAGIC_AT]) })
 }
 
-/// The broker runs, so a file may be empty, or deleted by now.
+/// Treats a missing or too short file as having no content. The broker is running, so a file may still be empty, or may
+/// have been deleted by now.
 fn unless_gone<T: Default>(result: io::Result<T>) -> io::Result<T> {
     match result {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof) => {

@@ -35,7 +35,7 @@ pub fn of_features(levels: &BTreeMap<String, i16>) -> Vec<Finding> {
     levels.iter().filter_map(finding).collect()
 }
 
-/// Judges the settings of a broker that are visible and not defaults.
+/// Judges those settings of a broker that the client can see and that are not defaults.
 pub fn of_broker(settings: &Settings, startup_check: StartupCheck) -> Vec<(Severity, String)> {
     let mut found = Vec::new();
     for (name, value) in settings {
@@ -68,7 +68,7 @@ pub fn of_dynamic(name: &str) -> Option<(Severity, String)> {
     (is_read_only || config::is_dormant_in_kafka(name)).then_some((Severity::Obstacle, message))
 }
 
-/// Judges the plug-ins for tiered storage. Brokers name them, but hide the values of their options.
+/// Judges the plug-ins for tiered storage. Brokers report their class names, but hide the values of their options.
 fn of_tiered_storage(settings: &Settings, startup_check: StartupCheck) -> Option<(Severity, String)> {
     const SWITCH: &str = "remote.log.storage.system.enable";
     const KEYS: [&str; 3] = [SWITCH, "remote.log.storage.manager.class.name", "remote.log.metadata.manager.class.name"];
@@ -90,7 +90,8 @@ fn check_setting(name: &str, value: &str, startup_check: StartupCheck) -> Result
     } else if ["authorizer.class.name", "replica.selector.class"].contains(&name)
         || config::keys(Scope::Broker).any(is_refused)
     {
-        // The broker's key stores and passwords are out of reach, so the setting is tried on a node that has none.
+        // The broker's key stores and passwords are not available here, so try the setting alone on a single node that
+        // needs neither.
         startup_check(preset::single_node().into_iter().chain([(name.to_owned(), value.to_owned())]).collect_map())
             .map(drop)
     } else {

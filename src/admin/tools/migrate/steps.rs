@@ -1,4 +1,4 @@
-//! The next step of a migration, from the roles of the nodes.
+//! Works out the next step of a migration from the roles of the nodes.
 
 use super::finding::Finding;
 

@@ -142,7 +142,7 @@ async fn define(
         match orders::status(cluster, &Target { name: args.name.clone(), topics: Vec::new() }).await {
             Ok(old) if args.keep_options => settings = Settings { source: settings.source, ..old.settings },
             Ok(old) => dropped = dropped_options(&old.settings, &settings),
-            // `--replace` also creates a mirror, and mends one that cannot be read.
+            // `--replace` also creates a mirror that does not exist, and repairs one that cannot be read.
             Err(error) if !args.keep_options && !orders::may_pass(&error) => {}
             Err(error) => return Err(error),
         }
@@ -165,7 +165,8 @@ fn dropped_options(old: &Settings, new: &Settings) -> Vec<String> {
     status::options(old).into_iter().filter(|option| !kept.contains(option)).collect()
 }
 
-/// Names `--from-config` if the source wants TLS or a login, or if its file may have been used for this cluster.
+/// Adds a hint about `--from-config` if the source wants TLS or a login, or if the source's file may have been passed
+/// as `--command-config` by mistake.
 pub(super) fn with_hint(mut error: ToolError, has_command_config: bool) -> ToolError {
     let is_other_cluster = has_command_config && error.is(model::ErrorCode::UnsupportedVersion);
     let text = match &mut error {

@@ -16,7 +16,8 @@ use crate::escapes::shell_word;
 use crate::partition::progress::bar;
 use crate::report::{Report, Table, lines};
 
-/// A response of the source that arrives this soon after the command's start may have been sent before it.
+/// If a response of the source arrives within this time after the command's start, it may have been sent before the
+/// start. The end offset in it may then be too old to wait for.
 const IN_FLIGHT_MS: u64 = 500;
 
 /// The options of `ottla mirror describe`.
@@ -63,7 +64,8 @@ pub async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
 pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Report, ToolError> {
     if !args.wait {
         let mut mirror = orders::status(cluster, &args.target).await?;
-        // A source that is in trouble must not delay the description of a running mirror.
+        // Ask the source only if a topic is stopped. A source that is in trouble must not delay the description of a
+        // running mirror.
         if mirror.topics.iter().any(|topic| topic.state == State::Stopped) {
             mirror = orders::matching(cluster, &args.target, true).await?.0;
         }
@@ -77,7 +79,8 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
         let (mirror, unmatched) = orders::matching(cluster, &args.target, asks_source).await?;
         let error = match goals.unreached(&mirror, waited_ms) {
             Ok(reasons) if reasons.is_empty() && unmatched.is_empty() && asks_source => None,
-            // The topics here are complete. Only the source can tell whether they are all.
+            // The topics that exist here have caught up. Now ask the source, which alone knows whether there are more
+            // topics.
             Ok(reasons) if reasons.is_empty() && unmatched.is_empty() => {
                 asks_source = true;
                 continue;
@@ -95,12 +98,14 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
     }
 }
 
-/// The offsets that `--wait` waits for. Under load, all partitions may never be without lag at the same moment.
+/// The offsets that `--wait` waits for: for each partition, the first end offset that the source reports after the
+/// command's start. Waiting for no lag would not work, because under load the partitions may never all be without lag
+/// at the same moment.
 #[derive(Default)]
 pub(super) struct Goals(BTreeMap<(String, usize), i64>);
 
 impl Goals {
-    /// Returns a line for each topic that is behind, or else the reason why waiting cannot help.
+    /// Returns a line for each topic that is behind. Fails with the reason if waiting cannot help.
     pub(super) fn unreached(&mut self, mirror: &MirrorStatus, waited_ms: u64) -> Result<Vec<String>, String> {
         let mut reasons = Vec::new();
         if mirror.state == State::Mirroring && mirror.topics.is_empty() {

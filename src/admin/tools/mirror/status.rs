@@ -114,7 +114,8 @@ impl DescribedMirror {
         }
     }
 
-    /// Returns the problems of the mirror and of its partitions. Partitions of a topic with the same one share a line.
+    /// Returns the problems of the mirror and of its partitions. Partitions of a topic that have the same problem share
+    /// a line.
     pub fn all_problems(&self) -> Vec<String> {
         let mut all = self.problems.clone();
         for topic in &self.topics {

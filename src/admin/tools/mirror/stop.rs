@@ -90,7 +90,7 @@ struct PossibleLoss {
 pub async fn promote(cluster: &mut Cluster, args: PromoteArgs) -> Result<Report, ToolError> {
     let target = orders::expand(cluster, args.target).await?;
     let timeout = cluster.patience.timeout();
-    // An attempt makes many requests to the source.
+    // Allow more time than usual, because one attempt makes many requests to the source.
     cluster.patience = Patience::new(timeout.max(cluster.dialer().outage_timeout));
     if args.dry_run {
         return rehearse(cluster, target).await;
@@ -117,7 +117,7 @@ pub async fn promote(cluster: &mut Cluster, args: PromoteArgs) -> Result<Report,
         interrupt.cancel(wait.because(reasons)).await.map_err(|error| error.context(outcome))?;
     };
     cluster.patience = Patience::new(timeout);
-    // A promotion in the last moment still needs time to open its topics.
+    // Even a promotion that succeeds just before `--max-wait` ends needs time to open its topics to producers.
     let max_wait = args.max_wait.map(|ms| ms.max(cluster.timeout_ms().into()));
     let (topics, error) = until_stopped(cluster, &target, max_wait, &mut interrupt).await;
     let topics = stopped(&topics);
@@ -163,7 +163,7 @@ pub async fn failover(cluster: &mut Cluster, args: FailoverArgs) -> Result<Repor
     Ok(failover_report(&before, if after.is_empty() { &before.topics } else { &after }, false).ended_by(error))
 }
 
-/// Returns the topics as they were last seen, and the error that has ended the wait early.
+/// Waits until the topics are stopped. Returns them as they were last seen, and the error if the wait ended early.
 async fn until_stopped(
     cluster: &mut Cluster,
     target: &Target,
@@ -215,7 +215,8 @@ fn open_lines(topics: &[String]) -> String {
 }
 
 impl PossibleLoss {
-    /// A leader that is elected during the stop knows nothing of the source, so `earlier` fills in.
+    /// `earlier` is the topic's status from before the stop. It fills in what is missing, because a leader that was
+    /// elected during the stop knows nothing about the source.
     fn new(topic: &TopicStatus, partition: usize, earlier: Option<&TopicStatus>) -> Self {
         let (mut end_offset, mut source_end, mut lag_ms, mut aborted_transactions) = (None, None, None, None);
         for seen in earlier.into_iter().chain([topic]) {

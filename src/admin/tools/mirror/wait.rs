@@ -10,7 +10,7 @@ use crate::interruption::{self, Signals};
 use crate::report::note;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Reasons have counts, which change with every poll.
+/// The shortest time between two notes. The reasons contain counts, so they may change with every poll.
 const NOTE_INTERVAL_MS: u64 = 2_000;
 const MAX_REASONS: usize = 21;
 
@@ -26,7 +26,7 @@ impl Wait {
         Self { started: monotonic(), max_ms, shown: Vec::new(), shown_at: monotonic() }
     }
 
-    /// Sleeps before the next poll.
+    /// Prints the `reasons` for waiting from time to time, and sleeps until the next poll.
     ///
     /// # Errors
     /// The time is up.
@@ -50,7 +50,8 @@ impl Wait {
     }
 }
 
-/// Catches Ctrl-C and SIGTERM: a broker carries out an order even if its sender is gone.
+/// Catches Ctrl-C and SIGTERM. The command must not simply exit, because a broker carries out an order even if its
+/// sender is gone.
 pub struct Interrupt {
     stop: Signals,
     has_come: bool,
@@ -61,7 +62,8 @@ impl Interrupt {
         Self { stop: interruption::take_over(), has_come: false }
     }
 
-    /// Waits for the answer to an order, also after a first signal. `risk` says what may go on after a second one.
+    /// Waits for the answer to an order, even after a first signal. A second signal ends the wait. `risk` tells the
+    /// user what may still happen then.
     pub async fn finish<T>(
         &mut self,
         order: impl Future<Output = Result<T, ToolError>>,

@@ -72,14 +72,15 @@ pub async fn elect(cluster: &mut Cluster, args: &ElectArgs) -> Result<Report, To
     Ok(changes.report("leader elected"))
 }
 
-/// Returns false if a partition needs no election. A topic that the user has not named may have been deleted since it
-/// was listed.
+/// Returns false if a result is left out of the output: the partition needs no election, or the user has not named its
+/// topic and that topic has been deleted since it was listed.
 fn is_reported(code: i16, selection: &Selection) -> bool {
     let is_gone = selection.topic.is_empty() && code == ErrorCode::UnknownTopicOrPartition.code();
     !is_gone && code != ErrorCode::ElectionNotNeeded.code()
 }
 
-/// Returns true if a broker has refused an election. With ZooKeeper, it says so for each partition.
+/// Returns true if a broker has refused an election because it is not the controller. With ZooKeeper, that error comes
+/// for each partition.
 pub fn needs_controller(response: &ElectLeadersResponse) -> bool {
     let partitions = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
     let mut codes = partitions.map(|partition| partition.error_code).chain([response.error_code]);

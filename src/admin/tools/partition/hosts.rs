@@ -45,7 +45,8 @@ impl Hosts {
         for (id, dirs) in cluster.call_each(running, &request, |it| it.error_code).await {
             match async { is_cordoned(cluster, id, &dirs?).await }.await {
                 Ok(is_cordoned) => hosts.closed.extend(is_cordoned.then_some((id, Closed::Cordoned))),
-                // Moving replicas does not take the right to read configs. The controller still enforces a cordon.
+                // Moving replicas does not require the right to read configs, so go on. The controller still enforces a
+                // cordon.
                 Err(error) if error.is(ErrorCode::ClusterAuthorizationFailed) => {
                     note(format!("cannot tell whether broker {id} is cordoned: {error}"));
                 }

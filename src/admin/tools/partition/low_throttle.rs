@@ -1,7 +1,8 @@
 //! Finds throttles that are too low for what producers write to the partitions that move.
 //!
-//! A leader never holds back an in-sync follower, but counts what it sends to it (KIP-73). So a new replica gains only
-//! if the throttle exceeds the producers' rate times the number of all followers, old and new.
+//! A leader never throttles an in-sync follower, but what it sends to one still counts against the throttle (KIP-73).
+//! So a new replica catches up only if the throttle exceeds the producers' rate times the number of all followers, old
+//! and new. For example, with 10 MiB/s of writes, two old followers and a new one, it must exceed 30 MiB/s.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +30,8 @@ pub struct LowThrottle {
     pub advice: String,
 }
 
-/// Returns a warning if `rate` is too low for `plan` and the moves in progress. What cannot be read gives no warning.
+/// Returns a warning if `rate` is too low for `plan` together with the moves in progress. Returns none if the necessary
+/// data cannot be read.
 pub async fn of_plan(cluster: &mut Cluster, plan: &[Move], rate: u64) -> Option<String> {
     let moves = throttle::copies(plan, &state::read(cluster, None).await.ok()?);
     if moves.is_empty() {
@@ -41,13 +43,15 @@ pub async fn of_plan(cluster: &mut Cluster, plan: &[Move], rate: u64) -> Option<
     Some(format!("{message}; `--throttle {}` is enough", enough(&used)))
 }
 
-/// Judges the throttle, if a move among `partitions` is in progress. What cannot be read gives no finding.
+/// Checks whether the throttle is too low, if one of `partitions` is being moved. Finds nothing if the necessary data
+/// cannot be read.
 #[compiled_once]
 pub async fn low_throttle(cluster: &mut Cluster, partitions: &[PartitionState]) -> Option<LowThrottle> {
     if throttle::copies(&[], partitions).is_empty() {
         return None;
     }
-    // Health needs only Describe. Without this right, every broker would log a denial.
+    // `ottla cluster health` needs only Describe, so the client may lack DescribeConfigs. Check that first, or every
+    // broker would log a denial.
     rights::on_cluster(cluster, AclOperation::DescribeConfigs).await.ok()?;
     let all = state::read(cluster, None).await.ok()?;
     let throttled = throttle::throttled(cluster, &all).await.ok()?;
@@ -59,14 +63,15 @@ pub async fn low_throttle(cluster: &mut Cluster, partitions: &[PartitionState]) 
     let responsive = Vec::from_iter(traffic.brokers.keys().copied());
     let limits = throttle::limits(cluster, &responsive).await.ok()?;
     let message = shortfall(&used(&throttled, &traffic), &|id, side| limits.get(&id)?[side])?;
-    // The command throttles all moves, and leaves the lists of other tools as they are.
+    // The advised command throttles all moves, and leaves the throttle lists of other tools as they are. So its rate
+    // must cover both.
     let mut moves = throttle::copies(&[], &all);
     moves.extend(throttled.into_iter().filter(|it| it.added().next().is_none()));
     let command = command_line(cluster, &format!("partition move --throttle {}", enough(&used(&moves, &traffic))));
     Some(LowThrottle { message, advice: format!("run `{command}`") })
 }
 
-/// Returns how much of the throttle new records use up.
+/// Returns how much of each broker's throttle is used up by replicating new records.
 fn used(moves: &[Move], traffic: &Traffic) -> ByBroker {
     let mut used = ByBroker::new();
     for planned in moves {
@@ -78,7 +83,8 @@ fn used(moves: &[Move], traffic: &Traffic) -> ByBroker {
         for id in planned.added() {
             used.entry(id).or_default()[1] += written;
         }
-        // A partition that has moved counts until all have, also on an old replica that has become its leader.
+        // A partition that has finished its move counts against the throttle until all moves have finished. That also
+        // holds on an old replica that has become its leader.
         if let Some(next) = planned.to.first().filter(|id| **id != measured.leader && planned.from.contains(id)) {
             used.entry(*next).or_default()[0] += written * (planned.to.len() as i64 - 1);
         }

@@ -66,7 +66,7 @@ pub enum MoveState {
     Failed,
 }
 
-/// The moves that failed, and the warnings, which fail nothing.
+/// The moves that failed, and the warnings. A warning does not make the command fail.
 #[derive(Debug, Default)]
 pub struct Errors {
     pub moves: BTreeMap<Key, ToolError>,

@@ -47,7 +47,8 @@ impl Obstacle {
             return Some(Self::Unregistered(*id));
         }
         let down = to.iter().find(|id| hosts.is_down(**id) && !partition.isr.contains(id))?;
-        // A move that adds nothing goes on with the replicas that an earlier one adds.
+        // A move that adds no further replica continues an earlier move, so compare it with the replicas from before
+        // that.
         let adds = to.iter().any(|id| !partition.replicas.contains(id));
         let before = if adds { partition.replicas.len() } else { partition.original().len() };
         (to.len() < before).then_some(Self::WaitsFor(*down))
@@ -77,9 +78,9 @@ impl Move {
 pub type Plan = Vec<Move>;
 
 /// Plans replicas for `partitions`. Each replica on a `drained` broker moves to the least loaded broker that is neither
-/// down nor cordoned, preferably in a rack that the partition does not use yet. So does one that is still being added
-/// to a broker that is down. All other replicas stay where they are. A broker's load is the number of partitions in
-/// `counted` that have a replica on it.
+/// down nor cordoned, preferably in a rack that the partition does not use yet. A replica that is still being added to
+/// a broker that is down moves in the same way. All other replicas stay where they are. A broker's load is the number
+/// of partitions in `counted` that have a replica on it.
 ///
 /// `drained` holds the brokers that must give up their replicas. If `replication_factor` is given, replicas are added
 /// or removed to match it.
@@ -156,7 +157,8 @@ pub fn spread(
     even_out(&mut plan, brokers);
     let mut leaders: BTreeMap<i32, usize> = BTreeMap::new();
     for planned in &mut plan {
-        // The operator has named the brokers, and may be giving up the records of a partition that has no leader.
+        // Report no obstacle. The operator has named the brokers, and may mean to give up the records of a partition
+        // that has no leader.
         planned.obstacle = None;
         let first = planned.to.iter().enumerate().min_by_key(|(at, id)| (leaders.get(id).copied().unwrap_or(0), *at));
         if let Some((at, id)) = first.map(|(at, id)| (at, *id)) {

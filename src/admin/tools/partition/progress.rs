@@ -23,7 +23,7 @@ const LINE_INTERVAL_MS: u64 = 10_000;
 const WINDOW_MS: u64 = 35_000;
 /// The shortest time that gives a rate.
 const MIN_WINDOW_MS: u64 = 2_000;
-/// A move that has gained nothing for less time may be between two bursts.
+/// A move counts as stalled only after this long without gaining. Before that, it may just be between two bursts.
 const MIN_STALL_MS: u64 = 12_000;
 
 /// The progress of a plan.
@@ -75,7 +75,7 @@ impl Progress {
     }
 }
 
-/// How much new replicas have, and how much they need.
+/// How many bytes the new replicas have, and how many they need.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Copied {
     bytes: i64,
@@ -94,9 +94,10 @@ impl Copied {
 pub struct Pace(VecDeque<(Instant, Copied)>);
 
 impl Pace {
-    /// Adds a measurement. Returns the rate and the time that is left, once there are enough.
+    /// Adds a measurement. Once there are enough measurements, returns the rate and the remaining time as text.
     pub fn forecast(&mut self, now: Instant, copied: Copied) -> Option<String> {
-        // A replica shrinks by retention, and seems to if its broker does not respond.
+        // Drop old measurements, and those that were larger. A replica shrinks through retention, and seems to shrink
+        // if its broker does not respond.
         self.0.retain(|(at, earlier)| now.ms_since(*at) <= WINDOW_MS && earlier.bytes <= copied.bytes);
         self.0.push_back((now, copied));
         let (since, first) = self.0[0];
@@ -109,7 +110,8 @@ impl Pace {
         if left == 0 {
             return Some(rate);
         }
-        // Producers add to what is left, so the rate alone does not tell the end.
+        // Producers add to what is left, so the end is estimated from how fast the rest shrinks, not from the copy
+        // rate.
         let gained = first.total - first.bytes - left;
         if gained <= 0 && now.ms_since(since) < MIN_STALL_MS {
             return None;
@@ -155,7 +157,7 @@ async fn sizes(cluster: &mut Cluster, plan: &[Move]) -> Sizes {
     let request = DescribeLogDirsRequest::default().with_topics(Some(topics.into_iter().map(topic).collect()));
     let mut brokers: BTreeSet<i32> =
         plan.iter().flat_map(|planned| planned.from.iter().chain(&planned.to)).copied().collect_set();
-    // Do not wait for a broker that is drained because it is down.
+    // Skip the brokers that are not running: a broker may be drained precisely because it is down.
     let running = cluster.broker_ids().await.unwrap_or_default();
     brokers.retain(|id| running.contains(id));
     let mut sizes = Sizes::new();

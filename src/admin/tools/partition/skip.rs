@@ -31,7 +31,7 @@ pub async fn skip(cluster: &mut Cluster, args: &SkipArgs) -> Result<Report, Tool
         let has_reported = |id: &i32| reports.of(partition, *id).is_ok();
         let replica = format!("{} on broker {broker}", partition.name());
         let holes = match reports.of(partition, broker) {
-            // Such a broker keeps no holes.
+            // A broker that cannot report runs Apache Kafka or an older Ottla, and has no holes to skip.
             Err(error) if error.is(ErrorCode::UnsupportedVersion) && partition.replicas.iter().any(has_reported) => {
                 continue;
             }

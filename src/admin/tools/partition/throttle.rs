@@ -1,9 +1,13 @@
 //! The replication throttle for reassignments (KIP-73). It consists of a rate for each broker, and lists of throttled
 //! replicas for each topic.
 //!
-//! A throttle may outlive the command that set it, and an operator may have throttles of their own. To tell the two
-//! apart, the lists carry marks: entries for a partition that cannot exist. What follows the first mark belongs to a
-//! move, and the broker ids of the marks say whose rates do.
+//! A throttle may outlive the command that set it, and an operator may have set throttles of their own. To tell the two
+//! apart, the lists contain *marks*: entries for a partition that cannot exist, 2147483647. The entries after the first
+//! mark belong to a move, and so do the rates of the brokers that the marks name.
+//!
+//! For example, in the list
+//! `0:1,2147483647:2,2147483647:2147483647,5:2`, the entry `0:1` is the operator's. The entry `5:2` and the rates of
+//! broker 2 belong to a move, and are removed after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +27,7 @@ use crate::report::note;
 
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
-/// The partition of a mark, and the broker of a mark that stands for no rate.
+/// The partition number of a mark. Also the broker id of the last mark, which stands for no broker's rate.
 const MARK: i32 = i32::MAX;
 /// `DescribeConfigsResponse.ConfigSource.DYNAMIC_BROKER_CONFIG`.
 const SET_ON_BROKER: i8 = 2;
@@ -33,8 +37,8 @@ const SET_ON_BROKER: i8 = 2;
 pub struct PreviousRates(BTreeMap<i32, Configs>);
 
 impl PreviousRates {
-    /// Tells the user how to get back the rates that the move has replaced. `is_left` says that this command will
-    /// not restore them.
+    /// Tells the user how to restore the rates that the move has replaced. `is_left` is true if this command will not
+    /// restore them itself.
     pub fn note(&self, cluster: &Cluster, is_left: bool) {
         let when = if is_left { "after the move" } else { "if this command is interrupted" };
         for (id, rates) in self.0.iter().filter(|(_, rates)| !rates.is_empty()) {
@@ -45,8 +49,8 @@ impl PreviousRates {
     }
 }
 
-/// Returns the moves that need a throttle: those of `plan`, and those in progress, if they copy something. Any other
-/// would only use up the throttle.
+/// Returns the moves that need a throttle: those of `plan` and those in progress, if they copy something. Throttling a
+/// move that copies nothing would only use up the throttle.
 pub fn copies(plan: &[Move], partitions: &[PartitionState]) -> Vec<Move> {
     let planned = plan.iter().map(key).collect_set();
     let in_progress = partitions.iter().filter(|it| it.is_reassigning()).map(|it| Move::new(it, it.target()));
@@ -99,13 +103,13 @@ pub async fn set(
 pub async fn change(cluster: &mut Cluster, moving: &[Move], rate: u64) -> Result<(), ToolError> {
     let mut previous = PreviousRates::default();
     let result = set(cluster, &[], rate, &mut previous).await;
-    // These are not restored: they may be the very throttle that was to be changed.
+    // These rates are not restored later, because they may be the very throttle that the user wants to change.
     for (id, rates) in previous.0.iter().filter(|(_, rates)| !rates.is_empty()) {
         let rates = joined(rates.iter().map(|(key, value)| format!("{key}={value}")));
         note(format!("this replaces a throttle of broker {id} that is not marked as a move's: {rates}"));
     }
     result?;
-    // Topics that have moved would go on using up the throttle.
+    // Unthrottle the topics that have finished moving. They would go on using up the throttle.
     let lists = lists(cluster).await?;
     let marked = marked_brokers(&lists);
     let topics = moving.iter().map(|it| &it.topic).collect_set();
@@ -122,7 +126,7 @@ pub async fn change(cluster: &mut Cluster, moving: &[Move], rate: u64) -> Result
 pub async fn remove(cluster: &mut Cluster, previous: &PreviousRates) -> Result<(), ToolError> {
     let lists = lists(cluster).await?;
     let running = cluster.broker_ids().await?;
-    // Rates first: until they are gone, the marks are needed for another attempt.
+    // Remove the rates first. If that fails, another attempt needs the marks to find them.
     let ids: BTreeSet<i32> = marked_brokers(&lists).into_iter().chain(previous.0.keys().copied()).collect_set();
     for id in ids {
         if !running.contains(&id) {
@@ -158,8 +162,8 @@ async fn rewrite_marked(
     }
 }
 
-/// Returns the partitions that are throttled on their leaders, by whatever tool. One that has finished its move stays
-/// in the lists, and goes on using up the throttle.
+/// Returns the partitions that are throttled on their leaders, whichever tool has throttled them. A partition that has
+/// finished its move stays in the lists, and goes on using up the throttle.
 pub async fn throttled(cluster: &mut Cluster, partitions: &[PartitionState]) -> Result<Vec<Move>, ToolError> {
     Ok(listed_on_leaders(&lists(cluster).await?, partitions))
 }

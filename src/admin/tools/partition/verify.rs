@@ -21,7 +21,7 @@ use crate::report::{self, Report, lines};
 use crate::rights;
 
 const POLL: Duration = Duration::from_millis(250);
-/// How long the command waits for repairs while none of them ends.
+/// How long the command keeps waiting for repairs if none of them finishes.
 const REPAIR_PATIENCE_MS: u64 = 60_000;
 
 /// The output of `ottla partition verify`.
@@ -91,7 +91,8 @@ pub async fn verify(cluster: &mut Cluster, selection: &Selection) -> Result<Repo
     rights::alter_cluster(cluster).await?;
     let partitions = selection.read_metadata(cluster).await?;
     let first = Round::run(cluster, &Vec::from_iter(&partitions)).await?;
-    // The hashes of a damaged replica say nothing, and its repair deserves a check.
+    // Check repaired partitions a second time: the hashes of a damaged replica mean nothing, and the repair itself
+    // should be verified.
     let was_damaged =
         |it: &PartitionState| it.replicas.iter().any(|id| first.replica(it, *id).state == ReplicaState::Repaired);
     let second = Round::run(cluster, &Vec::from_iter(partitions.iter().filter(|it| was_damaged(it)))).await?;
@@ -176,7 +177,7 @@ impl Round {
         let whole = replicas.iter().filter(|it| it.state == ReplicaState::Whole);
         let whole =
             Vec::from_iter(whole.flat_map(|it| self.after.of(partition, it.broker)).filter(|it| !it.is_compacted));
-        // Retention may have deleted segments before they were read.
+        // Ignore differences before `kept_from`: retention may have deleted those segments before they were read.
         let (order, kept_from) = (common_offsets(&self.before, partition), common_offsets(&self.after, partition).from);
         let differences = (0..DIGESTS).filter_map(|at| {
             let first = order.from.0.saturating_add(order.offsets_per_digest().saturating_mul(at as i64));

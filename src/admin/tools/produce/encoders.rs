@@ -14,7 +14,8 @@ use crate::report::note;
 use crate::schema::client::{RegistryClient, url};
 use crate::schema::version;
 
-/// The time for which the registry is asked whether a topic has a subject. Records do not wait longer for a warning.
+/// How long to wait for the registry to say whether a topic has a subject. The answer only decides on a warning, so
+/// records do not wait longer for it.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The options that choose schemas.
@@ -67,11 +68,12 @@ impl SubjectArgs {
     }
 }
 
-/// The encoders of the sides that have a subject. Each `Once` stands for a warning.
+/// The encoders for the key and the value, if they have a subject. Each `Once` makes sure that a warning is printed
+/// only once.
 #[derive(Debug, Default)]
 pub struct Encoders {
     sides: Vec<(Side, Encoder, Once)>,
-    /// The subject that the topic has for its values, if they are not encoded.
+    /// The topic's subject for values, if it has one although the values are not being encoded.
     unused_subject: Option<(String, Once)>,
 }
 
@@ -84,7 +86,8 @@ impl Encoders {
         self.sides.iter().any(|(side, ..)| *side == Side::Value)
     }
 
-    /// Calls `visit` with the encoded record. If its line of `json` has a decoded key or value, that is what is encoded.
+    /// Calls `visit` with the encoded record. If the record comes from a line of `json` that has a decoded key or
+    /// value, that decoded form is encoded instead of the stored bytes.
     pub fn encode(
         &self,
         mut record: NewRecord<'_>,
@@ -114,7 +117,7 @@ impl Encoders {
             let hint = if may_mean_null { "; --null-marker null sends it as null" } else { "" };
             encoded[*side as usize] =
                 Some(bytes.map_err(|error| format!("the {name} cannot be encoded: {error}{hint}"))?);
-            // Deserializers would prefer it to the new id.
+            // Remove the old schema header, because deserializers would prefer it to the new schema id.
             record.headers.retain(|header| header.key != side.schema_header());
         }
         let [key, value] = encoded.each_ref().map(Option::as_deref);

@@ -87,7 +87,8 @@ impl JsonLine {
         serde_json::from_slice(line).map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))
     }
 
-    /// Returns the decoded key or value, if there is one. `line` is what was parsed, and has its digits as they are.
+    /// Returns the decoded key or value, if the line has one. It is cut from `line`, the text that was parsed, so that
+    /// numbers keep their exact digits.
     pub fn decoded(&self, line: &[u8], side: Side) -> Option<Decoded> {
         let text = decoding::member(str::from_utf8(line).ok()?, &format!("decoded_{}", side.name()))?;
         let (name, branches) = match side {

@@ -111,7 +111,7 @@ impl LineReader {
         };
         if !self.is_json {
             match self.parse(line) {
-                // Where records need a separator or JSON, a blank line is none.
+                // Skip a blank line where a record needs a separator or must be JSON.
                 Err(_) if line.trim_ascii().is_empty() => {}
                 Ok(NewRecord { value: Some(_), .. }) if !self.encoders.is_empty() && line.trim_ascii().is_empty() => {}
                 record => visit(record?, None)?,

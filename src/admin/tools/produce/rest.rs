@@ -26,7 +26,7 @@ impl Rest {
         Self { from_line, unwritten, unconfirmed: ranges(&delivery.unconfirmed) }
     }
 
-    /// Lists every line, however many: the command cannot be run again to find them out.
+    /// Lists every line number, however many there are, because the command cannot be run again to find them out.
     pub fn text(&self) -> String {
         let mut text = String::new();
         for (label, ranges) in [("perhaps written", &self.unconfirmed), ("not written", &self.unwritten)] {

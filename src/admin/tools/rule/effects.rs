@@ -18,7 +18,7 @@ pub(super) async fn on_topics(cluster: &mut Cluster, rule: &TopicRule) -> Result
     topics.retain(|topic| rule.covers(leaders::name(topic).as_ref()));
     let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(leaders::name(topic).as_ref())));
     let described = configs::describe_visible(cluster, &resources, None).await?;
-    // The described values are the effective ones, so it does not matter which node they are put on.
+    // The described values are the effective ones, so no default of the node is used, and any node will do.
     let node = NodeConfig::from_settings(preset::single_node()).map_err(|error| ToolError::Usage(error.plain()))?;
     let mut warnings = Vec::new();
     for ((topic, resource), entries) in topics.iter().zip(&resources).zip(described) {
@@ -42,7 +42,8 @@ pub(super) async fn on_topics(cluster: &mut Cluster, rule: &TopicRule) -> Result
     Ok((topics.len(), warnings))
 }
 
-/// Warns of the running brokers that do not know rules. They take the stored one for a secret of some plug-in.
+/// Warns of the running brokers that do not know rules. They are recognized by reporting the stored rule as sensitive,
+/// because they take an unknown key for the secret of some plug-in.
 pub(super) async fn on_brokers(cluster: &mut Cluster, name: &str) -> Vec<String> {
     let request = MetadataRequest::default().with_topics(Some(Vec::new()));
     let Ok(metadata) = cluster.metadata(&request).await else { return Vec::new() };
@@ -58,7 +59,7 @@ pub(super) async fn on_brokers(cluster: &mut Cluster, name: &str) -> Vec<String>
     warnings
 }
 
-/// Names the topics that no rule protects any more, once these rules are set or deleted.
+/// Returns a warning that names the topics which lose all protection once these rules are set or deleted.
 pub async fn on_protection(cluster: &mut Cluster, changes: &[(&String, Option<&TopicRule>)]) -> Option<String> {
     let before = super::visible(cluster).await?;
     let unchanged = before.iter().filter(|(name, _)| changes.iter().all(|(changed, _)| changed != name));

@@ -1,4 +1,4 @@
-//! Sends requests to a schema registry: over HTTP, or inside DescribeCluster requests to the cluster's own.
+//! Sends requests to a schema registry: over HTTP, or, to the cluster's own registry, inside DescribeCluster requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +15,8 @@ use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 
 use crate::error::ToolError;
 
-/// A client for a schema registry. What does not exist is the error RESOURCE_NOT_FOUND, and a broker without a registry
-/// is UNSUPPORTED_VERSION.
+/// A client for a schema registry. A request for something that does not exist fails with RESOURCE_NOT_FOUND, and a
+/// request to a broker without a registry fails with UNSUPPORTED_VERSION.
 #[derive(Clone)]
 pub struct RegistryClient {
     route: Route,
@@ -54,7 +54,7 @@ pub async fn has_registry(cluster: &mut Cluster) -> Result<bool, ToolError> {
     if !cluster.supports(ApiKey::DescribeCluster as i16, 0) {
         return Ok(false);
     }
-    // Any answer will do, also a refusal.
+    // Any answer shows that there is a registry, even a refusal.
     let call = RegistryCall { method: "GET".to_owned(), target: "/".to_owned(), ..RegistryCall::default() };
     let request = DescribeClusterRequest::default().with_unknown_tagged_fields(own_fields::with(&call));
     Ok(own_fields::get::<RegistryAnswer>(&cluster.call(&request).await?.unknown_tagged_fields).is_some())
@@ -69,8 +69,8 @@ pub fn if_exists<T>(result: Result<T, ToolError>) -> Result<Option<T>, ToolError
 }
 
 impl RegistryClient {
-    /// Creates a client for the registry at `url`, or else for that of the cluster, with the same login. The first
-    /// request connects.
+    /// Creates a client for the registry at `url`. Without `url`, it uses the registry of `cluster`, with the same
+    /// login. It connects at the first request.
     pub fn new(url: Option<&str>, cluster: &Cluster) -> Self {
         let timeout = cluster.patience.timeout();
         if let Some(url) = url {
@@ -91,14 +91,15 @@ impl RegistryClient {
         matches!(self.route, Route::Kafka(_))
     }
 
-    /// Returns the source of the schemas for the records of a topic. For the cluster's own registry, its cache is new.
+    /// Returns the source of the schemas for the records of a topic. With the cluster's own registry, each call returns
+    /// a source with an empty cache.
     pub fn schemas(&self, topic: &str) -> SchemaRegistry {
         if let Route::Http { schemas, .. } = &self.route {
             return schemas.clone();
         }
         let client = self.clone();
         SchemaRegistry::for_topic(topic, move |path| {
-            // The caller is no worker of the runtime, so it can wait for a task.
+            // The caller does not run on a worker thread of the runtime, so it may block until a task is done.
             let (client, path, (sender, answer)) = (client.clone(), path.to_owned(), std::sync::mpsc::channel());
             host::task::spawn(async move { sender.send(client.send("GET", &path, None).await) });
             match if_exists(answer.recv().map_err(|_| SchemaError::Unavailable("it was cancelled".to_owned()))?) {
@@ -120,7 +121,7 @@ impl RegistryClient {
         version: Option<i32>,
         message: Option<&str>,
     ) -> Result<Encoder, ToolError> {
-        // This request fails with the registry's own words.
+        // Read the version first, because this request fails with the registry's own error message.
         let version = self.version(subject, version).await?.version;
         self.schemas(topic).encoder(subject, Some(version), message).await.map_err(|error| {
             let text = format!("version {version} of {subject} cannot be used: {error}");

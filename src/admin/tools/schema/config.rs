@@ -57,7 +57,7 @@ pub async fn run(registry: &RegistryClient, args: &ConfigArgs) -> Result<Report,
         changes.push(("config", json!({"compatibility": level.to_ascii_uppercase()})));
     }
     if let Some(mode) = args.mode.as_deref().map(str::to_ascii_uppercase) {
-        // A scope that only reads takes no config.
+        // A read-only scope accepts no change of its config. So set a read-only mode last, and any other mode first.
         let at = if mode.starts_with("READONLY") { changes.len() } else { 0 };
         changes.insert(at, ("mode", json!({"mode": mode})));
     }

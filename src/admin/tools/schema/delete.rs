@@ -49,7 +49,7 @@ async fn delete(registry: &RegistryClient, subject: &str, args: &DeleteArgs) -> 
         }
         target += &format!("/versions/{version}");
     }
-    // A permanent delete has two steps, and should not be refused after the first.
+    // Check the references first. A permanent delete has two steps, and should not be refused after the first one.
     for version in live.iter().chain(deleted.iter().filter(|_| args.permanent)) {
         let referrers = format!("{}/versions/{version}/referencedby?deleted={}", path(subject), args.permanent);
         let ids: Vec<i32> = if_exists(registry.get(&referrers).await)?.unwrap_or_default();

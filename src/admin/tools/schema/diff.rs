@@ -9,7 +9,8 @@ use crate::report::{Report, lines};
 
 /// The number of unchanged lines that are shown around a change.
 const CONTEXT: usize = 5;
-/// The maximum number of pairs of lines that are compared. Beyond it, all from the first to the last change is replaced.
+/// The maximum number of pairs of lines that are compared. Beyond it, everything from the first to the last changed
+/// line is shown as replaced.
 const MAX_PAIRS: usize = 4 << 20;
 
 /// The options of `ottla schema diff`.

@@ -39,7 +39,7 @@ pub async fn run(registry: &RegistryClient, args: &ImportArgs) -> Result<Report,
     let mut opened = 0;
     let import = async {
         for subject in plan.final_modes.keys() {
-            // A request that fails may still have had its effect.
+            // Count the subject before the request, because a request that fails may still have changed the mode.
             opened += 1;
             registry.set_mode(subject, Some(IMPORT)).await?;
         }
@@ -81,7 +81,8 @@ async fn apply(registry: &RegistryClient, step: &Step<'_>) -> Result<(), ToolErr
         Step::Add(version) => {
             let mut body = version.content();
             (body["id"], body["version"]) = (version.id.into(), version.version.into());
-            // The text decides the guid. Other registries ignore the parameter.
+            // Ask the registry to store the text verbatim, because the guid depends on it. Other registries ignore the
+            // parameter.
             let target = path(&version.subject) + "/versions?verbatim=true";
             let answer: serde_json::Value = registry.post(&target, &body).await?;
             if answer["id"] != version.id {

@@ -88,7 +88,7 @@ pub struct SchemaCheck {
 
 impl SchemaType {
     fn guess(file: &Path, text: &str) -> Option<Self> {
-        // Avro schemas are often kept in `.json` files. No JSON Schema has these forms.
+        // Avro schemas are often kept in `.json` files. They are recognized by forms that no JSON Schema has.
         let is_avro = |json: Value| {
             json.is_array()
                 || json.is_string()
@@ -108,7 +108,7 @@ impl FileArgs {
     /// Returns the body of a request with the schema.
     async fn content(&self, registry: &RegistryClient) -> Result<Value, ToolError> {
         let text = input::unicode_text(&self.file, MAX_FILE_BYTES)?;
-        // A registry would take it for the latest version.
+        // A registry would take an empty schema to mean the latest version.
         if text.trim().is_empty() {
             return Err(ToolError::file(&self.file, "the file is empty"));
         }
@@ -129,7 +129,7 @@ impl FileArgs {
         Ok(json!({"schemaType": schema_type, "schema": text, "references": references}))
     }
 
-    /// Without the parameter, the subject's config decides.
+    /// Returns the query for `--normalize`. Without the parameter, the subject's config decides.
     fn query(&self) -> &'static str {
         if self.normalize { "?normalize=true" } else { "" }
     }
@@ -168,9 +168,9 @@ pub async fn register(registry: &RegistryClient, args: &RegisterArgs) -> Result<
     Ok(Report::new(text, &RegisteredSchema { subject, version, id, is_dry_run: args.dry_run, is_new }))
 }
 
-/// Returns the version and the id if the subject has the schema, and fails if that is incompatible.
+/// Returns the version and the id if the subject already has the schema. Otherwise fails if the schema is incompatible.
 async fn preview(registry: &RegistryClient, args: &FileArgs, content: &Value) -> Result<Option<(i32, i32)>, ToolError> {
-    // A look-up also searches the namesakes in other contexts.
+    // A look-up also searches subjects of the same name in other contexts, so check which subject it has found.
     let found = if_exists(args.look_up(registry, content).await)?;
     if let Some(found) = found.filter(|found| found.subject == args.subject) {
         return Ok(Some((found.version, found.id)));
@@ -180,7 +180,7 @@ async fn preview(registry: &RegistryClient, args: &FileArgs, content: &Value) ->
     if check.is_compatible { Ok(None) } else { Err(ToolError::kafka(ErrorCode::InvalidRequest, message)) }
 }
 
-/// Returns the version and the id.
+/// Registers the schema, and returns its version and id.
 async fn add(registry: &RegistryClient, args: &FileArgs, content: &Value) -> Result<(i32, i32), ToolError> {
     #[derive(Deserialize)]
     struct Answer {

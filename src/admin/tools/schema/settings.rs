@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use super::client::{RegistryClient, if_exists};
 use crate::error::ToolError;
 
-/// The scope of `/config` and `/mode`, which also answer with what they inherit.
+/// The scope of `/config` and `/mode`. Their responses include the values that this scope only inherits.
 pub const DEFAULT_CONTEXT: &str = ":.:";
 /// The scope that all contexts inherit from.
 pub const GLOBAL_CONTEXT: &str = ":.__GLOBAL:";

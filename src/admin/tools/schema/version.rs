@@ -10,7 +10,7 @@ use crate::error::ToolError;
 use crate::printable::printable_json;
 use crate::report::Report;
 
-/// JSON that would be longer with indentation stays on one line.
+/// JSON that would be longer than this with indentation stays on one line.
 const MAX_INDENTED_BYTES: usize = 4 << 20;
 
 /// The options of `ottla schema get`.

@@ -110,7 +110,7 @@ async fn delete(
     let mut explained = BTreeMap::new();
     for (partition, result) in results {
         let mut result = result.map_err(ToolError::from);
-        // The response has no room for the name of a rule.
+        // The response has no field for the name of a rule, so look the rule up.
         if result.as_ref().is_err_and(|error| error.is(ErrorCode::PolicyViolation)) {
             result = rule::check_trim(cluster, &partition.topic).await.and(result);
         }
@@ -147,7 +147,7 @@ async fn check_topic(cluster: &mut Cluster, topic: &TopicName) -> Result<(), Too
     }
     rule::check_trim(cluster, topic).await?;
     let described = configs::describe_visible(cluster, &[Resource::topic(topic)], Some(&["cleanup.policy"])).await?;
-    // An empty policy allows it too (KIP-1161).
+    // An empty cleanup policy also allows trimming (KIP-1161).
     let forbids = |policy: &str| policy.contains("compact") && !policy.contains("delete");
     match described.iter().flatten().any(|config| config.value.as_deref().is_some_and(forbids)) {
         true => Err(ToolError::kafka(ErrorCode::PolicyViolation, "cleanup.policy does not include delete")),

@@ -57,7 +57,8 @@ pub async fn find(
         !known.contains_key(&(producer.producer_id, partition))
     });
     if !is_complete && !open.is_empty() {
-        // Aborting a transaction that a silent coordinator is about to commit would break its atomicity.
+        // Report none of them. A coordinator that has not responded may be about to commit one, and aborting that
+        // transaction would break its atomicity.
         let what = format!("whether {} old transactions are hanging", open.len());
         cluster.missing().add_entries(what, &"not all coordinators responded");
         open.clear();

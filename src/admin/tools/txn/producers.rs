@@ -150,7 +150,7 @@ async fn read(
 /// `TOPIC-PARTITION`) to transactional id, with one entry for each partition of each open transaction. Coordinators
 /// silently omit transactional ids that the client is not authorized to describe.
 ///
-/// The flag is false if a coordinator was not heard, so that a missing entry proves nothing.
+/// The returned flag is false if a coordinator has not responded. A missing entry then proves nothing.
 ///
 /// # Errors
 /// A coordinator cannot be reached, or has not loaded its transactions yet.

@@ -1,4 +1,4 @@
-//! Compares a file with the cluster, and takes out of it what a [`Start`] holds back.
+//! Compares a file with the cluster, and removes from the file the values that [`Start`] decides not to apply.
 
 use client::cluster::Cluster;
 use model::acl::AclPermissionType;
@@ -12,7 +12,8 @@ use crate::consequences::{Forecast, Removal};
 use crate::error::ToolError;
 use crate::{acl, quota, rule};
 
-/// Takes out of the file what is not to be applied, and returns a warning for each such difference.
+/// Removes from the file what must not be applied. Returns a warning for each place where the cluster therefore goes on
+/// differing from the file.
 pub async fn keep_only_edits(
     cluster: &mut Cluster,
     file: &mut File,

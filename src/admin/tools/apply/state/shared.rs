@@ -8,7 +8,7 @@ use super::history::History;
 use crate::configs::{self, Resource};
 use crate::error::ToolError;
 
-/// A config has at most 32,767 bytes.
+/// The history is split over several configs, because the value of a config has at most 32,767 bytes.
 const PART_BYTES: usize = 32_000;
 pub const MAX_PARTS: usize = 64;
 
@@ -25,7 +25,7 @@ pub async fn read(cluster: &mut Cluster) -> Result<History, ToolError> {
     }
     let mut parts = configs::values(described);
     let text = String::from_iter(keys.iter().map_while(|key| parts.remove(key)));
-    // Parts of a longer, earlier state may follow.
+    // Read only the first JSON value, because parts of an earlier, longer history may follow it.
     History::deserialize(&mut serde_json::Deserializer::from_str(&text))
         .map_err(|error| ToolError::Usage(format!("{APPLIED_PREFIX}* cannot be read: {error}")))
 }

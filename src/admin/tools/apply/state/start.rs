@@ -1,13 +1,37 @@
-//! Decides which values of its file a start applies. Does no I/O.
+//! Decides which values of its file a *start* applies. A start is one run of `ottla apply --state`, as a node makes
+//! when it starts. Does no I/O.
 //!
-//! A start must never delete records that an operator wants to keep. Its file may be of any age, and anybody may have
-//! changed the cluster. So it makes a topic keep less only if both of these hold:
+//! A start must never delete records that an operator wants to keep. Yet its file may be of any age, and anybody may
+//! have changed the cluster since the file was written. So a start applies only *edits*, the values that the file has
+//! changed, and it makes a topic keep fewer records only if both of these hold:
 //!
-//! 1. The edit is new to the cluster. Otherwise it may have been applied, and then reverted.
-//! 2. The cluster has the value that a file has set last, or none if no file has set one. Otherwise an operator has
-//!    chosen that value, perhaps after the edit was written.
+//! 1. The edit is new to the cluster. Otherwise it may have been applied before, and then reverted on purpose.
+//! 2. The cluster has the value that a file has set last, or no value if no file has set one. Otherwise an operator has
+//!    chosen the present value, perhaps after the edit was written.
 //!
 //! An ACL that allows is added only the first time that a file has it. If it is missing later, it was revoked.
+//!
+//! Two records tell an edit from an old value. Each node keeps its own last file in a `State`, and the `History` has
+//! what the files of all nodes contained. A file has *said* a value if it contained the value, and has *set* it if the
+//! cluster also received it.
+//!
+//! # Example
+//!
+//! Nodes 1, 2 and 3 run with `--shared-state`. All have started with file A, in which the topic `orders` has a
+//! retention of 7 days.
+//!
+//! 1. At 9:00, node 1 restarts with file B, which says 1 day. No file has said that before (`Edit::First`), and the
+//!    cluster still has the 7 days that A set. Both conditions hold, so the retention becomes 1 day.
+//! 2. At 10:00, an operator raises it to 30 days with `ottla config set`.
+//! 3. At 11:00, node 2 restarts with B. The value differs from that of node 2's last file, but the history shows that a
+//!    file has said it last, so it is no edit (`Edit::None`). The 30 days stay, with a warning.
+//! 4. At 12:00, node 3 restarts, still with A. Its file has not changed, so the 30 days stay again.
+//! 5. At 13:00, node 1 restarts with file C, which says 2 days. This edit is new, but the cluster has 30 days, not the
+//!    1 day that a file has set last. The second condition fails, so the 30 days stay, and the warning asks the
+//!    operator to apply the file by hand (`Reason::MayDelete`).
+//!
+//! If node 1 had instead gone back to A at 9:30, that would have been a new edit too (`Edit::Rollback`), and the
+//! retention would have returned to 7 days.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,16 +43,17 @@ use crate::apply::current::OwnConfigs;
 use crate::apply::keys;
 use crate::configs::{Configs, Resource};
 
-/// What a value of the file is to the cluster.
+/// Whether a value of the file is an edit, and whether the cluster has seen it before.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Edit {
-    /// This node or the cluster had it last, or the file is known to be outdated.
+    /// No edit: this node's last file had the value, or a file has said it last, or the file is known to be outdated.
     None,
-    /// A file has had it before, and this node may only be late.
+    /// A file has said the value before. This node may only be late in getting that file.
     Repeated,
-    /// A file has had it before, but not since this node's last start, which had the newest value.
+    /// A deliberate return to an earlier value: this node's last file had the newest value, and no file has said the
+    /// earlier one since this node's last start.
     Rollback,
-    /// No file has had it.
+    /// No file has said the value before.
     First,
 }
 
@@ -51,9 +76,9 @@ pub enum Reason {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Loss {
     None,
-    /// A topic keeps less, but has nothing to lose yet.
+    /// A topic will keep fewer records, but has none that would be deleted yet.
     Later,
-    /// Also if that cannot be found out.
+    /// Records would be deleted now, or it cannot be found out whether they would.
     Now,
 }
 
@@ -71,18 +96,19 @@ pub struct Start {
     file: State,
     /// The file of this node's last start.
     own: Option<State>,
-    /// The cluster's, if nodes record their starts there; otherwise this node's.
+    /// The cluster's history, if nodes record their starts in the cluster. Otherwise this node's own history.
     history: History,
-    /// What the cluster has recorded, if `history` is this node's.
+    /// The cluster's history, if `history` is this node's own. Otherwise empty.
     by_others: History,
-    /// False if the file may be of any age, or other nodes may have applied files without a record.
+    /// False if this node has no record of its last start, so that the file may be of any age, or if other nodes may
+    /// have applied files without recording them.
     knows_all_starts: bool,
     is_older_version: bool,
-    /// True if the file is not the newest, and this node is not rolling back from the newest.
+    /// True if the file is known and is not the newest, unless this node is rolling back from the newest file.
     is_outdated: bool,
     /// The keys whose values are not applied.
     held: BTreeSet<u64>,
-    /// The keys of retention that an operator has changed.
+    /// The retention keys whose values an operator has changed by other means than a file.
     overridden: BTreeSet<u64>,
 }
 
@@ -122,7 +148,8 @@ impl Start {
         }
     }
 
-    /// Returns a value of this node's last file. That was never applied to a topic which was created again since.
+    /// Returns a value of this node's last file. Returns `None` for a topic that has been created again since, because
+    /// that file was never applied to the new topic.
     fn own_value(&self, entry: &str, key: &str) -> Option<&str> {
         let own = self.own.as_ref()?;
         if own.topic_ids.get(entry) != self.file.topic_ids.get(entry) {
@@ -131,7 +158,7 @@ impl Start {
         own.value(entry, key)
     }
 
-    /// Returns true if this node's last file has said what the last of all files has.
+    /// Returns true if, for this key, this node's last file agrees with what any file has said last.
     fn was_up_to_date(&self, entry: &str, key: &str) -> bool {
         let own = self.own_value(entry, key).map(|value| hash([value]));
         self.own.is_some() && own == self.history.last_said(self.file.hash_of_key(entry, key))
@@ -149,7 +176,8 @@ impl Start {
             return Edit::None;
         }
         let was_up_to_date = self.was_up_to_date(entry, key);
-        // The newest version may be that of another file, which must not hide a rollback of this one.
+        // Nodes may apply different files, so the newest version may belong to another file. This file then seems
+        // outdated, but a rollback of it must still be recognized.
         let leaves_newest_value = own.is_some() && was_up_to_date;
         if self.is_outdated && !leaves_newest_value {
             return Edit::None;
@@ -202,7 +230,8 @@ impl Start {
         wanted
     }
 
-    /// Returns the edits whose [`Loss`] must be known for [`Start::hold_configs`]; none if any loss is allowed.
+    /// Returns the edits for which the caller must find out the [`Loss`] before it calls [`Start::hold_configs`].
+    /// Returns none if the edits are allowed whatever they delete.
     pub fn edits_to_forecast(&self, resource: &Resource, present: &OwnConfigs) -> Configs {
         let edits = self.edits_of_retention(resource, present);
         let is_safe = edits.iter().all(|(key, new)| self.may_change_retention(resource, key, new, present, Loss::Now));
@@ -232,8 +261,8 @@ impl Start {
         if !is_new || !is_untouched {
             return false;
         }
-        // Without a record of all starts, the edit only seems new. That is enough for a topic that a client has created
-        // just before the first start.
+        // Without a record of all starts, the edit may only seem new. Allow it anyway if the key has no value yet and
+        // no record is deleted now. That is the case for a topic that a client has created just before the first start.
         self.knows_all_starts || (old.is_none() && loss != Loss::Now)
     }
 
@@ -245,7 +274,8 @@ impl Start {
     pub fn hold_configs(&mut self, resource: &Resource, present: &OwnConfigs, loss: Loss) -> BTreeMap<String, Reason> {
         let entry = resource.to_string();
         let retention = self.edits_of_retention(resource, present);
-        // A part of a new retention may delete what the whole keeps, so all of it is applied, or none.
+        // Apply all edits of the retention, or none. Some of them alone may delete records that all together would
+        // keep.
         let is_safe = retention.iter().all(|(key, new)| self.may_change_retention(resource, key, new, present, loss));
         let mut held = BTreeMap::new();
         for (key, new) in self.differences(resource, present) {
@@ -270,7 +300,8 @@ impl Start {
         held
     }
 
-    /// Returns why an ACL that the cluster lacks is not added. One that denies exposes nothing if it comes back.
+    /// Returns why an ACL that the cluster lacks is not added, or `None` if it is added. An ACL that denies may come
+    /// back after it was removed, because that exposes nothing.
     pub fn hold_acl(&self, entry: &str, denies: bool) -> Option<Reason> {
         match self.edit(entry, "") {
             Edit::None => Some(Reason::NotEdited),
@@ -279,7 +310,7 @@ impl Start {
         }
     }
 
-    /// Returns why a rule keeps the text `stored`, although the file has another.
+    /// Returns why a rule keeps the text `stored` although the file has another, or `None` if the rule is changed.
     pub fn hold_rule(&mut self, entry: &str, stored: Option<&str>) -> Option<Reason> {
         if !self.is_edited(entry, RULE) {
             return Some(Reason::NotEdited);
@@ -291,7 +322,8 @@ impl Start {
         Some(Reason::MayWeaken)
     }
 
-    /// Returns the node's state and the history once the file is applied. `topic_ids` has those of the new topics too.
+    /// Returns the node's state and the history as they are once the file is applied. `topic_ids` includes the ids of
+    /// the topics that this run has created.
     pub fn finish(self, topic_ids: BTreeMap<String, String>) -> (State, History) {
         let mut history = self.history.clone();
         let mut state = self.file.clone();
@@ -323,7 +355,8 @@ impl Start {
         } else {
             history.set(id, value);
         }
-        // A late node goes on to the value that the operator has overridden, which must not pass for a rollback.
+        // This node may be late. Its next file then has the value that was said last until now, which the operator has
+        // overridden. The return to that value must not count as a rollback.
         if self.overridden.contains(&id)
             && !(self.was_up_to_date(entry, key) && self.edit(entry, key).is_new())
             && let Some(overridden) = self.history.last_said(id)
@@ -332,7 +365,7 @@ impl Start {
         }
     }
 
-    /// Makes `state` the newest version. The keys of other files stay.
+    /// Records `state` as the newest version of the file. Keys that only other files have stay in the history.
     fn record_version(&self, history: &mut History, state: &State) {
         let values = state.triples().map(|[entry, key, value]| (state.hash_of_key(entry, key), value)).collect_map();
         if let Some(own) = &self.own {

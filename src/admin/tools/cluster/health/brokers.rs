@@ -30,7 +30,7 @@ pub fn down(
     let effects = effects.collect::<Vec<_>>().join(", ");
     let message = format!("is down (fenced){}{effects}", if effects.is_empty() { "" } else { ": " });
     let severity = caused.map(|problem| problem.severity).fold(Degraded, Ord::min);
-    // Unregistering the last copy of a partition would not bring it back.
+    // Advise unregistering only if no partition is offline: it would not bring back the last copy of a partition.
     let (drain, unregister) = (command(&format!("broker drain {id}")), command(&format!("cluster unregister {id}")));
     let hosted = Vec::from_iter(partitions.iter().filter(|partition| partition.replicas.contains(&id)));
     let advice = match offline {

@@ -1,4 +1,4 @@
-//! What brokers have noticed about groups and clients. Those of Apache Kafka or of an earlier release notice nothing.
+//! What brokers have noticed about groups and clients. Brokers of Apache Kafka or of an earlier release report nothing.
 
 use client::cluster::Cluster;
 use kafka_protocol::messages::DescribeClusterRequest;
@@ -41,7 +41,7 @@ pub struct GroupWarning {
 pub struct BusyClient {
     /// The broker.
     pub broker: i32,
-    /// What they have created, such as `producer ids`.
+    /// What the clients have created, such as `producer ids`.
     pub what: String,
     /// The principal.
     pub principal: String,
@@ -49,9 +49,9 @@ pub struct BusyClient {
     pub client_id: String,
     /// The latest address.
     pub host: String,
-    /// How many.
+    /// How many they have created.
     pub count: i64,
-    /// True if the broker warns of it.
+    /// True if the count is so high that the broker warns of it.
     pub is_storm: bool,
 }
 
@@ -89,7 +89,7 @@ impl GroupWarning {
 
 const IDLE_GROUPS: &str = "idle groups";
 
-/// Replaces the line that abandoned groups share by one for each, as scripts expect.
+/// Replaces the one line that sums up the abandoned groups with a line for each group, as scripts expect.
 pub(super) fn spell_out(problems: &mut Vec<Problem>, warnings: &[GroupWarning]) {
     let is_shared = |it: &Problem| it.subject.trim_start_matches(|c: char| c.is_ascii_digit()).trim() == IDLE_GROUPS;
     if let Some(at) = problems.iter().position(is_shared) {
@@ -97,9 +97,9 @@ pub(super) fn spell_out(problems: &mut Vec<Problem>, warnings: &[GroupWarning]) 
     }
 }
 
-/// Returns the lines of `ottla cluster health`. Many abandoned groups share one.
+/// Returns the lines of `ottla cluster health`. If many groups are abandoned, one line sums them up.
 pub(super) fn group_problems(warnings: &[GroupWarning]) -> Vec<Problem> {
-    /// So many abandoned groups still get a line each.
+    /// Up to this many abandoned groups get a line each.
     const FEW: usize = 3;
     let mut abandoned = Vec::from_iter(warnings.iter().filter(|it| it.is_abandoned).map(|it| &it.group));
     abandoned.order();
@@ -131,7 +131,8 @@ pub async fn group_warnings(cluster: &mut Cluster, brokers: &[i32]) -> Vec<Group
     warnings
 }
 
-/// Returns the clients that have created the most on `brokers`: storms first, then the highest counts.
+/// Returns the clients that have created the most on `brokers`: first those that a broker warns of, then the rest, each
+/// by falling count.
 pub async fn busiest_clients(cluster: &mut Cluster, brokers: &[i32]) -> Vec<BusyClient> {
     let mut clients = Vec::new();
     for (broker, told) in ask::<BusiestClients>(cluster, brokers, "the busiest clients").await {

@@ -1,6 +1,7 @@
-//! Committed records that partitions go on without.
+//! Committed records that a partition has lost, and continues without.
 //!
-//! They are warnings, not problems: nothing in the cluster is left to fix, and scripts wait for it to be healthy.
+//! These are warnings, not problems, because nothing in the cluster is left to fix, and scripts wait for the cluster to
+//! be healthy.
 
 use kafka_protocol::messages::DescribeLogDirsResponse;
 use serde::Serialize;
@@ -37,7 +38,7 @@ pub fn of(response: &DescribeLogDirsResponse) -> impl Iterator<Item = DroppedRec
     })
 }
 
-/// Sorts the reports. Of those that replicas give of the same loss, keeps the one that knows the most.
+/// Sorts the reports. If several replicas report the same loss, keeps only the report that has the most information.
 pub fn merge(all: &mut Vec<DroppedRecords>) {
     all.order();
     all.reverse();

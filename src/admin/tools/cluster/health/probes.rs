@@ -35,8 +35,9 @@ pub async fn leaders(
     Ok((served.collect(), problems.collect()))
 }
 
-/// Reports that the first consumer group would fail. To ask for its coordinator would create the topic, so this compares
-/// the settings of the `reachable` brokers with the number of `running` ones.
+/// Returns a problem if the offsets topic cannot be created, so that the first consumer group would fail. Asking for a
+/// group's coordinator would create the topic. So this instead compares the replication factor in the settings of the
+/// `reachable` brokers with the number of `running` brokers.
 pub async fn offsets_topic(
     cluster: &mut Cluster,
     reachable: &[i32],
@@ -50,7 +51,7 @@ pub async fn offsets_topic(
         return Ok(None);
     }
     let brokers = Vec::from_iter(reachable.iter().copied().map(Resource::broker));
-    // A user who may not read the settings hears of it from the brokers, once a consumer has tried.
+    // If the user may not read the settings, report nothing. The brokers report the problem once a consumer has tried.
     let settings = configs::describe_each(cluster, &brokers, Some(&[OFFSETS_REPLICAS])).await?.into_iter().flatten();
     let needed = settings.filter_map(|entries| configs::values(entries).get(OFFSETS_REPLICAS)?.parse::<usize>().ok());
     let Some(needed) = needed.min().filter(|needed| *needed > running) else { return Ok(None) };

@@ -35,7 +35,8 @@ pub enum Severity {
 }
 
 impl Problem {
-    /// Returns true if the problem of a broker that is down says all that is worth saying about this one.
+    /// Returns true if this problem need not be printed, because the line about a broker that is down already covers
+    /// it.
     pub fn is_summed_up(&self) -> bool {
         !self.caused_by.is_empty() && self.severity != Severity::Outage
     }

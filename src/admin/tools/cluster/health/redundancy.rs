@@ -1,4 +1,5 @@
-//! Topics that one lost disk would take away: those with too few replicas, or that need too few of them in sync.
+//! Finds topics that would lose records with a single disk: those with too few replicas, and those that require too few
+//! replicas to be in sync.
 
 use client::cluster::Cluster;
 use model::InternalTopic;
@@ -29,7 +30,7 @@ pub async fn check(cluster: &mut Cluster, topics: &[Topic<'_>], brokers: usize) 
         for key in InternalTopic::REPLICATION_FACTOR_KEYS {
             let described = configs::of_bootstrap_broker(cluster, key).await;
             let factor = described.and_then(|it| it.value?.parse::<usize>().ok());
-            // A setting that the user may not read is named too.
+            // Also name a setting that the user may not read, since it may be too low.
             if factor.is_none_or(|factor| factor < InternalTopic::REPLICAS.min(brokers)) {
                 low_settings.push(key);
             }
@@ -86,8 +87,9 @@ fn too_few_replicas(
     problem(Risk, format!("topic {name}"), message, advice)
 }
 
-/// Returns true for a topic that has gained replicas, and kept the minimum that it got for one. The offsets topic gets
-/// none of its own: like the users' topics, it follows the cluster's.
+/// Returns true for an internal topic that has gained replicas, but still has the `min.insync.replicas` of 1 that it
+/// got with a single replica. The offsets topic gets no value of its own: like the users' topics, it follows the
+/// cluster's default.
 fn has_low_min_isr(topic: InternalTopic, partitions: &[PartitionState], configs: &Configs) -> bool {
     let is_replicated = |it: &PartitionState| it.replicas.len() >= InternalTopic::REPLICAS && !it.is_reassigning();
     topic != InternalTopic::Offsets

@@ -11,7 +11,8 @@ use crate::connect::command_line;
 use crate::escapes::shell_word;
 use crate::txn::hanging::{self, MIN_AGE_MS};
 
-/// The errors that say nothing of the cluster's health: brokers before Kafka 3.0, and a user who may only describe.
+/// The errors that say nothing about the cluster's health. They come from brokers before Kafka 3.0, or mean that the
+/// user may only describe the cluster.
 const CANNOT_TELL: [ErrorCode; 3] =
     [ErrorCode::UnsupportedVersion, ErrorCode::TopicAuthorizationFailed, ErrorCode::TransactionalIdAuthorizationFailed];
 

@@ -7,19 +7,21 @@ use sorting::Order as _;
 
 use super::{FoundHeader, FoundRecord};
 
-/// The memory for the matches of a page, unless it has only one.
+/// The most memory that the matches of a page may take. A single match may exceed it.
 const MAX_BYTES: usize = 16 << 20;
 
 /// Collects the matches that are nearest to the origin of a search.
 pub struct Matches {
     limit: usize,
-    /// Turns an offset or timestamp into its distance from the origin, up to a constant: 1 forward, -1 backward.
+    /// 1 for a forward search, -1 for a backward one. Multiplying an offset or a timestamp by it gives a *distance*: a
+    /// number that grows as the record gets further from the origin.
     sign: i64,
     /// The matches of each partition that has any, by distance.
     kept: BTreeMap<i32, BTreeMap<i64, FoundRecord>>,
     count: usize,
     bytes: usize,
-    /// The distance of the nearest match that was dropped from a partition. Those beyond it are for the next page.
+    /// For each partition, the distance of the nearest match that was dropped. That match and those beyond it are left
+    /// for the next page.
     dropped: BTreeMap<i32, i64>,
 }
 
@@ -56,7 +58,7 @@ impl Matches {
         }
     }
 
-    /// Drops the last match of the partition where that is furthest in time.
+    /// Looks at the last match of each partition, and drops the one whose timestamp is furthest from the origin.
     fn drop_furthest(&mut self) {
         let lasts = self.kept.values().filter_map(|records| records.values().next_back());
         let furthest = lasts.max_by_key(|it| (it.timestamp_ms.saturating_mul(self.sign), it.offset * self.sign));

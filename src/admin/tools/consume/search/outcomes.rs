@@ -1,4 +1,4 @@
-//! Finds out which records belong to aborted transactions. Brokers only tell that to `read_committed` fetches.
+//! Finds out which records belong to aborted transactions. Brokers report that only to `read_committed` fetches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,11 +24,11 @@ pub enum Outcome {
     /// The leader did not say.
     #[default]
     Unknown,
-    /// They do: it is outside of transactions, or its transaction is committed.
+    /// They get it: the record is not in a transaction, or its transaction is committed.
     Committed,
-    /// They never will.
+    /// They never get it: its transaction was aborted.
     Aborted,
-    /// Not yet: it is part of an open transaction, or comes after one.
+    /// They do not get it yet: the record is part of an open transaction, or comes after one.
     Pending,
 }
 

@@ -1,4 +1,5 @@
-//! Applies the filter of a search inside a broker, where it must not wait for a schema registry between two records.
+//! Applies the filter of a search. A search runs inside a broker, so it must not stop between two records to wait for a
+//! schema registry. Missing schemas are collected, and loaded afterwards.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,7 @@ pub struct Tally {
     pub cause: Option<Undecoded>,
 }
 
-/// Decides on records with the cached schemas, and collects the ids of the others.
+/// Filters records using only the cached schemas, and collects the ids of the schemas that are missing.
 pub struct Sieve<'a> {
     search: &'a Search,
     /// The schemas to load before the same records are read again.
@@ -36,7 +37,7 @@ impl<'a> Sieve<'a> {
         Self { search, wanted: BTreeSet::new(), asked: BTreeSet::new(), tally: Tally::default() }
     }
 
-    /// Returns true if a record matches. One whose schema is still to be loaded does not.
+    /// Returns true if a record matches. A record whose schema has yet to be loaded does not match.
     pub fn passes(&mut self, record: &Record<'_>) -> bool {
         let Search { filter, decoders, registry, .. } = self.search;
         let (mut must_wait, mut cause) = (false, None);

@@ -1,12 +1,12 @@
 //! Plans leaders so that the brokers serve about the same bytes to and from clients.
 //!
-//! The search only chooses a leader for each partition. A leader without a replica takes the place of one, so a
-//! partition is copied at most once. Each step leaves all brokers that it touches below the former rate of the busiest
-//! of them. So the search ends, and the busiest broker never gets busier.
+//! The search only chooses a leader for each partition. If that broker has no replica, it takes the place of one that
+//! has, so a partition is copied at most once. After each step, all brokers that the step has touched are below the
+//! rate that the busiest of them had before. So the search ends, and the busiest broker never gets busier.
 //!
-//! The search aims much nearer to the mean than it takes to accept a plan. Rates that wobble by a tenth change the ratio
-//! of two brokers by at most 1.1 / 0.9, which is less than [`MIN_GAIN`], so a second run finds nothing worth doing,
-//! unless the first one has missed a much better plan.
+//! The search aims to get much closer to the mean than is needed for a plan to be accepted. If rates vary by a tenth,
+//! the ratio between two brokers changes by at most 1.1 / 0.9, which is less than [`MIN_GAIN`]. So a second run finds
+//! nothing worth doing, unless the first run has missed a much better plan.
 
 #[cfg(test)]
 mod tests;
@@ -19,23 +19,23 @@ use sorting::Order as _;
 use super::planner::keeps_racks;
 use crate::partition::plan::Brokers;
 
-/// A broker is hot above this percentage of the mean.
+/// A broker is *hot* if its rate is above this percentage of the mean.
 const HOT: i64 = 125;
 /// No broker is hot below this many bytes per second.
 const QUIET: i64 = 16 << 10;
-/// A plan is accepted if the rate of a hot broker is this percentage of what it becomes.
+/// A plan is accepted only if a hot broker's rate before it is more than this percentage of the rate after it.
 const MIN_GAIN: i64 = 130;
-/// A plan that gains this much only by copies needs a broker above this percentage of the mean.
+/// If that gain takes copies of replicas, the broker's rate must also be above this percentage of the mean.
 const HOT_FOR_COPIES: i64 = 150;
-/// Replicas are copied only if leaders alone leave a broker above this percentage of the mean...
+/// Replicas are copied only if changing leaders alone leaves a broker above this percentage of the mean...
 const LEFT_BY_LEADERS: i64 = 120;
-/// ...and above this percentage of what copies reach.
+/// ...and above this percentage of the rate that it would have with copies.
 const MIN_GAIN_OF_COPIES: i64 = 105;
-/// A partition is small if a broker's mean is at least this many times its rate.
+/// A partition is small if the brokers' mean rate is at least this many times the partition's rate.
 const SMALL: i64 = 8;
 /// The rates of small partitions are similar if they differ by less than this factor.
 const SIMILAR: i64 = 4;
-/// The number of brokers that are asked to make way for a large partition.
+/// The number of brokers that are tried as the new leader of a large partition in an exchange.
 const TAKERS: usize = 8;
 
 /// A partition that may move.
@@ -54,7 +54,7 @@ pub struct Partition {
 pub struct Broker {
     /// The bytes per second that it exchanges with clients, also for partitions that may not move.
     pub rate: i64,
-    /// The bytes that may be copied to it. If negative, it does not even get an empty replica.
+    /// The bytes that may be copied to it. If this is negative, the broker does not even get an empty replica.
     pub room: i64,
 }
 
@@ -68,7 +68,8 @@ pub fn is_hot(rate: i64, mean: i64) -> bool {
 pub fn plan(partitions: &[Partition], brokers: &BTreeMap<i32, Broker>, racks: &Brokers) -> Option<Vec<Vec<i32>>> {
     let mut search = Search::new(partitions, brokers, racks);
     let mean = search.mean;
-    // Compares the busiest with the busiest, the second with the second, and so on: the first may be beyond help.
+    // Compare the busiest broker before with the busiest after, the second with the second, and so on. A gain at any
+    // rank counts, because the busiest may be beyond help.
     let cools = |before: &[i64], after: &[i64], above: i64, gain: i64| {
         before.iter().zip(after).any(|(old, new)| *old >= QUIET && old * 100 > (mean * above).max(new * gain))
     };
@@ -94,12 +95,12 @@ pub fn plan(partitions: &[Partition], brokers: &BTreeMap<i32, Broker>, racks: &B
     Some(plan_of_leaders)
 }
 
-/// Where a leadership may go.
+/// Which brokers may become the leader of a partition.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Means {
-    /// To a broker that has a replica.
+    /// Only a broker that has a replica.
     Leaders,
-    /// Also to one that must copy the partition.
+    /// Also a broker that must first copy the partition.
     Copies,
 }
 
@@ -125,14 +126,14 @@ impl<'a> Search<'a> {
         Self { partitions, racks, brokers: brokers.clone(), mean, leaders, led }
     }
 
-    /// Lets each broker give away what it has too much, the busiest first. Returns true if something has moved.
+    /// Lets each broker give away its excess traffic, the busiest broker first. Returns true if anything has moved.
     fn round(&mut self, means: Means) -> bool {
         let mut order = Vec::from_iter(self.brokers.keys().copied());
         order.order_by_key(|id| Reverse(self.rate(*id)));
         let mut has_moved = false;
         for from in order {
             let Some((Reverse(busiest), _)) = self.led.get(&from).and_then(BTreeSet::first) else { continue };
-            // Some broker has to lead the busiest partition.
+            // The goal is never below the rate of the broker's busiest partition, because some broker has to lead that.
             let goal = match means {
                 Means::Leaders => self.mean.max(*busiest) * 102 / 100,
                 Means::Copies => (self.mean * 115).max(busiest * 105) / 100,
@@ -144,7 +145,8 @@ impl<'a> Search<'a> {
         has_moved
     }
 
-    /// Gives partitions away until `from` is down to `goal`, and takes no broker above `ceiling`. Returns them.
+    /// Gives partitions away until the rate of `from` is down to `goal`, without taking another broker above `ceiling`.
+    /// Returns the partitions that were given away.
     fn shed(&mut self, from: i32, goal: i64, ceiling: i64, means: Means) -> Vec<usize> {
         let mut moved = Vec::new();
         for index in self.offers(from, means) {
@@ -152,7 +154,8 @@ impl<'a> Search<'a> {
                 break;
             }
             let rate = self.partitions[index].rate;
-            // A step that only makes two brokers change places is not worth a new leader.
+            // Require a margin: a step after which two brokers have merely swapped their rates is not worth a change of
+            // leader.
             let margin = (rate / 10).max(self.mean / 100).max(1);
             let limit = ceiling.min(self.rate(from) - margin) - rate;
             let taker = self.takers(index, limit, means).next();
@@ -164,7 +167,8 @@ impl<'a> Search<'a> {
         moved
     }
 
-    /// Gives a large partition to a broker that makes way for it by giving away others. Returns true if one could.
+    /// Gives a large partition to a broker that makes room for it by giving away other partitions. Returns true if such
+    /// a broker was found.
     fn exchange(&mut self, from: i32, means: Means) -> bool {
         let large = self.rate(from) / 10;
         let ceiling = self.rate(from) * 97 / 100;
@@ -189,8 +193,8 @@ impl<'a> Search<'a> {
     /// Returns the partitions that `from` may give away, the best first. It keeps those that are nearly idle, which
     /// together have at most a twentieth of its rate.
     ///
-    /// The rates of small partitions are noisy, so similar ones count as equal. A broker that gave away those that
-    /// measured highest would keep those that measured too low, and stay hot.
+    /// The rates of small partitions are noisy, so similar rates count as equal. Otherwise a broker would give away the
+    /// partitions whose rates were measured too high, keep those that were measured too low, and stay hot.
     fn offers(&self, from: i32, means: Means) -> Vec<usize> {
         let led = &self.led[&from];
         let idle = self.rate(from) / 20 / led.len().max(1) as i64;
@@ -228,7 +232,8 @@ impl<'a> Search<'a> {
         takers.into_iter().filter(may_lead).map(|(id, _)| id)
     }
 
-    /// Returns the replica whose place a leader takes: its own, or else the first that the racks can do without.
+    /// Returns the replica whose place `leader` takes: its own if it has one, or else the first whose replacement does
+    /// not leave the partition in fewer racks.
     fn replaced(&self, partition: &Partition, leader: i32) -> Option<i32> {
         let replicas = &partition.replicas;
         if replicas.contains(&leader) {
@@ -248,7 +253,7 @@ impl<'a> Search<'a> {
         for (id, sign) in [(from, -1), (to, 1)] {
             let Some(broker) = self.brokers.get_mut(&id) else { continue };
             broker.rate += sign * partition.rate;
-            // A replica that leaves makes no room: it is deleted only when its move ends.
+            // A replica that leaves a broker frees no room there, because it is deleted only when its move ends.
             if !partition.replicas.contains(&id) {
                 broker.room -= sign * partition.bytes;
             }

@@ -1,12 +1,12 @@
-//! Chooses the preferred leaders among the replicas, which copies nothing.
+//! Chooses each partition's preferred leader among its existing replicas, so nothing is copied.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::planner::{CANDIDATES, Partition, TopicCounts, shuffled};
 
-/// Reorders replicas until no broker can pass a leadership, directly or through others, to one that has at least two
-/// fewer. No choice of leaders is more even than that.
+/// Reorders replicas until no broker can pass a leadership, directly or through a chain of other brokers, to a broker
+/// that leads at least two partitions fewer. No choice of leaders is more even than that.
 pub fn even_out(partitions: &[Partition<'_>], replicas: &mut [Vec<i32>], brokers: &[i32]) {
     let counts = brokers.iter().map(|id| (*id, 0)).collect();
     let mut leaders = Leaders { partitions, replicas, counts, offers: BTreeMap::new(), topics: TopicCounts::default() };
@@ -24,14 +24,14 @@ struct Leaders<'a> {
     replicas: &'a mut [Vec<i32>],
     /// The number of partitions that each broker leads. Only these brokers take part.
     counts: BTreeMap<i32, i64>,
-    /// For each leader and each of its followers, the rank and index of their partitions.
+    /// For each pair of a leader and a follower, the rank and index of the partitions that the leader could pass to it.
     offers: BTreeMap<(i32, i32), BTreeSet<(u32, usize)>>,
     topics: TopicCounts<'a>,
 }
 
 impl Leaders<'_> {
-    /// Returns the shortest chain of handovers from `start` to the broker with the fewest leaders that it can reach,
-    /// if that has at least two fewer. The last handover comes first.
+    /// Finds the broker with the fewest leaderships that `start` can reach through a chain of handovers. If that broker
+    /// has at least two fewer than `start`, returns the shortest such chain, with the last handover first.
     fn path(&self, start: i32) -> Option<Vec<(i32, i32)>> {
         let (mut reached_from, mut queue) = (BTreeMap::new(), VecDeque::from([start]));
         let mut end = start;

@@ -6,7 +6,7 @@ use super::leaders;
 use super::replicas::Placement;
 use crate::partition::plan::Brokers;
 
-/// Of the partitions that suit a move equally well, this many are compared by their topics.
+/// If several partitions suit a move equally well, up to this many are compared by their topics.
 pub const CANDIDATES: usize = 16;
 
 /// A partition, as far as balancing needs it.
@@ -19,7 +19,7 @@ pub struct Partition<'a> {
     pub bytes: i64,
 }
 
-/// How far a broker's disk use may be from the average: the larger of the two.
+/// How far a broker's disk use may be from the average. The larger of the two limits applies.
 #[derive(Clone, Copy, Debug)]
 pub struct Tolerance {
     pub percent: u16,
@@ -32,8 +32,9 @@ impl Tolerance {
 
 /// Returns the new replicas of each partition, the preferred leader first.
 ///
-/// 1. Replicas go from the brokers with the most to those with the fewest, until they differ by at most one. Those are
-///    chosen that make no topic less even, and whose size also brings both brokers to the average disk use.
+/// 1. Replicas move from the brokers with the most to those with the fewest, until the counts differ by at most one. A
+///    replica is preferred if its move makes no topic less even, and if its size also brings both brokers to the
+///    average disk use.
 /// 2. If a broker's disk use is still outside the tolerance, large replicas are exchanged for small ones.
 /// 3. Replicas are reordered, so that the preferred leaders are as even as the replicas allow.
 ///
@@ -48,7 +49,7 @@ pub fn plan(
     let mut placement = Placement::new(partitions, racks, &brokers);
     loop {
         placement.even_out_counts();
-        // Where racks kept the counts apart, an exchange may have made another move possible.
+        // If racks kept the counts from becoming even, an exchange may have made another move possible. So repeat.
         match placement.with_even_disks(tolerance) {
             Some(better) => placement = better,
             None => break,
@@ -76,14 +77,15 @@ impl<'a> TopicCounts<'a> {
         *self.0.entry((broker, topic)).or_default() += count;
     }
 
-    /// Returns how many more `from` has than `to`.
+    /// Returns how many more of `topic` the broker `from` has than the broker `to`.
     pub fn surplus(&self, topic: &'a str, from: i32, to: i32) -> i64 {
         let count = |broker| self.0.get(&(broker, topic)).copied().unwrap_or_default();
         count(from) - count(to)
     }
 }
 
-/// Returns a rank for a partition that mixes the topics, which are adjacent in the list of partitions.
+/// Returns a pseudo-random *rank* for a partition. Ordering by rank mixes the topics, whose partitions are adjacent in
+/// the list of partitions.
 pub fn shuffled(index: usize) -> u32 {
     (index as u32).wrapping_mul(0x9e37_79b9)
 }

@@ -18,11 +18,12 @@ use crate::traffic::{self, Traffic, TrafficScope, format_rate};
 
 /// No copy may fill a disk beyond this percentage.
 const MAX_DISK_USAGE: i64 = 80;
-/// A partition that is read more than this many times as fast as it is written may be in a replay.
+/// If a partition is read more than this many times as fast as it is written, a consumer may be replaying old records.
 const USUAL_READERS: i64 = 5;
-/// The time that clients get to find a new leader, which looks idle until then.
+/// The time that clients are given to find a new leader. Until they have, that leader looks idle.
 const SETTLING_MS: i64 = 5_000;
-/// A broker's rate is too young to trust if more than this percentage of it is.
+/// A broker's rate is not trusted if more than this percentage of it comes from partitions that have not been measured
+/// for long enough.
 const MAX_YOUNG_SHARE: i64 = 20;
 
 /// Reads the traffic for a plan.
@@ -47,14 +48,14 @@ fn check_is_known(traffic: &Traffic, brokers: &Brokers) -> Result<(), ToolError>
     Err(ToolError::kafka(ErrorCode::BrokerNotAvailable, message))
 }
 
-/// Returns the bytes that may be copied to a broker. The broker chooses the log directory, so the fullest counts.
+/// Returns the bytes that may be copied to a broker. The broker chooses the log directory, so assume the fullest one.
 pub fn room(dirs: &DescribeLogDirsResponse) -> i64 {
     let working = dirs.results.iter().filter(|dir| dir.error_code == 0);
     // An unknown size is -1, and so leaves no room.
     working.map(|dir| dir.usable_bytes - dir.total_bytes / 100 * (100 - MAX_DISK_USAGE)).min().unwrap_or(-1)
 }
 
-/// Returns the rate of a partition on its leader, unless it is too young to trust.
+/// Returns the rate of a partition on its current leader, unless it has not been measured there for long enough.
 pub fn mature_rate(traffic: &Traffic, state: &PartitionState) -> Option<i64> {
     let measured = traffic.partitions.get(&(state.topic.clone(), state.partition))?;
     if Some(measured.leader) != state.leader || !measured.is_mature() {
@@ -63,8 +64,8 @@ pub fn mature_rate(traffic: &Traffic, state: &PartitionState) -> Option<i64> {
     Some(measured.on_leader.total())
 }
 
-/// Returns the brokers whose rates are too young to trust. The first batch of a partition that has been idle shows as
-/// a high rate, which must not drive other partitions away.
+/// Returns the brokers whose rates rest too much on short measurements. The first batch of a partition that has been
+/// idle shows as a high rate, which must not cause other partitions to be moved away.
 fn young_brokers(traffic: &Traffic) -> BTreeSet<i32> {
     let mut young_rates = BTreeMap::<i32, i64>::new();
     for partition in traffic.partitions.values().filter(|it| !it.is_mature()) {
@@ -131,7 +132,8 @@ impl BalancePlan {
         self.warn_of_hot_brokers(traffic, is_by_traffic, preview);
     }
 
-    /// Only warns, because the rates do not tell a consumer that reads old records once from many that keep up.
+    /// Warns of brokers that are hot only because of reads that far exceed the writes. It cannot do more than warn,
+    /// because the rates do not distinguish one consumer that replays old records from many consumers that keep up.
     fn warn_of_replays(&mut self, traffic: &Traffic) {
         let brokers = self.brokers.iter().filter(|it| !it.is_excluded);
         let rates: BTreeMap<i32, i64> = brokers.map(|it| (it.id, traffic.brokers[&it.id].total())).collect_map();

@@ -28,7 +28,7 @@ pub struct Placement<'a> {
 struct Held {
     /// The size, the rank and the index of each partition.
     partitions: BTreeSet<(i64, u32, usize)>,
-    /// The same by rank alone, to draw partitions of any size.
+    /// The same partitions ordered by rank alone, for picking some of any size.
     by_rank: BTreeSet<(u32, usize)>,
     bytes: i64,
 }
@@ -50,8 +50,8 @@ impl<'a> Placement<'a> {
 
     /// Moves replicas until no broker can give one to a broker that has at least two fewer.
     pub fn even_out_counts(&mut self) {
-        // Looking for a replica that racks allow to move takes longest when there is none, so remember such pairs, and
-        // try them again only at the end.
+        // The search for a replica that the racks allow to move takes longest when there is none. So remember the pairs
+        // of brokers without one, and try them again only at the end.
         let mut blocked = BTreeSet::new();
         let mut has_moved = false;
         loop {
@@ -73,10 +73,12 @@ impl<'a> Placement<'a> {
         }
     }
 
-    /// Returns the size that replicas must have, so that `from` and `to` reach the average disk use just when they
-    /// reach the average count. If the two disagree, the smaller size copies less.
+    /// Returns the size that the moved replicas should have, so that `from` and `to` reach the average disk use just
+    /// when they reach the average count. If the two brokers need different sizes, returns the smaller, which copies
+    /// less.
     fn ideal_size(&self, from: i32, to: i32) -> i64 {
-        // Replicas may be unable to leave their rack, whose brokers then cannot reach the average of the cluster.
+        // Replicas may be unable to leave their rack, and the rack's brokers then cannot reach the cluster's average.
+        // So a move within a rack aims for the rack's average.
         let mut peers = self.rack_of(from);
         if !peers.contains(&to) {
             peers = self.brokers.keys().copied().collect();
@@ -93,8 +95,8 @@ impl<'a> Placement<'a> {
 
     /// Returns a placement with the same counts and more even disk use, if that is needed and worth its moves.
     ///
-    /// It aims for half the tolerance, and must gain as much, so that partitions that go on growing do not cause new
-    /// moves at once.
+    /// It aims for half the tolerance, and must gain at least half the tolerance. Otherwise partitions that go on
+    /// growing would cause new moves at once.
     pub fn with_even_disks(&self, tolerance: Tolerance) -> Option<Self> {
         let all = Vec::from_iter(self.brokers.keys().copied());
         let average = self.average_bytes(&all);
@@ -132,7 +134,8 @@ impl<'a> Placement<'a> {
         (gain > 0 && gain >= allowed / 2).then_some(better)
     }
 
-    /// Returns a partition that `from` gives to the emptier `to`, and the one that it gets back, if the counts need it.
+    /// Returns a partition that `from` gives to the emptier `to`, and the partition that `from` gets back, if that is
+    /// needed to keep the counts even.
     fn exchange(&self, from: i32, to: i32, average: i64) -> Option<(usize, Option<usize>)> {
         let giver = self.held(from);
         let taker = self.held(to);
@@ -154,8 +157,8 @@ impl<'a> Placement<'a> {
         sizes.min_by_key(|(size, _)| (size - wanted).abs()).map(|(_, large)| (large, small))
     }
 
-    /// Returns a partition of about this size that may go from one broker to the other, if possible of a topic of which
-    /// `from` has more.
+    /// Returns a partition of about the `ideal` size that may move from `from` to `to`. Prefers a topic of which `from`
+    /// has more replicas than `to`.
     fn nearest(&self, from: i32, to: i32, ideal: i64) -> Option<usize> {
         let step = (ideal / 4).max(SMALL_BYTES);
         let surplus = |index: usize| self.topics.surplus(self.partitions[index].topic, from, to);
@@ -168,7 +171,8 @@ impl<'a> Placement<'a> {
         if surplus(index) > 0 {
             return Some(index);
         }
-        // All partitions of about this size belong to topics that are even already.
+        // All partitions of about this size belong to topics that are even already, so also consider some of other
+        // sizes.
         let by_rank = &self.held(from).by_rank;
         let start = (shuffled(self.held(to).partitions.len()), 0);
         let drawn = by_rank.range(start..).chain(by_rank.range(..start)).take(2 * CANDIDATES);
@@ -180,7 +184,8 @@ impl<'a> Placement<'a> {
     /// Returns the size and index of up to `count` partitions on either side of `size` that may move.
     fn around(&self, from: i32, to: i32, size: i64, count: usize) -> impl Iterator<Item = (i64, usize)> {
         let held = &self.held(from).partitions;
-        // Among equal sizes, start at another rank each time, and not behind all that `to` has got already.
+        // Among partitions of equal size, start at a different rank each time. A fixed start would first have to get
+        // past all the partitions that `to` already has.
         let start = (size, shuffled(self.held(to).partitions.len()), 0);
         let may_move =
             move |(size, _, index): &(i64, u32, usize)| self.may_move(*index, from, to).then_some((*size, *index));

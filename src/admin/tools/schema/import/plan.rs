@@ -1,4 +1,4 @@
-//! Finds what a registry lacks of an export, and the order in which it can be added.
+//! Finds what is in an export but missing in a registry, and an order in which it can be added.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,7 +44,8 @@ impl<'a> Plan<'a> {
     /// An id or a version has another schema in the registry, or a request fails.
     pub async fn new(registry: &RegistryClient, file: &'a ExportedSchemas) -> Result<Self, ToolError> {
         let mut plan = Self::default();
-        // Configs follow the versions, which an alias or `normalize` would change.
+        // Import the versions before the configs, because an alias or `normalize` in a config would change the
+        // versions.
         plan.add_versions(registry, &file.versions).await?;
         plan.add_settings(registry, file).await?;
         Ok(plan)
@@ -64,7 +65,7 @@ impl<'a> Plan<'a> {
                 true => if_exists(registry.with_id(version.id, split(&version.subject).0).await)?,
                 false => Some(registry.version(&version.subject, Some(version.version)).await?),
             };
-            // A registry may look for an id in other contexts, too.
+            // A registry may also find the id in another context, which is no conflict.
             if let Some(holder) = holder.filter(|holder| split(&holder.subject).0 == split(&version.subject).0) {
                 check_same(registry, version, &holder).await?;
             }
@@ -87,12 +88,13 @@ impl<'a> Plan<'a> {
             let (wanted, current) = (of_file(scope), registry.settings(scope).await?);
             let Settings { mut config, mut mode } = wanted.beyond(&current);
             if scope == DEFAULT_CONTEXT && file.settings.contains_key(GLOBAL_CONTEXT) {
-                // What it seems to have may be inherited, and change with the global context.
+                // What the default context seems to have may only be inherited, and would change with the global
+                // context. So set its values explicitly if the import changes the global ones.
                 let changed = of_file(GLOBAL_CONTEXT).beyond(&registry.settings(GLOBAL_CONTEXT).await?);
                 config = config.or(changed.config.and(wanted.config));
                 mode = mode.or(changed.mode.and(wanted.mode.clone()));
             }
-            // An import that was killed has left its subjects in that mode.
+            // If an earlier import was killed, its subjects are still in the mode IMPORT.
             let is_left_over = current.mode.as_deref() == Some(IMPORT);
             let is_subject = !split(scope).1.is_empty();
             if is_subject && (is_left_over || config.is_some() || self.final_modes.contains_key(scope.as_str())) {
@@ -101,7 +103,7 @@ impl<'a> Plan<'a> {
             self.steps.extend(config.map(|config| Step::Config(scope, config)));
             modes.extend(mode.map(|mode| Step::Mode(scope, mode)));
         }
-        // READONLY would refuse all other steps.
+        // Set the modes last, because READONLY would refuse all other steps.
         self.steps.extend(modes);
         Ok(())
     }
@@ -117,7 +119,7 @@ async fn check_same(
         if holder.content() == version.content() {
             return Ok(());
         }
-        // Registries print the same schema in different ways.
+        // The texts differ, but registries print the same schema in different ways. Let the registry compare them.
         match registry.post::<SchemaVersion>(&(path(&holder.subject) + "?deleted=true"), &version.content()).await {
             Ok(found) if found.id == version.id => return Ok(()),
             Err(error) if error.is_transient() => return Err(error),
@@ -128,7 +130,7 @@ async fn check_same(
     Err(ToolError::kafka(ErrorCode::DuplicateResource, format!("{ours} conflicts with the registry's {theirs}")))
 }
 
-/// Returns each version after those that it refers to.
+/// Orders the versions so that each comes after those that it refers to.
 fn in_order(versions: &[SchemaVersion]) -> Result<Vec<&SchemaVersion>, ToolError> {
     let mut pending = BTreeSet::new();
     for version in versions {
