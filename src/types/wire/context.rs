@@ -61,7 +61,8 @@ impl Context {
         &self.session
     }
 
-    /// Returns a reference that dies when the connection has closed, or its client has authenticated again.
+    /// Returns a weak reference to the session. It can no longer be upgraded once the connection has closed, or once
+    /// the client has authenticated again.
     pub fn connection(&self) -> Weak<Session> {
         Arc::downgrade(&self.session)
     }

@@ -1,12 +1,13 @@
-//! Finds the error codes in an encoded response of any API, by its layout. So no handler has to count them, and
-//! forwarded responses count too.
+//! Finds the error codes in an encoded response of any API, by walking over the layout of the response. So no handler
+//! has to count its own errors, and the errors in forwarded responses are counted too.
 
 use std::sync::LazyLock;
 
 use crate::guard::{Field, Kind, Shape};
 use crate::{ApiKey, Chunk, Context, Slice, response_shapes, tool_response_shapes};
 
-/// The responses that no node or tool receives, as far as their last error code.
+/// The layouts of the responses that no Ottla node or tool receives, and that the other tables therefore lack. Each
+/// layout goes only as far as is needed to find all error codes.
 mod beginnings {
     crate::guard::shapes! {
         AddOffsetsToTxn, flexible 3+ { throttle_time_ms 0+: int32; error_code 0+: int16; }
@@ -51,11 +52,11 @@ impl ResponseLayout {
         Some(Self { api, version: context.version(), shape: (*BY_KEY.get(api as usize)?)? })
     }
 
-    /// Calls `visit` with each error code other than 0 in a whole frame.
+    /// Calls `visit` with each nonzero error code in `frame`, which must include its length prefix and header.
     pub fn for_each_error<S: Slice>(self, frame: &[Chunk<S>], visit: &mut dyn FnMut(i16)) {
         let is_flexible = self.version >= self.shape.flexible;
         let mut walk = Walk { chunks: frame, position: 0, version: self.version, is_flexible, visit };
-        // The length, the correlation id, and the count of the header's tagged fields.
+        // Skip the length, the correlation id and, in a flexible header, the count of tagged fields.
         walk.position = 8 + usize::from(self.api.response_header_version(self.version) > 0);
         walk.group(self.shape.fields);
     }
@@ -63,7 +64,7 @@ impl ResponseLayout {
 
 struct Walk<'a, S> {
     chunks: &'a [Chunk<S>],
-    /// Counts from the first of `chunks`, and may lie beyond it.
+    /// The next byte to read, counted from the start of the first of `chunks`. It may lie in a later chunk.
     position: usize,
     version: i16,
     is_flexible: bool,
@@ -96,7 +97,7 @@ impl<S: Slice> Walk<'_, S> {
         Some(value)
     }
 
-    /// Returns 0 for null.
+    /// Reads the length of a string, a byte array or an array. Returns 0 if the value is null.
     fn length(&mut self, kind: &Kind) -> Option<usize> {
         let length = match kind {
             _ if self.is_flexible => return Some(self.varint()?.saturating_sub(1)),

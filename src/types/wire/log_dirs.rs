@@ -76,7 +76,8 @@ impl Encodable for Response {
         if version <= NEWEST_IN_CODEC {
             return self.body.encode(buf, version);
         }
-        // Both types know the codec's newest version, so its bytes carry the response from one to the other.
+        // Convert the codec crate's response to the type that knows v5: encode it in a version that both types know,
+        // and decode it as the other type.
         let mut bytes = BytesMut::new();
         self.body.encode(&mut bytes, NEWEST_IN_CODEC)?;
         let mut response = DescribeLogDirsResponse::decode_body(&mut bytes.split().freeze(), NEWEST_IN_CODEC)?;

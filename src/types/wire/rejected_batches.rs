@@ -11,8 +11,9 @@ use model::batch::Batch;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use parking_lot::Mutex;
 
-/// The limit on remembered partitions. Entries remain if the client retries on another connection, so the older half
-/// is dropped when the limit is reached. The batches in flight are behind the newer ones.
+/// The most partitions that are remembered. An entry is left behind if the client retries on another connection, so the
+/// older half of the entries is dropped when the limit is reached. Only the newer entries can still have batches in
+/// flight behind them.
 const MAX_PARTITIONS: usize = 16_384;
 
 /// For each partition whose last batch on a connection was rejected: the batch that would follow it, and the error.
@@ -22,7 +23,7 @@ pub struct RejectedBatches(Mutex<Rejections>);
 
 #[derive(Debug, Default)]
 struct Rejections {
-    /// Each with the value that `count` had then.
+    /// The last number of an entry is the value that `count` had when the entry was added. It shows the entry's age.
     by_partition: BTreeMap<u64, (Position, ErrorCode, usize)>,
     count: usize,
 }

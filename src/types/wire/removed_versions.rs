@@ -1,7 +1,7 @@
 //! Serves the request versions that Apache Kafka 4 has removed (KIP-896), for clients that work with Kafka 3.
 //!
-//! Such a request is rewritten in the oldest version that is left, and its response is rewritten back. So no handler
-//! and no controller ever sees a removed version.
+//! Such a request is translated to the oldest version that Kafka 4 still has, and the response is translated back. So
+//! no handler and no controller ever sees a removed version.
 
 mod table;
 #[cfg(test)]
@@ -17,7 +17,8 @@ use crate::{ApiKey, Chunk, EncodedResponse, Malformed, Slice};
 pub struct RemovedVersion {
     api: ApiKey,
     version: i16,
-    /// `None` if the version is refused. `request` then makes the body of the response.
+    /// The version to which the request is translated. `None` if the removed version is refused: the steps in `request`
+    /// then turn the request into the body of the error response.
     served_as: Option<i16>,
     request: &'static [Step],
     response: &'static [Step],
@@ -26,7 +27,7 @@ pub struct RemovedVersion {
 /// What is done with the next field of a message. Whatever follows the last step is copied.
 #[derive(Debug)]
 enum Step {
-    /// Copies so many bytes.
+    /// Copies this many bytes.
     Keep(usize),
     KeepString,
     /// Copies the length of an array, and takes the steps for each element.
@@ -34,7 +35,7 @@ enum Step {
     /// Takes the steps, and discards their output.
     Omit(&'static [Step]),
     Insert(&'static [u8]),
-    /// Makes a list of an offset, which is empty for -1.
+    /// Turns an offset into a list with that one offset. The offset -1 becomes an empty list.
     OffsetAsList,
 }
 
@@ -63,7 +64,8 @@ impl RemovedVersion {
     pub fn rewrite_request(&self, frame: &[u8]) -> Result<Rewritten, Malformed> {
         let mut rewriter = Rewriter { rest: frame, out: Vec::new(), entries_left: MAX_ENTRIES };
         let Some(version) = self.served_as else {
-            // The API key and the version make room for the length prefix.
+            // Copy the API key, the version and the correlation id. `with_length` then overwrites the key and the
+            // version with the length prefix of the response.
             rewriter.run(&[Step::Keep(8), Step::Omit(&[Step::KeepString])])?;
             rewriter.run(self.request)?;
             return Ok(Rewritten::Response(with_length(rewriter.out)));

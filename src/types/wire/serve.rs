@@ -59,8 +59,8 @@ pub trait ApiRequestHandler: Send + Sync {
         work: Work<'_, Self::Slice>,
     ) -> impl Future<Output = ServeResult<Self::Slice>> + Send;
 
-    /// Runs the part of the work of [`Self::run`] that handles a request and encodes the response, if
-    /// [`Handle::has_long_response`] says so.
+    /// Runs the second part of the work of [`Self::run`], which handles the request and encodes the response. This
+    /// method is only used if [`Handle::has_long_response`] returns true for the request.
     fn run_listing(
         &self,
         _api: ApiKey,

@@ -1,4 +1,4 @@
-//! Asks a peer whether it is the node that its address is meant to lead to (KIP-1242).
+//! Asks a peer whether it is the node that the caller expects to find at that address (KIP-1242).
 
 use bytes::Bytes;
 use model::{ErrorCode, NodeId};
@@ -28,7 +28,8 @@ impl Identity {
         peer.serves(ApiKey::ApiVersions as i16, VERSION)
     }
 
-    /// Returns the question. On a listener with SASL, send it after the login.
+    /// Returns an ApiVersions request that names the expected cluster and node. On a listener with SASL, send the
+    /// request after the login.
     pub fn request(cluster_id: &str, node_id: NodeId) -> ApiVersionsRequest {
         let mut request = ApiVersionsRequest {
             client_software_name: "ottla".to_owned(),
@@ -41,9 +42,10 @@ impl Identity {
         request
     }
 
-    /// Reads the answer.
+    /// Reads the response to [`Identity::request`].
     pub fn of(response: &ApiVersionsResponse) -> Self {
-        // A controller without Ottla's field accepts any ids.
+        // A controller that does not know Ottla's `IdentityCheck` field accepts any ids, so its success proves nothing.
+        // A broker, which is a peer that serves Produce, compares the ids even without that field.
         let is_broker = response.api_keys.iter().any(|api| api.api_key == ApiKey::Produce as i16);
         let has_compared = is_broker || own_fields::get_tag::<IdentityCheck>(&response.unknown_tags).is_some();
         match ErrorCode::from_code(response.error_code) {
@@ -53,7 +55,8 @@ impl Identity {
         }
     }
 
-    /// Returns the question as the first frame of a connection. An older peer responds with UNSUPPORTED_VERSION.
+    /// Returns [`Identity::request`] encoded as the first frame of a connection. A peer that is too old for this
+    /// version responds with UNSUPPORTED_VERSION.
     ///
     /// # Errors
     /// An id is too long.
@@ -61,8 +64,8 @@ impl Identity {
         encode_request(&Self::request(cluster_id, node_id), VERSION, 0, client_id)
     }
 
-    /// Returns true if the bytes received after [`Identity::first_frame`] say [`Identity::Wrong`]. In every version,
-    /// the error code follows the length and the correlation id.
+    /// Returns true if the bytes received after [`Identity::first_frame`] mean [`Identity::Wrong`]. The response need
+    /// not be decoded, because in every version its error code directly follows the length and the correlation id.
     pub fn is_denied_in(received: &[u8]) -> bool {
         received.get(8..10) == Some(&ErrorCode::RebootstrapRequired.code().to_be_bytes()[..])
     }

@@ -1,4 +1,4 @@
-//! What brokers notice about their clients. All of these are fields of DescribeCluster.
+//! What brokers notice about their clients. All of these messages are tagged fields of DescribeCluster.
 
 use model::{Offset, PartitionIndex, Uuid, own_tags};
 
@@ -6,7 +6,8 @@ use super::OwnField;
 use crate::schema;
 
 schema! {
-    /// A group coordinator asks a leader what lies ahead of committed offsets. Needs ClusterAction.
+    /// A group coordinator asks a partition leader which records follow the offsets that groups have committed.
+    /// Requires the ClusterAction permission.
     message UnreadQuery versions 0-0, flexible 0+ {
         /// The offsets.
         positions: Vec<UnreadPosition>, 0+;
@@ -26,11 +27,11 @@ schema! {
 
     /// The response to an [`UnreadQuery`].
     message UnreadReport versions 0-0, flexible 0+ {
-        /// One for each position, in their order.
+        /// One answer for each position of the query, in the same order.
         answers: Vec<UnreadAnswer>, 0+;
     }
 
-    /// What lies ahead of an offset.
+    /// What a partition has after the offset in the query.
     struct UnreadAnswer {
         /// False if the broker does not lead the partition. The other fields then mean nothing.
         is_known: bool, 0+;
@@ -38,7 +39,7 @@ schema! {
         start: Offset, 0+;
         /// The last stable offset.
         end: Offset, 0+;
-        /// From the position up to here, there are only markers and aborted records.
+        /// Between the offset in the query and this offset, there are only transaction markers and aborted records.
         skipped_to: Offset, 0+;
         /// True if the search has found a record at `skipped_to`.
         has_record: bool, 0+;
@@ -46,21 +47,22 @@ schema! {
         retention_used: i8, 0+;
     }
 
-    /// The groups of a coordinator that need attention, as far as the client may describe them and their topics.
+    /// The groups of a coordinator that need attention. The list is limited to the groups and topics that the client
+    /// may describe.
     message GroupWarnings versions 0-0, flexible 0+ {
-        /// At most one of each kind for a group.
+        /// The warnings. A group has at most one warning of each kind.
         warnings: Vec<GroupWarning>, 0+;
-        /// The number of further ones. Only for a client that may describe the cluster.
+        /// The number of warnings that were left out. It is only set for a client that may describe the cluster.
         omitted: i32, 0+;
     }
 
-    /// A warning in the broker's own words, so that a tool can show kinds that it does not know.
+    /// A warning about a group. The broker writes the text, so a tool can also show kinds that it does not know.
     struct GroupWarning {
         /// The group.
         group: String, 0+;
         /// `stalled`, `rebalancing`, `poll_timeout`, `retention` or `lost`.
         kind: String, 0+;
-        /// The rest of a sentence that begins with the group.
+        /// What is wrong, worded as the rest of a sentence whose subject is the group.
         message: String, 0+;
         /// The remedy.
         advice: String, 0+;
@@ -78,9 +80,10 @@ schema! {
         is_abandoned: bool, 0+, tag 0;
     }
 
-    /// The clients that have created the most on a broker in the last ten minutes. Needs Describe on the cluster.
+    /// The clients that have created the most producer ids, groups, topics or connections on a broker in the last ten
+    /// minutes. Requires the Describe permission on the cluster.
     message BusiestClients versions 0-0, flexible 0+ {
-        /// The first few of each kind.
+        /// The few busiest clients for each kind of thing that is created.
         clients: Vec<BusyClient>, 0+;
     }
 
@@ -94,9 +97,9 @@ schema! {
         client_id: String, 0+;
         /// The latest address.
         host: String, 0+;
-        /// How many.
+        /// How many things of this kind the clients have created.
         count: i64, 0+;
-        /// True if the broker warns of it.
+        /// True if the count is so high that the broker warns of it (a *storm*).
         is_storm: bool, 0+;
     }
 }

@@ -6,13 +6,13 @@ use super::OwnField;
 use crate::schema;
 
 schema! {
-    /// The clients that a broker has refused last.
+    /// The clients that a broker has refused most recently.
     message RecentRefusals versions 0-0, flexible 0+ {
         /// In no particular order.
         refusals: Vec<RecentRefusal>, 0+;
     }
 
-    /// The refusals of one kind that a client has met.
+    /// All refusals of one kind that one client has received.
     struct RecentRefusal {
         /// The time of the last one.
         timestamp: Timestamp, 0+;
@@ -32,15 +32,15 @@ schema! {
     message RecentAudit versions 0-0, flexible 0+ {
         /// The node.
         node: NodeId, 0+;
-        /// No line after this time is missing; -1 if the node has not told any.
+        /// The report has all lines after this time; -1 if the node has not reported its lines.
         since: Timestamp, 0+;
         /// In no particular order.
         lines: Vec<AuditLine>, 0+;
     }
 
-    /// The same for the controllers that are no brokers, which a broker asks on behalf of a client.
+    /// The latest audit lines of the controllers that are not brokers too. A broker collects them for a client.
     message ControllersAudit versions 0-0, flexible 0+ {
-        /// One for each.
+        /// One report for each such controller.
         controllers: Vec<RecentAudit>, 0+;
     }
 
@@ -64,7 +64,7 @@ schema! {
         old: String, 0+;
         /// The values after.
         new: String, 0+;
-        /// Why a rule has refused it.
+        /// The reason, if a rule has refused the request.
         reason: String, 0+;
     }
 }

@@ -8,8 +8,9 @@ use super::OwnField;
 use crate::schema;
 
 schema! {
-    /// The log directories of a broker that are short of space, in its Fetch requests and heartbeats. In a
-    /// DescribeLogDirs response, each directory has its own. Absent if there is none.
+    /// The log directories of a broker that are short of space. The broker adds this field to its Fetch requests and
+    /// heartbeats. In a DescribeLogDirs response, each directory carries a field of its own. The field is absent if no
+    /// directory is short of space.
     message DirectoryShortages versions 0-0, flexible 0+ {
         /// The directories.
         directories: Vec<DirectoryShortage>, 0+;
@@ -21,7 +22,7 @@ schema! {
         id: DirectoryId, 0+;
         /// The number of a `model::space::Level`.
         level: i8, 0+;
-        /// The topics that stop first there.
+        /// The topics that have filled the disk fastest. Their writers are refused first.
         fastest: Vec<String>, 0+;
     }
 }

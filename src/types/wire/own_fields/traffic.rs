@@ -36,7 +36,7 @@ schema! {
     struct TopicRates {
         /// The name.
         name: String, 0+;
-        /// All replicas that lead, and the followers that consumers read.
+        /// The replicas on this broker that are leaders, and the followers from which consumers read.
         replicas: Vec<ReplicaRates>, 0+;
     }
 
@@ -50,9 +50,9 @@ schema! {
         bytes_in: i64, 0+;
         /// The rate of reads.
         bytes_out: i64, 0+;
-        /// The part of that for consumers which choose a replica by their rack.
+        /// The part of `bytes_out` that goes to consumers which choose a replica by their rack.
         bytes_out_by_rack: i64, 0+;
-        /// The time over which those are averaged.
+        /// The time over which the rates above are averaged.
         measured_ms: i64, 0+;
         /// The rate of writes in the last seconds.
         recent_bytes_in: i64, 0+;
@@ -66,7 +66,8 @@ schema! {
         client_id: String, 0+;
         /// The address.
         host: String, 0+;
-        /// The size of its batches in the last `measured_ms`. Unlike rates, these add up after a leader has moved.
+        /// The size of the client's batches in the last `measured_ms`. This is a size and not a rate, because the sizes
+        /// from several brokers can be added up even if a leadership has moved between them.
         bytes: i64, 0+;
         /// The time in which they were counted.
         measured_ms: i64, 0+;

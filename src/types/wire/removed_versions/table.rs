@@ -1,5 +1,5 @@
-//! How each removed version differs from the oldest that is left. Produce and Fetch are absent, since their removed
-//! versions need the record formats 0 and 1.
+//! How each removed version differs from the oldest version that Kafka 4 still has. Produce and Fetch are not listed,
+//! because their removed versions need the record formats 0 and 1.
 
 use super::RemovedVersion;
 use super::Step::{self, Each, Insert, Keep, KeepString, OffsetAsList, Omit};
@@ -19,10 +19,10 @@ const ACLS_OF_RESOURCE: &[Step] = &[Keep(1), KeepString, NO_PATTERN_TYPE, Each(&
 const NEW_TOPIC: &[Step] = &[KeepString, Keep(6), Each(&[Keep(4), Each(&[Keep(4)])]), Each(&[KeepString, KeepString])];
 
 const NO_SYNONYMS: Step = Omit(&[Each(&[KeepString, KeepString, Keep(1)])]);
-/// `is_default` takes the place of the source. Apache Kafka 3.9 never sets it.
+/// In v0, a config has the flag `is_default` instead of its source. The flag is always false, as in Apache Kafka 3.9.
 const CONFIG: &[Step] = &[KeepString, KeepString, Keep(1), Omit(&[Keep(1)]), FALSE, Keep(1), NO_SYNONYMS];
 
-/// The current leader epoch is -1.
+/// Inserts -1 as the current leader epoch, which the removed versions lack.
 const EPOCHS: &[Step] = &[Each(&[KeepString, Each(&[Keep(4), Insert(&[0xff; 4]), Keep(4)])])];
 
 const fn served(
@@ -38,7 +38,8 @@ const fn like_version_1(api: ApiKey) -> RemovedVersion {
     served(api, (0, 1), &[], &[])
 }
 
-/// Version 0 has kept offsets in ZooKeeper, so Apache Kafka 3.9 refuses it in KRaft mode.
+/// Refuses version 0 of an API. That version keeps offsets in ZooKeeper, so Apache Kafka 3.9 in KRaft mode refuses it
+/// too.
 const fn needs_zookeeper(api: ApiKey, request: &'static [Step]) -> RemovedVersion {
     RemovedVersion { api, version: 0, served_as: None, request, response: &[] }
 }

@@ -51,8 +51,8 @@ impl Layout {
     }
 }
 
-/// What the codec needs of a [`Field`]. Code that refers to the field itself also compiles its `default`, and that of
-/// each field below it.
+/// The part of a [`Field`] that encoding and decoding need. It is a separate type because code that refers to a whole
+/// field makes the compiler generate the field's `default` function, and those of all fields nested in it.
 #[derive(Clone, Copy, Debug)]
 #[allow(missing_docs)] // As in `Field`.
 pub struct Placement {
