@@ -5,9 +5,8 @@
 //! apart, the lists contain *marks*: entries for a partition that cannot exist, 2147483647. The entries after the first
 //! mark belong to a move, and so do the rates of the brokers that the marks name.
 //!
-//! For example, in the list
-//! `0:1,2147483647:2,2147483647:2147483647,5:2`, the entry `0:1` is the operator's. The entry `5:2` and the rates of
-//! broker 2 belong to a move, and are removed after it.
+//! For example, in the list `0:1,2147483647:2,2147483647:2147483647,5:2`, the entry `0:1` is the operator's. The
+//! entry `5:2` and the rates of broker 2 belong to a move, and are removed after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
