@@ -4,14 +4,15 @@
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// A block above the threshold is returned at once. With the default of 8 MiB, each full fetch of a follower or a mirror
-/// would need fresh pages.
+/// jemalloc returns a freed block above `oversize_threshold` to the system at once. With the default threshold of 8
+/// MiB, each full fetch of a follower or a mirror would need fresh pages.
 ///
-/// By default there are four arenas for each processor of the host. Each thread would get its own, which takes memory
-/// even while the thread sleeps.
+/// `narenas` limits the arenas. By default there are four for each processor of the host, so each thread would get its
+/// own, and an arena takes memory even while its thread sleeps.
 const OPTIONS: &std::ffi::CStr = c"background_thread:true,dirty_decay_ms:200,oversize_threshold:33554432,narenas:8";
 
-/// jemalloc's `const char *malloc_conf`. Unlike an option of the build, it holds however the program is installed.
+/// jemalloc's `const char *malloc_conf`. Unlike a build option, this applies however the program is built and
+/// installed.
 #[expect(unsafe_code, reason = "jemalloc declares this symbol as weak, for programs to define")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static MALLOC_CONF: &u8 = &OPTIONS.to_bytes_with_nul()[0];

@@ -12,7 +12,7 @@ fn main() {
 /// The commit is `$OTTLA_COMMIT`, or else the checkout's HEAD.
 fn name_commit() {
     println!("cargo::rerun-if-env-changed=OTTLA_COMMIT");
-    // An image's build has no reflog, so watch the branch too.
+    // The build of a container image has no reflog, so watch the file of the branch too.
     let branch = git(&["symbolic-ref", "HEAD"]).unwrap_or_else(|| "HEAD".to_owned());
     for file in ["HEAD", "logs/HEAD", &branch].iter().filter_map(|file| git(&["rev-parse", "--git-path", file])) {
         if Path::new(&file).exists() {
@@ -25,12 +25,13 @@ fn name_commit() {
 }
 
 fn git(args: &[&str]) -> Option<String> {
-    // Name the repository: sources that were unpacked inside another one must not get its commit.
+    // Name the git directory explicitly. Sources that were unpacked inside another repository must not get its commit.
     let output = Command::new("git").arg("--git-dir=../../.git").args(args).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// Gives an optimized build the script of `cargo x hot-code`. Some linkers, such as gold and mold, cannot read it.
+/// Passes the linker script that `cargo x hot-code` generates to an optimized build, if the linker can read it. Some
+/// linkers, such as gold and mold, cannot.
 fn order_hot_code() {
     println!("cargo::rerun-if-changed=hot_code.ld");
     let is = |name: &str, value: &str| env::var(name).is_ok_and(|set| set == value);
@@ -44,7 +45,7 @@ fn order_hot_code() {
     }
 }
 
-/// Returns true if the linker of this build makes an empty program with `argument`.
+/// Returns true if the linker of this build can link an empty program with `argument`.
 fn links_with(argument: &str) -> Option<bool> {
     let folder = PathBuf::from(env::var_os("OUT_DIR")?);
     let source = folder.join("empty.rs");

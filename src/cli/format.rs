@@ -51,13 +51,14 @@ pub fn format(args: Format) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Refuses what a failed `$(...)` leaves behind. A script may go on passing it at each start of a formatted node.
+/// Refuses the empty values that a failed `$(...)` in a script leaves behind. A node that is formatted already accepts
+/// them, because a script may go on passing them at each start.
 fn check_not_empty(config: &NodeConfig, cluster_id: &str, users: &[NewUser]) -> anyhow::Result<()> {
     let is_formatted = |dir: &String| host::fs::exists(Path::new(dir).join("meta.properties"));
     if is_formatted(&config.metadata_log_dir) {
         return Ok(());
     }
-    // The id must equal that of a formatted directory.
+    // If some directory is formatted, the id is compared with that directory's id later.
     let is_new_id = !config.log_dirs.iter().any(is_formatted);
     ensure!(!is_new_id || !cluster_id.trim().is_empty(), "--cluster-id is empty");
     for user in users {

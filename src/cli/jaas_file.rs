@@ -21,7 +21,8 @@ pub fn apply(settings: &mut Settings, properties: &SystemProperties) -> anyhow::
     Ok(())
 }
 
-/// Returns the classes of the modules that apply to a listener but cannot be used.
+/// Adds the login modules in `text` to `settings`. Returns the classes of the modules that apply to a listener but
+/// cannot be used.
 fn add(settings: &mut Settings, text: &str, properties: &SystemProperties) -> anyhow::Result<BTreeSet<String>> {
     let mut sections = jaas::parse_file(text)?;
     sections.retain(|_, modules| !modules.is_empty());
@@ -51,7 +52,8 @@ fn add(settings: &mut Settings, text: &str, properties: &SystemProperties) -> an
     Ok(ignored)
 }
 
-/// Returns the first module of a mechanism, and the others of the same class. A node has only one Kerberos identity.
+/// Returns the first module for a mechanism, and the other modules of the same class. For Kerberos it returns only the
+/// first, because a node has only one Kerberos identity.
 fn modules_of(mechanism: Mechanism, modules: &[LoginModule]) -> Vec<&LoginModule> {
     let first = modules.iter().find(|module| module.class.ends_with(mechanism.login_module()));
     let all = modules.iter().filter(|module| first.is_some_and(|first| first.class == module.class));

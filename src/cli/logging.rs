@@ -15,16 +15,19 @@ use tracing_subscriber::{Layer, fmt, reload};
 
 use crate::args::LogFormat;
 
-/// The log levels used if RUST_LOG is unset, empty or invalid. Logging is off for the `openraft` crate, which logs
-/// every Raft message that fails to reach a voter. The `quorum` crate logs the relevant events instead. It is also off
-/// for `object_store`, which logs every retry without saying of what. The audit log has a level of its own, so that a
-/// quieter root leaves it on. Nothing logs as `apache_avro`, but a request may set the level of each released logger.
+/// The log levels used if RUST_LOG is unset, empty or invalid.
+///
+/// - `openraft` is off, because it logs every Raft message that fails to reach a voter. The `quorum` crate logs the
+///   relevant events instead.
+/// - `object_store` is off, because it logs every retry without saying what is retried.
+/// - `audit` has its own level, so that it stays on if the root level is made quieter.
+/// - Nothing logs as `apache_avro`. It is listed because a request may set the level of any logger that a release had.
 const LEVELS: &str = "info,audit=info,openraft=off,apache_avro=off,object_store=off";
 
 /// Installs the logger. RUST_LOG sets one level, or levels by crate such as `info,storage=debug`.
 ///
-/// Under `ottla run`, RUST_LOG may be meant for the user's program. So it adds to the usual levels there: `shop=debug`
-/// would otherwise turn all of them off.
+/// Under `ottla run`, RUST_LOG may be meant for the user's program, so it is added to the usual levels instead of
+/// replacing them. Otherwise a value such as `shop=debug` would turn all of Ottla's logging off.
 pub fn start(format: LogFormat, is_under_run: bool) {
     let levels = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
     let levels = levels.map(|text| if is_under_run { format!("{LEVELS},{text}") } else { text });

@@ -1,7 +1,8 @@
 //! `ottla run`: a throw-away cluster on free ports, for a command or until it is stopped.
 //!
-//! Each node is a process, so that a test can kill it. Nothing stays behind even after SIGKILL: a node exits when its
-//! connection to this process ends, and a janitor process then stops the command and removes the directory.
+//! Each node is a separate process, so that a test can kill it. Nothing stays behind even if `ottla run` gets SIGKILL:
+//! a node exits when its pipe from this process closes, and a separate process, the *janitor*, then stops the command
+//! and removes the directory.
 
 mod access;
 mod apply;
@@ -165,7 +166,7 @@ async fn start(cluster: &mut Cluster, args: &Run, directory: &Path) -> Result<Wa
     Ok(warnings)
 }
 
-/// Tells how to reach a cluster that has no command.
+/// Prints how to reach the cluster, if `ottla run` was given no command.
 fn announce(cluster: &Cluster, environment: &Environment, access: &Access) {
     if std::env::var_os(PROFILE_VARIABLE).is_some_and(|name| !name.is_empty()) {
         tracing::warn!(

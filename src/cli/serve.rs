@@ -36,8 +36,8 @@ pub fn serve(file: Option<&Path>, overrides: &[String], announce_as_kafka: bool)
     })
 }
 
-/// Runs the node until SIGTERM or Ctrl-C, then stops it cleanly. `on_ready` is called when the node is ready for
-/// clients, and `apply` is done.
+/// Runs the node until SIGTERM or Ctrl-C, then stops it cleanly. `on_ready` is called once the node is ready for
+/// clients and `apply` has finished.
 pub fn run(config: NodeConfig, apply: Option<Apply>, on_ready: impl FnOnce()) -> Result<(), Failure> {
     let started = host::clock::monotonic();
     for (key, hint) in config.unknown_keys() {
@@ -183,7 +183,7 @@ fn announce(node: &broker::Running, after_ms: u64) {
 
 /// Prints a startup message. The node keeps running if stdout cannot be written, such as a file on a full disk.
 pub fn print_ready(message: &str) {
-    // One write for all lines: `ottla run` closes the pipe after the first.
+    // Write all lines at once, because `ottla run` closes the pipe after reading the first line.
     if let Err(error) = std::io::stdout().write_all(format!("{message}\n").as_bytes()) {
         tracing::warn!(%error, "the standard output cannot be written: {message}");
     }

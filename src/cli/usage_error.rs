@@ -16,7 +16,7 @@ pub fn without_secrets(mut error: clap::Error, arguments: &[String]) -> clap::Er
             let option = text(ContextKind::InvalidArg);
             (ContextKind::InvalidValue, SECRET_VALUES.iter().any(|name| option.contains(name)))
         }
-        // A secret with a blank in it, or without its option, is left over as an argument.
+        // A secret that contains a blank, or that was given without its option, ends up as an unknown argument.
         ErrorKind::UnknownArgument => {
             let word = text(ContextKind::InvalidArg);
             let is_password = arguments.windows(2).any(|pair| pair[0] == "--password" && pair[1].starts_with(&word));

@@ -13,8 +13,8 @@ use host::troubles::Trouble;
 
 const FILE: &str = "OTTLA_APPLY";
 const CLIENT_FILE: &str = "OTTLA_APPLY_CONFIG";
-/// The name of the state in the metadata directory, which lives as long as the node's view of the cluster. Apache Kafka
-/// ignores plain files there.
+/// The name of the state file. It is in the metadata directory, so it lasts exactly as long as the node's view of the
+/// cluster. Apache Kafka ignores plain files there.
 const STATE: &str = "ottla-applied.json";
 /// How long a failure is retried, in milliseconds: a topic may need brokers that have yet to start.
 const PATIENCE_MS: u64 = 60_000;
@@ -26,7 +26,8 @@ pub struct Apply {
     client_file: Option<PathBuf>,
     /// The position of the inter-broker listener among the broker's listeners.
     listener: usize,
-    /// Its advertised host and port, if it has TLS: the certificate is for that name.
+    /// That listener's advertised host and port, if it has TLS. The command must connect to that host, because the
+    /// certificate is issued for it.
     certified: Option<(String, u16)>,
 }
 
@@ -55,10 +56,11 @@ impl Apply {
         Ok(Some(Self { file, state, client_file, listener, certified }))
     }
 
-    /// Applies the file. Once one has been applied to the cluster, a failure only shows in health.
+    /// Applies the file. If any file has been applied to the cluster before, a failure does not stop the node, and only
+    /// shows in the cluster's health.
     ///
     /// # Errors
-    /// The first file is invalid, or the cluster keeps refusing it.
+    /// No file has been applied before, and this one is invalid or the cluster keeps refusing it.
     pub async fn run(self, node: &broker::Running) -> Result<()> {
         let mut address = *node.addresses().get(self.listener).context("the inter-broker listener is not bound")?;
         if address.ip().is_unspecified() {
@@ -88,7 +90,8 @@ impl Apply {
         }
     }
 
-    /// Tries again for a while, and then only checks. A refused edit must not take effect when a rule is lifted days later.
+    /// Reports the failure until the file is accepted. Tries again for a while, and then only makes dry runs: a refused
+    /// edit must not suddenly take effect when a rule is lifted days later.
     async fn report_refusal(self, address: String) {
         tracing::warn!("{FILE}: {} cannot be applied; the node goes on without its edits", self.file.display());
         let _trouble = Trouble::Apply.hold(self.file.display(), "the file is invalid, or the cluster refuses an edit");

@@ -32,7 +32,8 @@ const REFUSED: &[&str] = &[
     "KAFKA_TLS_",
 ];
 
-/// Returns true if the variables were written for Bitnami's image: they have its prefix, and would start no other.
+/// Returns true if the variables were written for Bitnami's image: some have its prefix, and neither they nor the
+/// mounted file would start a node in another image.
 pub(super) fn is_meant(variables: &Variables, mounted: &Settings) -> bool {
     variables.keys().any(|name| name.starts_with(PREFIX))
         && !name_roles(variables)
@@ -64,12 +65,13 @@ pub(super) fn skips_format(variables: &Variables) -> bool {
     variables.get(SKIP_FORMAT).is_some_and(|value| ["1", "true", "yes"].contains(&&*value.to_lowercase()))
 }
 
-/// Returns true if a variable counts as not set. An empty algorithm turns off the check of host names.
+/// Returns true if a variable counts as not set, because it is empty. The endpoint identification algorithm is an
+/// exception: an empty value turns off the check of host names.
 pub(super) fn is_unset(variable: &str, value: &str) -> bool {
     value.is_empty() && !variable.ends_with("SSL_ENDPOINT_IDENTIFICATION_ALGORITHM")
 }
 
-/// Returns true if a variable configures Bitnami's scripts, and a node needs nothing of it.
+/// Returns true if a variable only configures Bitnami's scripts, and is not a setting of the node.
 ///
 /// # Errors
 /// The variable asks for users or key stores.
@@ -84,8 +86,9 @@ pub(super) fn is_for_scripts(variable: &str) -> Result<bool, ConfigError> {
         || CLUSTER_ID.contains(&variable))
 }
 
-/// Adds the defaults of Bitnami's `server.properties`. That file gives the internal topics one replica in every
-/// cluster. If the voters are brokers too, they get one for each voter here, up to Kafka's default.
+/// Adds the defaults of Bitnami's `server.properties`, with one difference. That file gives the internal topics one
+/// replica in every cluster. Here, if the voters are brokers too, those topics get one replica for each voter, up to
+/// Kafka's default of three.
 ///
 /// # Errors
 /// A controller has other controllers, but no list of voters. Or TLS has no key store.
@@ -150,7 +153,7 @@ pub(super) fn add_voters(settings: &mut Settings, variables: &Variables) -> Resu
     Ok(())
 }
 
-/// Returns the static voters that stand for a dynamic quorum: its initial controllers, or this node if it is alone.
+/// Returns static voters to use in place of a dynamic quorum: its initial controllers, or this node if it is alone.
 fn voters(settings: &Settings, variables: &Variables) -> Result<String, ConfigError> {
     if let Some(initial) = variables.get(INITIAL_CONTROLLERS).filter(|list| !list.is_empty()) {
         let voters = initial.split(',').map(|voter| voter.rsplit_once(':').map_or(voter, |(voter, _)| voter).trim());

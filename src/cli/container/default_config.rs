@@ -1,8 +1,11 @@
 //! The configuration of a node without `--config`, as in `docker run ottla --console`.
 //!
-//! Arguments replace the image's command, and with it the name of its file. The defaults for a laptop would bind the
-//! container's loopback and write outside its volume, so the image also names the file in OTTLA_IMAGE_CONFIG. A
-//! container that can work with those defaults keeps them: it must neither leave its data nor open its ports.
+//! Arguments to `docker run` replace the image's command, which names the image's configuration file. The node would
+//! then use the defaults for a laptop, bind the container's loopback interface, and write outside its volume. So the
+//! image also names the file in OTTLA_IMAGE_CONFIG.
+//!
+//! A container that can work with the laptop's defaults keeps them, because reading the file would move it away from
+//! its data, or open its ports to others.
 
 use std::env;
 use std::path::Path;
@@ -49,7 +52,8 @@ fn reason_for_defaults(root: &Path, working_dir: &Path, is_pod: bool, given: &Se
     }
 }
 
-/// The interfaces of a container's own network are virtual: none has a device.
+/// Returns true if the container may use the host's network. The interfaces of a container's own network are virtual,
+/// so none of them has a device.
 fn may_have_host_network(root: &Path) -> bool {
     match host::fs::list_dir(root.join("sys/class/net")) {
         Ok(interfaces) => interfaces.iter().any(|it| it.is_dir && host::fs::exists(it.path.join("device"))),

@@ -10,22 +10,22 @@ use super::bitnami;
 use super::variables::{self, Variables, container_cluster_id, container_settings};
 use crate::args::Container;
 
-/// Bitnami's image takes this file as it is, by the link `/opt/bitnami/kafka`. Apache's overwrites it.
+/// Bitnami's image uses this file unchanged, through the link `/opt/bitnami/kafka`. Apache's image overwrites it.
 const INSTALLED: &str = "/opt/kafka/config/server.properties";
 /// Where Bitnami's image looks for a mounted file by default.
 const BITNAMI: &str = "/bitnami/kafka/config/server.properties";
 /// Apache's image takes this file if it has no other settings.
 const FALLBACK: &str = "/etc/kafka/docker/server.properties";
-/// Has a copy of each `server.properties` that comes with the image, under its whole path.
+/// The folder with a copy of each `server.properties` that comes with the image, each under its full path.
 const STOCK: &str = "/usr/share/ottla/stock";
-/// Files that the images' own start overwrites or passes over.
+/// Files that the start-up scripts of Kafka's images overwrite or ignore.
 const UNREAD: [&str; 4] = [
     "/etc/kafka/kafka.properties",
     "/etc/kafka/server.properties",
     "/etc/kafka/kraft/server.properties",
     "/opt/kafka/config/kraft/server.properties",
 ];
-/// Files from which programs that this image lacks would make the settings.
+/// Files that other images turn into settings, with programs that this image lacks.
 const REFUSED: [&str; 4] = [
     "/etc/confluent/docker/kafka.properties.template",
     "/etc/confluent/docker/kafka-propertiesSpec.json",
@@ -53,7 +53,7 @@ pub struct Inputs {
 pub struct Mounts<'a>(pub &'a Path);
 
 impl Mounts<'_> {
-    /// Reads the settings as the image does for which they were written.
+    /// Reads the settings in the same way as the image for which they were written.
     ///
     /// # Errors
     /// An input is unreadable or not supported, or two files compete.
@@ -113,8 +113,8 @@ impl Mounts<'_> {
         Ok(inputs)
     }
 
-    /// Refuses to begin an empty node while Bitnami's volume holds the data of one, or while Bitnami's inputs lead away
-    /// from the data in another image's volume.
+    /// Refuses to start an empty node if its data seems to be elsewhere: in Bitnami's volume, or, with settings for
+    /// Bitnami's image, in the volume of another image.
     ///
     /// # Errors
     /// That volume is formatted, and none of `log_dirs` is.
@@ -133,7 +133,8 @@ impl Mounts<'_> {
 
     /// Reads a file that variables do not override.
     fn read_whole(&self, file: &Path, variables: &Variables, log_dir: &str) -> Result<Inputs> {
-        // A script that appends its settings does not expect those of the image before them.
+        // If a script has appended its settings to the image's own file, use only what was appended. The script does
+        // not expect other settings before its own.
         let appended = self.with_stock(file).and_then(|(text, stock)| text.strip_prefix(&stock).map(str::to_owned));
         let text = appended.filter(|text| !text.is_empty()).map_or_else(|| self.text(file), Ok)?;
         let name = file.display();
@@ -157,8 +158,8 @@ impl Mounts<'_> {
         log4j.chain(jars.map(|folder| format!("{folder} is not read: Ottla loads no Java plug-ins"))).collect()
     }
 
-    /// Returns true unless a file is known to be absent, empty, or as it came with the image. The target of
-    /// `--print > FILE` is empty.
+    /// Returns true unless a file is known to be absent, empty, or as it came with the image. An empty file must not
+    /// count, because the target of `--print > FILE` is empty while this runs.
     fn has(&self, file: impl AsRef<Path>) -> bool {
         if self.with_stock(file.as_ref()).is_some_and(|(text, stock)| text == stock) {
             return false;
@@ -169,13 +170,13 @@ impl Mounts<'_> {
         }
     }
 
-    /// Returns true if a file begins as the image's own, and was not just appended to.
+    /// Returns true if a file begins like the image's own, but has been changed in another way than by appending.
     fn is_edited_stock(&self, file: &str) -> bool {
         self.with_stock(Path::new(file))
             .is_some_and(|(text, stock)| text.lines().next() == stock.lines().next() && !text.starts_with(&stock))
     }
 
-    /// Returns the text of a file, and that with which it came.
+    /// Returns the text of a file, and the text that it had when it came with the image.
     fn with_stock(&self, file: &Path) -> Option<(String, String)> {
         let stock = self.text(&Path::new(STOCK).join(file.strip_prefix("/").ok()?)).ok()?;
         Some((self.text(file).ok()?, stock))

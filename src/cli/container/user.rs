@@ -14,7 +14,7 @@ use config::NodeConfig;
 
 const VARIABLE: &str = "OTTLA_USER";
 
-/// Starts this program again as the user in OTTLA_USER, in the same process. Returns if it keeps its user.
+/// Restarts this program as the user in OTTLA_USER, in the same process. Returns only if the user stays the same.
 ///
 /// # Errors
 /// The variable is not a number.

@@ -97,7 +97,7 @@ pub fn add_log_dir(settings: &mut Settings, log_dir: &str) {
     }
 }
 
-/// Returns true if the variables make a node in the way of Apache's and Confluent's images.
+/// Returns true if the variables define a node as Apache's and Confluent's images expect it.
 pub fn name_roles(variables: &Variables) -> bool {
     ["KAFKA_PROCESS_ROLES", "KAFKA_ZOOKEEPER_CONNECT"].iter().any(|name| variables.contains_key(*name))
 }

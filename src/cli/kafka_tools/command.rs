@@ -8,7 +8,7 @@ use tools::queries;
 use super::wait_for;
 use crate::args::Bootstrap;
 
-/// The arguments of `ottla`. No value is ever taken for an option.
+/// The arguments for `ottla`. They are built so that no value can be mistaken for an option.
 #[derive(Debug)]
 pub struct Command(pub Vec<String>);
 

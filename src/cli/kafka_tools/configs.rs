@@ -81,7 +81,7 @@ impl Configs {
         Command::new(command).option(kind, name).flag(&format!("{kind}-defaults"), self.entity_default)
     }
 
-    /// Makes all changes or none: half of them could be a retention that nobody has asked for.
+    /// Makes all changes or none, because half of them could add up to a retention that nobody has asked for.
     async fn alter_resource(&self, kind: ConfigResourceType) -> Result<()> {
         let name = self.entity().1.unwrap_or_default().to_owned();
         let is_default = self.entity_default && kind == ConfigResourceType::Broker;
@@ -179,7 +179,7 @@ fn entries(mut text: &str) -> Result<Vec<(&str, &str)>> {
     }
 }
 
-/// Translates `iterations=8192,password=secret`. The password is all the rest, with any commas.
+/// Translates `iterations=8192,password=secret`. The password is all the remaining text, including any commas.
 fn credential(mechanism: &str, text: &str) -> Result<Command> {
     let (iterations, rest) = match text.strip_prefix("iterations=").and_then(|rest| rest.split_once(',')) {
         Some((iterations, rest)) => (Some(iterations), rest),

@@ -85,7 +85,8 @@ impl Consumer {
         Ok(String::new())
     }
 
-    /// Prints records up to the limit. A group's consumer is put into `member`, so that it can leave if this is cancelled.
+    /// Prints records up to the limit. The consumer of a group is stored in `member`, so that the caller can make it
+    /// leave the group if this future is cancelled.
     async fn consume(
         &self,
         mut cluster: Cluster,
@@ -101,7 +102,8 @@ impl Consumer {
         };
         let partitions = self.partitions(&mut cluster).await?;
         if printer.formatter.prints_timestamps() {
-            // A reader need not have the right to see the configuration. The label then stays the default.
+            // A consumer need not have the right to read the topic's configuration. Timestamps then keep the default
+            // label.
             let configs = queries::compared_configs(&mut cluster, &Resource::topic(&self.topic)).await;
             let config = configs.into_iter().flatten().find(|config| config.key == "message.timestamp.type");
             if let Some(name) = config.and_then(|config| config.value) {
@@ -138,7 +140,7 @@ impl Consumer {
         })
     }
 
-    /// Waits until the topic exists. As for Kafka's consumer, the broker may create it.
+    /// Waits until the topic exists. As with Kafka's consumer, the request may make the broker create it.
     async fn partitions(&self, cluster: &mut Cluster) -> Result<BTreeSet<TopicPartition>> {
         let topic = MetadataRequestTopic::default().with_name(Some(client::protocol::topic_name(&self.topic)));
         let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true);

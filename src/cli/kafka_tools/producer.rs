@@ -56,7 +56,8 @@ impl Producer {
     }
 }
 
-/// Returns a separator if its switch is on. Kafka's tool knows no escapes.
+/// Returns a separator if the property `switch` turns it on. Backslashes are escaped for `ottla produce`, because
+/// Kafka's tool has no escape sequences.
 fn separator(reader: &mut Properties, switch: &str, key: &str) -> Option<String> {
     let text = reader.take(key).unwrap_or_else(|| "\t".to_owned());
     reader.take_flag(switch, false).then(|| text.replace('\\', r"\\"))

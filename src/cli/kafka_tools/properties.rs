@@ -45,7 +45,7 @@ impl Properties {
         bail!("the property {key} is not supported; see `ottla {command} --help`")
     }
 
-    /// Leaves the rest to the connection, which refuses what it does not know.
+    /// Passes the remaining properties to the connection, which refuses those that it does not know.
     pub fn into_options(self, bootstrap_server: Vec<String>, command_config: Option<PathBuf>) -> Options {
         Options { bootstrap_server, command_config, settings: self.0.into_iter().collect(), ..Options::default() }
     }

@@ -56,7 +56,7 @@ enum Script {
     KafkaTopics(Lenient<Topics>),
 }
 
-// Most of Kafka's tools pass over words that belong to no option, and health checks rely on it.
+// Most of Kafka's tools ignore words that belong to no option, and health checks rely on that.
 #[derive(Debug, clap::Args)]
 struct Lenient<T: clap::Args> {
     #[command(flatten)]

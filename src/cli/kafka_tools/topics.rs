@@ -20,7 +20,8 @@ use crate::args::Topics;
 
 /// The timeout sent in admin requests, in milliseconds.
 const TIMEOUT_MS: i32 = 30_000;
-/// How long a new topic waits for more brokers, in milliseconds. Init services count on the time that a JVM takes to start.
+/// How long the creation of a topic waits for enough brokers, in milliseconds. Init services rely on such a delay,
+/// because Kafka's tool first has to start a JVM.
 const BROKERS_MS: u64 = 5_000;
 
 /// Runs the command and returns its output.

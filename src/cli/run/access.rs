@@ -130,14 +130,14 @@ impl FromStr for User {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (name, password) = text.split_once(':').ok_or("it must be NAME:PASSWORD")?;
-        // The user's client files have this name.
+        // The name becomes part of the names of the user's client files.
         if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || "._-@".contains(c)) {
             return Err("NAME must consist of ASCII letters, digits, and . _ - @");
         }
         if name == ANONYMOUS {
             return Err("ANONYMOUS is the name of clients without a login");
         }
-        // The files of librdkafka have no escapes.
+        // The password must fit into a file for librdkafka, which has no escape sequences.
         if password.is_empty() || password.trim() != password || password.contains(char::is_control) {
             return Err("PASSWORD must not be empty, start or end with a blank, or have control characters");
         }

@@ -11,7 +11,8 @@ use super::launcher;
 use crate::Failure;
 use crate::args::LogFormat;
 
-/// Applies a file. The list of changes is shown only after a failure, and never on stdout, which is the command's.
+/// Applies a file. The list of changes is shown only after a failure, and on stderr, because stdout belongs to the
+/// user's command.
 pub(super) async fn run(file: &Path, brokers: &[SocketAddr], directory: &Path) -> Result<(), Failure> {
     let program = std::env::current_exe().context("this program cannot be found")?;
     let mut words = vec![program.into(), "apply".into(), "--fit".into()];

@@ -16,7 +16,7 @@ use super::topics::{self, Topic};
 use super::{certificates, settings};
 use crate::Failure;
 
-/// The time that nodes get to start, on however busy a machine.
+/// The time that nodes get to start. It must be enough even on a very busy machine.
 const START_LIMIT: Duration = Duration::from_secs(120);
 
 /// The cluster. Dropping it kills its nodes.

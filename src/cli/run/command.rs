@@ -20,12 +20,12 @@ pub(super) enum End {
     Code(ExitCode),
     /// The command has run and failed, without being asked to stop.
     Failed(ExitCode),
-    /// By Ctrl-C. A shell abandons its script only if the program has died of the signal.
+    /// By Ctrl-C. The process must then die of the signal, or a shell would go on with its script.
     Interrupted,
 }
 
 impl End {
-    /// Returns the end of a run that a signal stopped before its command.
+    /// Returns how a run ends if a signal stops it before its command has started.
     pub(super) fn after(signal: &str) -> Self {
         if kind(signal) == Kind::INT {
             Self::Interrupted
@@ -38,7 +38,8 @@ impl End {
         match self {
             Self::Code(code) | Self::Failed(code) => code,
             Self::Interrupted => {
-                // This process catches SIGINT, and a new program does not. If there is no shell, the code has to do.
+                // This process catches SIGINT, so replace it with a shell, which does not. If there is no shell, the
+                // exit code has to be enough.
                 let _ = Command::new("/bin/sh").args(["-c", "kill -INT $$"]).exec();
                 exit_code(SIGNALLED + Kind::INT.as_raw())
             }
@@ -46,7 +47,7 @@ impl End {
     }
 }
 
-/// Runs the command to its end, which is reported as a shell would. Passes SIGTERM and SIGINT on.
+/// Runs the command to its end, and reports its exit status as a shell would. Passes SIGTERM and SIGINT on to it.
 pub(super) async fn run(
     words: &[OsString],
     environment: &Environment,
@@ -69,8 +70,9 @@ pub(super) async fn run(
             signal = stop.requested() => {
                 is_stopped = true;
                 interrupts += u32::from(kind(signal) == Kind::INT);
-                // The terminal has sent Ctrl-C to the command too, and many programs take a second one for "abort". A
-                // repeated signal is passed on, because it may not have come from the terminal.
+                // Do not pass on the first Ctrl-C to a command in the foreground. The terminal has sent it to the
+                // command too, and many programs take a second one to mean "abort". A repeated signal is passed on,
+                // because it may not have come from the terminal.
                 if kind(signal) != Kind::INT || interrupts > 1 || !host::terminal::is_foreground(pid) {
                     signals::send(pid, Some(kind(signal)));
                 }

@@ -1,5 +1,5 @@
-//! The temporary directory of `ottla run`. Each process that uses it holds the lock of a file at its top, so it can be
-//! removed when all those locks are free.
+//! The temporary directory of `ottla run`. Each process that uses the directory locks a file directly inside it, so the
+//! directory can be removed when all those locks are free.
 
 use std::fs::{DirBuilder, File};
 use std::io::{self, Write as _};
@@ -7,7 +7,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 const PREFIX: &str = "ottla-run-";
-/// The file that `ottla run` itself locks. It has content only after it was locked.
+/// The file that `ottla run` itself locks. It is written only after that, so an empty file may not be locked yet.
 const OWNER: &str = "owner";
 
 /// Returns a path that does not exist.
@@ -58,7 +58,8 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
     host::fs::remove_dir_all(path)
 }
 
-/// Removes this user's directories that nobody uses. One stays when all processes are killed at once.
+/// Removes this user's directories that nobody uses. A directory stays behind if all processes of a run, including its
+/// janitor, are killed at once.
 pub(super) fn remove_abandoned() {
     let entries = std::fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten();
     for entry in entries.filter(|entry| has_prefix(&entry.path())) {

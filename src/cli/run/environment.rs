@@ -12,13 +12,14 @@ use tools::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE, shell_word};
 use super::access::{Access, PLAIN_MODULE, User};
 use super::certificates;
 
-/// Every client can do this. The SCRAM of librdkafka 2.0 is rejected, as by Apache Kafka.
+/// The SASL mechanism in the client files. Every client supports it, whereas Ottla, like Apache Kafka, rejects the
+/// SCRAM of librdkafka 2.0.
 const MECHANISM: &str = "PLAIN";
-/// The ends of the names under which other programs look for brokers.
+/// The endings of the names of variables in which other programs look for brokers.
 const ADDRESS_SUFFIXES: [&str; 4] = ["BOOTSTRAP_SERVERS", "BOOTSTRAP_SERVER", "KAFKA_BROKER", "_BROKERS"];
 
-/// The variables of a test. One without a value is removed, because what the test would inherit is meant for another
-/// cluster.
+/// The environment variables of a test. A variable without a value is removed, because the value that the test would
+/// inherit is meant for another cluster.
 pub(super) struct Environment(pub(super) BTreeMap<&'static str, Option<String>>);
 
 impl Environment {
@@ -67,7 +68,8 @@ impl Environment {
     }
 }
 
-/// Warns of the inherited variables that seem to name brokers. Only their programs know what they mean, so they stay.
+/// Warns of the inherited variables that seem to name brokers. They are not removed, because only the programs that
+/// read them know what they mean.
 pub(super) fn warn_of_other_clusters() {
     for (name, value) in std::env::vars_os() {
         let name = name.to_string_lossy();

@@ -1,7 +1,8 @@
-//! Starts the command of `ottla run` so that the janitor knows its process id before it runs.
+//! Starts the command of `ottla run` in such a way that the janitor knows the command's process id before it runs.
 //!
-//! `ottla run` creates a permit file. The launcher writes its process id into it, and then becomes the command. The
-//! janitor removes the file. Both hold the file's lock, so the command is either known or never starts.
+//! `ottla run` creates a *permit* file. The launcher writes its own process id into the file, and then replaces itself
+//! with the command. The janitor removes the file when it cleans up. Each holds the file's lock while it does so. So
+//! either the janitor finds the process id, or the command never starts.
 
 use std::ffi::OsString;
 use std::fs::File;

@@ -9,7 +9,8 @@ use sorting::Collect as _;
 
 use crate::Failure;
 
-/// The keys that decide where a node listens and writes. With other values, it could not be found or removed.
+/// The keys that decide where a node listens and writes. They cannot be overridden, because `ottla run` could then not
+/// find the node, or not remove its data.
 const FIXED: &[&str] = &[
     "advertised.listeners",
     "broker.id",
@@ -28,7 +29,7 @@ const FIXED: &[&str] = &[
     config::REGISTRY_LISTENER,
 ];
 
-/// The most controllers, and the most replicas by default.
+/// The largest number of controllers, and the largest default number of replicas.
 pub(super) const REPLICAS: u8 = 3;
 
 /// Parses `--override`.

@@ -9,12 +9,12 @@ use std::time::Duration;
 use super::node::Node;
 
 const POLL: Duration = Duration::from_millis(100);
-/// With these limits, all warnings fit into a pipe that nobody reads.
+/// With these limits, all warnings fit into the buffer of a pipe, so writing them never blocks even if nobody reads.
 const MAX_WARNINGS: usize = 50;
 const MAX_BYTES: usize = 800;
 /// The most warnings that differ only in their numbers, such as ports or partitions.
 const MAX_SIMILAR: usize = 3;
-/// What is routine for an operator, and so is logged as INFO, but explains why a test fails.
+/// Parts of lines that are logged as INFO, because they are routine for an operator, but that explain why a test fails.
 const NOTABLE: [&str; 4] =
     ["settings without effect", " refusal=", " is Denied operation", "outcome=\"POLICY_VIOLATION\""];
 /// A broker warns of this if it starts before the controllers have a leader.
@@ -27,7 +27,7 @@ pub(super) struct Warnings {
 }
 
 impl Warnings {
-    /// Shows the warnings from the start of the nodes.
+    /// Opens the nodes' logs, and shows the warnings that the nodes have logged while starting.
     pub(super) fn open<'a>(nodes: impl Iterator<Item = &'a Node>) -> io::Result<Self> {
         let (mut logs, mut shown) = (Vec::new(), Shown::default());
         for node in nodes {
@@ -79,7 +79,8 @@ impl Log {
     }
 }
 
-/// Returns a line without its time and level, if the tester should see it. A panic has neither.
+/// Returns a line without its time and level, if the tester should see it. The lines of a panic have neither, and are
+/// returned whole.
 fn warning(line: &str) -> Option<&str> {
     match line.split_once(' ').and_then(|(_time, rest)| rest.trim_start().split_once(' ')) {
         Some(("WARN" | "ERROR", text)) => Some(text),
