@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use host::clock::{self, Instant};
 
-/// A shorter wait is normal: an election or a restart takes that long.
+/// A wait is reported once it has lasted this long. Shorter waits are normal during an election or a restart.
 const PATIENCE_MS: u64 = 3_000;
 /// Maximum number of reasons that are reported for one wait.
 const MAX_REASONS: usize = 8;

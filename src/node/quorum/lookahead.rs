@@ -1,9 +1,12 @@
 //! Gives a broker new metadata while the disk of its metadata log is slow.
 //!
-//! A node publishes a record only after it has stored it. A broker that waited for that would stay unfenced and miss
-//! every election: it would not serve the partitions that it is given, and would acknowledge records for those that it
-//! has lost. So while the disk is slow, the committed records are fetched a second time, and replayed in memory. After a
-//! crash, a broker catches up with the quorum before it opens its logs.
+//! A voter or an observer publishes a record only after it has stored it. A broker that waited for a slow disk would
+//! stay unfenced, but would miss every election of partition leaders. It would not serve the partitions that it has
+//! been given, and would still acknowledge records for the partitions that it has lost.
+//!
+//! So while the disk is slow, this module fetches the committed records a second time, and replays them in memory. A
+//! crash loses those records. That does no harm, because a restarted broker catches up with the quorum before it opens
+//! its logs.
 
 pub(crate) mod replay;
 
@@ -26,20 +29,20 @@ use crate::state::metadata_state_machine::AppliedImage;
 use crate::state::publisher::ImagePublisher;
 use crate::status::Status;
 
-/// The most bytes of one response.
+/// The maximum number of bytes to ask for in one fetch.
 const MAX_BYTES: usize = 1024 * 1024;
 /// The pause after a fetch that has failed, or that has returned only uncommitted records.
 const PAUSE: Duration = Duration::from_millis(50);
 /// The pause once fetches have failed for some seconds.
 const LONG_PAUSE: Duration = Duration::from_millis(500);
 
-/// What the fetches say about the active controller.
+/// What the lookahead's own fetches show about the active controller.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Contact {
-    /// Nothing, or there are none.
+    /// The fetches show nothing, or the lookahead is not fetching.
     Unknown,
     Answering(NodeId, LeaderEpoch),
-    /// They have failed for some seconds. The broker should send no heartbeats, so that it is fenced.
+    /// The fetches have failed for some seconds. The broker should stop its heartbeats, so that it gets fenced.
     Lost,
 }
 
@@ -58,12 +61,14 @@ impl Lookahead {
         Self { publisher, stored, contact: watch::Sender::new(Contact::Unknown), status }
     }
 
-    /// Returns receivers that watch the newest image, and the status with the newest leader.
+    /// Returns two receivers. One watches the newest image. The other watches the status, which names the newest known
+    /// leader.
     pub fn watch(&self) -> (watch::Receiver<AppliedImage>, watch::Receiver<Status>) {
         (self.publisher.watch_newest(), self.status.subscribe())
     }
 
-    /// Keeps both up to date. `source` is used only while the disk is slow, and must not be an observer's own.
+    /// Keeps the newest image and the status up to date. `source` is used only while the disk is slow, and must not be
+    /// the source that an observer uses.
     #[compiled_once]
     pub async fn run(&self, source: &dyn MetadataSource, static_voters: usize) -> Infallible {
         tokio::select! {
@@ -78,7 +83,8 @@ impl Lookahead {
         loop {
             let mut status = stored.borrow_and_update().clone();
             match *contact.borrow_and_update() {
-                // A candidate may have a higher epoch than the leader, for as long as its vote waits for the disk.
+                // Trust the fetches whenever this node knows no leader, even if its own epoch is higher. A candidate
+                // may have a higher epoch than the leader for as long as its vote is waiting to be written to the disk.
                 Contact::Answering(leader, epoch) if status.leader.is_none() || epoch > status.epoch => {
                     status = Status { leader: Some(leader), epoch, active: false, ..status };
                 }
@@ -95,13 +101,13 @@ impl Lookahead {
     }
 
     async fn follow(&self, source: &dyn MetadataSource, static_voters: usize) -> Infallible {
-        // Until then, the log has not been compared with the leader's.
+        // Wait until this node has caught up. Before that, its log has not been compared with the leader's log.
         let _ = self.stored.clone().wait_for(|status| status.caught_up).await;
         loop {
             disk::until_slow().await;
             let voters = self.newest().replay.kraft_state.dynamic_voters().map_or(static_voters, <[_]>::len);
             if voters <= 1 && self.stored.borrow().active {
-                // Nobody else has any records.
+                // This node is the only voter, so no other node has records to fetch.
                 task::sleep(LONG_PAUSE).await;
                 continue;
             }
@@ -150,7 +156,8 @@ impl Lookahead {
         self.contact.send_if_modified(|before| std::mem::replace(before, contact) != contact);
     }
 
-    /// Fetches the last batch again. Controllers that have lost their disks may have another log by now.
+    /// Fetches the last batch of the newest image again, to check that the active controller still has that batch.
+    /// Controllers that have lost their disks may have a different log by now.
     async fn compare(&self, source: &dyn MetadataSource) -> anyhow::Result<()> {
         let newest = self.newest();
         source.set_voters(newest.replay.kraft_state.dynamic_voters().unwrap_or_default());
@@ -187,14 +194,18 @@ impl Lookahead {
         Ok(())
     }
 
-    /// Stops the node if the broker has acted on records that the quorum has lost. The voter or observer cannot notice
-    /// that, and with their next image the broker would delete the logs of the lost topics.
+    /// Handles an active controller that lacks records of the newest image, and returns the error for it.
+    ///
+    /// Stops the node if the broker has acted on records that the quorum has lost and this node has not stored. The
+    /// voter or observer never had those records, so it cannot notice the loss. Its next image would make the broker
+    /// delete the logs of the lost topics.
     fn diverged(&self, newest: &AppliedImage, leader_epoch: LeaderEpoch) -> anyhow::Error {
         let error = anyhow::anyhow!(
             "the active controller lacks committed metadata below offset {}, which this broker has applied",
             newest.end
         );
-        // A deposed leader lacks records too, and a voter may store one before the leader does.
+        // Two cases are no loss. A deposed leader, whose epoch is lower, may lack committed records. And if the newest
+        // image is stored here, this voter may simply have stored a record before the leader did.
         if leader_epoch >= newest.epoch && self.publisher.is_ahead() {
             self.publisher.fail(&error.to_string());
         }

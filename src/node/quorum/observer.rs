@@ -55,21 +55,22 @@ pub trait MetadataSource: Send + Sync + 'static {
     /// Fetches up to `max_bytes` of a snapshot, starting at byte `position`.
     fn snapshot(&self, id: SnapshotId, position: u64, max_bytes: usize) -> SourceFuture<'_, SnapshotChunk>;
 
-    /// Tells the source the voters of the latest VotersRecord: the configured controllers may all have been replaced.
+    /// Passes the voters of the latest VotersRecord to the source. The source needs them, because all of the configured
+    /// controllers may have been replaced.
     fn set_voters(&self, _voters: &[Voter]) {}
 
-    /// Returns false if other controllers are known, and none of them follows the one that has responded last. That one
-    /// may then belong to a second cluster with the same id.
+    /// Checks the controller that responded last. Returns false if other controllers are known and none of them follows
+    /// it. That controller may then belong to a second cluster with the same id.
     fn confirm_leader(&self) -> SourceFuture<'_, bool> {
         Box::pin(async { Ok(true) })
     }
 
-    /// Asks the controller that has responded last for the state of the voters.
+    /// Asks the controller that responded last for the state of the voters.
     fn describe(&self) -> SourceFuture<'_, Description> {
         Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
     }
 
-    /// Forgets the controller that has responded last, and its epoch.
+    /// Forgets the controller that responded last, and its epoch.
     fn seek_other_leader(&self) {}
 }
 

@@ -20,7 +20,7 @@ pub struct QuorumConfig {
     pub static_voters: Vec<NodeId>,
     /// The addresses at which this controller looks for a dynamic quorum (`controller.quorum.bootstrap.servers`).
     pub bootstrap_servers: Vec<Address>,
-    /// True if some of `bootstrap_servers` are other nodes, which may have founded this cluster already.
+    /// True if some of `bootstrap_servers` are other nodes. Those nodes may already have started this cluster.
     pub has_company: bool,
     /// `controller.quorum.auto.join.enable`.
     pub auto_join: bool,
@@ -113,7 +113,7 @@ pub struct MetadataLogConfig {
     pub retention_bytes: i64,
     /// `metadata.max.retention.ms` of snapshots; negative for no limit.
     pub retention_ms: i64,
-    /// The time between two checks of the log and the snapshots; 0 for none.
+    /// The time between two checks of the log and the snapshots for damage; 0 turns the periodic checks off.
     pub scrub_interval_ms: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Work on the files of the metadata log, and whether it takes long.
+//! Runs blocking work on the files of the metadata log, and tracks that work to tell whether the disk is slow.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 /// Work that has lasted for this many milliseconds makes the disk count as slow.
 const SLOW_MS: u64 = 500;
 
-/// When each piece of unfinished work began, the oldest first.
+/// The start time of each piece of unfinished work, oldest first.
 type Begun = watch::Sender<Vec<Instant>>;
 
 static BEGUN: PerProcess<Begun> = PerProcess::new(|| Begun::new(Vec::new()));
@@ -27,7 +27,8 @@ impl Drop for Unfinished {
     }
 }
 
-/// As [`task::blocking`], for work that the arrival of new metadata may have to wait for.
+/// Runs `work` as [`task::blocking`] does, and tracks how long it takes. Use it for any work that may delay new
+/// metadata.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
     let unfinished = Unfinished(BEGUN.get().into_owned(), clock::monotonic());
     unfinished.0.send_modify(|begun| begun.push(unfinished.1));
@@ -38,7 +39,7 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     .await
 }
 
-/// Returns true while some work has lasted for longer than usual.
+/// Returns true if some unfinished work has lasted for `SLOW_MS` or longer.
 pub(crate) fn is_slow() -> bool {
     BEGUN.get().borrow().first().is_some_and(|oldest| oldest.elapsed_ms() >= SLOW_MS)
 }

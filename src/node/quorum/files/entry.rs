@@ -20,8 +20,9 @@ use crate::voter::raft::Types;
 pub(crate) type LogId = openraft::LogId<u64>;
 pub(crate) type Members = StoredMembership<u64, Node>;
 
-/// A Raft entry. Unlike openraft's own type, it can be records and a membership at once: the entry with a VotersRecord
-/// is the entry that changes the voters, so no crash or truncation can separate the two.
+/// A Raft entry. Unlike openraft's own entry type, it can hold records and a membership at once. The entry that holds a
+/// VotersRecord is thus also the entry that changes the voters, so no crash or truncation can separate the record from
+/// the change.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Entry {
     pub(crate) log_id: LogId,
@@ -35,7 +36,7 @@ impl RaftPayload<u64, Node> for Entry {
 
     fn get_membership(&self) -> Option<&Membership> {
         match &self.payload {
-            // The metadata log skips records that were proposed in another term.
+            // The metadata log skips records that were proposed in another term, so their voters do not count either.
             EntryPayload::Normal(proposal) => proposal.voters.as_deref().filter(|_| proposal.is_of(&self.log_id)),
             other => other.get_membership(),
         }
@@ -84,7 +85,8 @@ pub(crate) fn follows(previous: &LogId, next: &LogId) -> bool {
     next.index == previous.index.saturating_add(1) && term(next) >= term(previous)
 }
 
-/// Returns an entry's records, unless it has none or they are of another term, which no log takes.
+/// Returns an entry's records. Returns `None` if it has none, or if they were proposed in another term than the
+/// entry's, because the metadata log skips such records.
 pub(crate) fn records(entry: &Entry) -> Option<&Proposal> {
     match &entry.payload {
         EntryPayload::Normal(proposal) if proposal.is_of(&entry.log_id) => Some(proposal),

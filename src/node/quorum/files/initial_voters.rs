@@ -9,11 +9,11 @@ use super::format::KRAFT_VERSIONS;
 /// The voters with which a quorum starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InitialVoters {
-    /// `controller.quorum.voters` names them.
+    /// The voters are those of `controller.quorum.voters`.
     Static,
-    /// `--no-initial-controllers`: the node learns them from a quorum that exists.
+    /// `--no-initial-controllers`: the node learns the voters from an existing quorum.
     Unknown,
-    /// `--standalone`: this node, with this endpoint, is the only one.
+    /// `--standalone`: this node is the only voter, and has this endpoint.
     Standalone(Endpoint),
     /// `--initial-controllers`.
     Listed(Vec<Voter>),

@@ -120,7 +120,7 @@ impl MetadataLog {
         &self.log
     }
 
-    /// Begins to check the segment with `offset`, as the disk has it.
+    /// Begins to check the segment that contains `offset`. The check reads the segment from the disk.
     pub(crate) fn begin_check(&self, offset: Offset) -> Result<Check, LogError> {
         Ok(Check::begin(&self.log, offset, Source::Disk)?)
     }
@@ -166,7 +166,8 @@ impl MetadataLog {
 
     /// Deletes the segments below the start, and removes the files whose deletion delay has passed.
     pub(crate) fn tick(&self, now: Timestamp) -> Result<(), LogError> {
-        // A segment that was still active when the start passed it would stay, and no scrub reads there.
+        // A segment that was still active when the log start offset passed it was not deleted then. Delete it now,
+        // because the scrubber never checks a segment below the start.
         self.log.delete_before_start(now)?;
         self.log.remove_due_files(now)?;
         Ok(())

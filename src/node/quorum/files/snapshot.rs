@@ -101,7 +101,8 @@ pub(crate) fn write(
 ) -> io::Result<u64> {
     let part = dir.join(id.file_name().replace(SUFFIX, PART));
     let written = write_file(&part, id.epoch, (last_contained, now), kraft_state, records).inspect_err(|_| {
-        // The node may go on, and need the space. Otherwise its next start removes the file.
+        // Remove the partial file, because the node may keep running and need the space. If the removal fails, the next
+        // start removes the file.
         let _ = host::fs::remove_file(&part);
     })?;
     host::fs::rename(&part, dir.join(id.file_name()))?;
@@ -180,14 +181,14 @@ pub(crate) fn read(path: &Path, each: impl FnMut(Offset, &[u8]) -> Result<(), Da
     parse(path, &host::fs::read(path)?, each)
 }
 
-/// Checks a snapshot as the disk has it. Returns its size in bytes.
+/// Checks a snapshot, reading it from the disk instead of the page cache. Returns its size in bytes.
 pub(crate) fn verify(path: &Path) -> Result<u64, SnapshotError> {
     let bytes = host::fs::read_uncached(path)?;
     parse(path, &bytes, |_, _| Ok(()))?;
     Ok(bytes.len() as u64)
 }
 
-/// As [`read`], from memory. `path` only names the snapshot in errors.
+/// Does the same as [`read`] for a snapshot that is in memory. `path` only names the snapshot in errors.
 pub(crate) fn parse(
     path: &Path,
     bytes: &[u8],

@@ -9,11 +9,12 @@ use sorting::Collect as _;
 use super::control::Voter;
 use crate::voter::raft::{node_id, raft_id};
 
-/// What openraft knows of a voter besides its node id: its part of the VotersRecord, or nothing if voters are static.
+/// What openraft stores about a voter besides its node id: the voter's entry in the VotersRecord, or `None` if the
+/// voters are static.
 pub(crate) type Node = Option<Voter>;
 pub(crate) type Membership = openraft::Membership<u64, Node>;
 
-/// Identifies a copy of the metadata log. A node whose disk is replaced has another key.
+/// Identifies a copy of the metadata log. A node gets a new key when its disk is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ReplicaKey {
     /// The node.
@@ -28,7 +29,8 @@ impl ReplicaKey {
         node.as_ref().map_or(Self { id: node_id(id), directory: DirectoryId::ZERO }, Voter::key)
     }
 
-    /// Returns true if this key stands for the replica `other`.
+    /// Returns true if this key matches the replica `other`: the node ids are equal, and this key's directory id is
+    /// either zero or equal to that of `other`.
     pub(crate) fn covers(self, other: Self) -> bool {
         self.id == other.id && (self.directory.is_zero() || self.directory == other.directory)
     }
@@ -77,12 +79,12 @@ impl VoterSet {
         self.is_static().then(|| self.ids())
     }
 
-    /// Returns the voter that stands for a replica.
+    /// Returns the key of the voter that matches a replica.
     pub(crate) fn find(&self, replica: ReplicaKey) -> Option<ReplicaKey> {
         self.keys.iter().copied().find(|key| key.covers(replica))
     }
 
-    /// Returns a replica's part of the VotersRecord.
+    /// Returns a replica's entry in the VotersRecord.
     pub(crate) fn recorded(&self, replica: ReplicaKey) -> Option<&Voter> {
         self.dynamic.iter().find(|voter| voter.key().covers(replica))
     }
@@ -92,7 +94,7 @@ impl VoterSet {
     }
 }
 
-/// Returns the membership that a VotersRecord stands for.
+/// Converts the voters of a VotersRecord to an openraft membership.
 pub(crate) fn membership(voters: &[Voter]) -> Membership {
     let nodes: BTreeMap<u64, Node> = voters.iter().map(|voter| (raft_id(voter.id), Some(voter.clone()))).collect_map();
     nodes.into()

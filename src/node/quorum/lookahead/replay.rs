@@ -1,4 +1,4 @@
-//! Makes the next image from fetched bytes, without a file.
+//! Builds the next image from fetched batches or a fetched snapshot, in memory only.
 
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,8 @@
 //! The file in which an observer remembers how much of its log is committed.
 //!
-//! After a restart, the records that follow the latest snapshot look uncommitted. Without this file the observer would
-//! truncate them for controllers that have lost them, and the broker would then set aside the logs of their topics.
+//! After a restart, the records that follow the latest snapshot would look uncommitted without this file. If the
+//! controllers had lost those records, the observer would truncate them to match the controllers' log. The broker would
+//! then set aside the logs of the topics that those records created.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! The file that the steps of a recovery pass on: a name, a version, an [`Archive`], and a checksum of them all.
+//! The file that one step of a recovery passes to the next. It holds a fixed text that identifies the format, a
+//! version, an [`Archive`], and a checksum of all three.
 
 use anyhow::{Context, ensure};
 use bytes::{Buf, BufMut, Bytes, BytesMut};

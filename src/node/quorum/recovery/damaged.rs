@@ -1,8 +1,10 @@
-//! Sets a damaged copy of the metadata aside, so that its node fetches a new one, if the quorum can do without it.
+//! Sets a node's damaged copy of the metadata aside, so that the node fetches a new copy. This is done only if the
+//! quorum does not need the damaged copy.
 //!
-//! A voter that forgets entries may elect a leader that lacks them. That cannot happen once a majority of the voters,
-//! not counting it, has the whole log of a leader whose epoch is at least the voter's own: that log has every entry that
-//! the voter has helped to commit. The voter keeps its vote.
+//! A voter that forgets entries may help to elect a leader that lacks them. So a voter first waits until a majority of
+//! the voters, not counting itself, has the whole log of the leader. That leader's epoch must be at least the voter's
+//! own. Its log then has every entry that the voter has helped to commit, so forgetting is safe. The voter keeps its
+//! vote.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,9 +24,9 @@ use crate::files::snapshot::{Kind, SnapshotId};
 use crate::observer::{MetadataSource, committed};
 use crate::voter::describe::{Description, VoterState};
 
-/// No copy is set aside beside this many earlier ones.
+/// No further copy is set aside if the directory already has this many copies that were set aside.
 const MAX_COPIES: usize = 3;
-/// How often the leader is asked whether the other voters have caught up.
+/// How many times the leader is asked whether the other voters have caught up.
 const ATTEMPTS: usize = 50;
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -36,11 +38,11 @@ struct Remains {
     vote: Option<QuorumState>,
 }
 
-/// Leaves an empty metadata log in `log_dir`, and returns the new path of the damaged one. `controller` is the node's id
-/// if it is a controller. The caller holds the directory's lock.
+/// Sets the damaged metadata log in `log_dir` aside, and leaves an empty one in its place. Returns the new path of the
+/// damaged log. `controller` is the node's id if the node is a controller. The caller must hold the directory's lock.
 ///
 /// # Errors
-/// The copy may be needed, or the disk has failed.
+/// The quorum may still need the copy, or the disk has failed.
 #[compiled_once]
 pub async fn set_damaged_copy_aside(
     log_dir: &Path,
@@ -113,8 +115,9 @@ async fn await_majority_without(node: NodeId, epoch: LeaderEpoch, source: &dyn M
     bail!("too few of the other voters have all of the active controller's records")
 }
 
-/// Returns true if enough voters have all that the leader had at `first`. A voter counts only if it has answered since:
-/// one that is down may be giving up its own copy.
+/// Returns true if a majority of the voters, not counting `node`, has all records that the leader had in the `first`
+/// description. A voter counts only if it has responded to the leader since then, because a voter that is down may be
+/// setting its own copy aside.
 fn has_majority_without(node: NodeId, first: &Description, now: &Description) -> bool {
     let Some(leader) = first.voters.iter().find(|voter| voter.id == first.leader) else { return false };
     let has_all = |voter: &&VoterState| {

@@ -1,5 +1,7 @@
-//! Decides from the salvaged logs where a partition is, and who may lead it. The ISR of a copy may be out of date, and a
-//! replica that has fallen behind since would make the others truncate their logs.
+//! Decides from the salvaged logs which brokers hold a partition, and which of them may lead it.
+//!
+//! The ISR in a copy of the metadata may be out of date. A replica in that ISR may have fallen behind since, and as the
+//! leader it would make the other replicas truncate their logs.
 
 use std::cmp::Reverse;
 
@@ -28,7 +30,8 @@ pub(super) enum Risk {
     Short(NodeId),
 }
 
-/// Returns a partition that no copy has: on the brokers with its logs, and on as many as the `usual` ones of its topic.
+/// Builds a partition that the copy of the metadata does not have. Its replicas are the brokers that have its logs. If
+/// there are fewer of them than `usual`, the typical replicas of the topic, brokers from `usual` fill the gap.
 pub(super) fn unknown(usual: &[NodeId], logs: &[Replica<'_>]) -> Partition {
     let mut replicas = Vec::from_iter(logs.iter().map(|(broker, _)| *broker));
     replicas.dedup();
@@ -40,7 +43,8 @@ pub(super) fn unknown(usual: &[NodeId], logs: &[Replica<'_>]) -> Partition {
     Partition::new(&PartitionRecord { isr: replicas.clone(), replicas, ..PartitionRecord::default() })
 }
 
-/// Leaves a partition as if its most complete replica had been the last to stop.
+/// Sets a partition's state as if all its replicas had stopped, and the most complete one had stopped last. Returns the
+/// reason why the partition may lack committed records, if there is one.
 pub(super) fn reset(
     partition: &mut Partition,
     mut logs: Vec<Replica<'_>>,
@@ -53,7 +57,8 @@ pub(super) fn reset(
     }
     in_sync.retain(|broker| partition.replicas.contains(broker));
     let lost = Vec::from_iter(in_sync.iter().copied().filter(|id| nodes.iter().all(|node| node.id != *id)));
-    // Of a broker's logs the longer one counts, and of equal logs that of the preferred replica.
+    // If a broker has several logs, keep the longest. Sort the brokers in the order of the replicas, so that the
+    // preferred replica wins among equally complete logs.
     let place = |broker: &NodeId| partition.replicas.iter().position(|id| id == broker).unwrap_or(usize::MAX);
     logs.order_by_key(|(broker, log)| (place(broker), *broker, Reverse(log.end)));
     logs.dedup_by_key(|(broker, _)| *broker);
@@ -81,8 +86,8 @@ pub(super) fn reset(
     risk
 }
 
-/// Follows the moves that the copy has missed: each broker with a log is a replica, if possible in the place of one
-/// that has none.
+/// Applies the reassignments that the copy of the metadata has missed. Each broker that has a log becomes a replica. If
+/// possible, it replaces a replica that has no log and is not `eligible` to lead.
 fn assign(partition: &mut Partition, logs: &[Replica<'_>], eligible: &[NodeId]) {
     let is_vacant = |id: &NodeId| !eligible.contains(id) && logs.iter().all(|(broker, _)| broker != id);
     for (broker, log) in logs {

@@ -1,6 +1,7 @@
-//! Makes new metadata from the most complete copy, and moves its ids and epochs past all that anyone may remember.
+//! Builds new metadata from the most complete copy, and raises its ids and epochs above all that may have been used.
 //!
-//! Running clients, the tier and lost nodes remember numbers that no salvaged file has, so each one gets a margin.
+//! Running clients, tiered storage and lost nodes may remember ids and epochs that are higher than those in any
+//! salvaged file. So a margin is added to the highest known value of each.
 
 use std::sync::Arc;
 
@@ -17,9 +18,9 @@ use crate::files::format::KRAFT_VERSIONS;
 use crate::files::position::OffsetAndEpoch;
 use crate::state::metadata_state_machine::AppliedImage;
 
-/// For the epochs of the quorum and of partitions.
+/// The margin for the epochs of the quorum and of partitions.
 pub(super) const EPOCH_MARGIN: i32 = 1_000;
-/// For offsets of the metadata log, which are also the epochs of brokers.
+/// The margin for offsets of the metadata log. These offsets also serve as broker epochs.
 const OFFSET_MARGIN: i64 = 10_000_000;
 const PRODUCER_ID_MARGIN: i64 = 1_000_000_000;
 
@@ -30,7 +31,7 @@ pub struct Choices {
     pub from: Option<String>,
     /// The nodes that cannot be salvaged.
     pub lost: Vec<NodeId>,
-    /// The ids of the live topics, among several of one name.
+    /// If several topics of the same name have logs, the id of the one to keep.
     pub topic_ids: Vec<String>,
     /// True if the topics keep their retention even though the copy may be out of date.
     pub keeps_retention: bool,
@@ -95,7 +96,8 @@ pub fn rebuild(files: &[(String, Archive)], choices: &Choices, now: Timestamp) -
     })
 }
 
-/// Returns the copy that has the records of all others. If there is none, the operator must choose.
+/// Returns the copy that the operator has named, or else the copy that has the records of all other copies. Fails if
+/// there is no such copy: the operator must choose then.
 fn choose<'a>(copies: &'a [Named<'a>], choices: &Choices, now: Timestamp) -> anyhow::Result<&'a Named<'a>> {
     if let Some(from) = &choices.from {
         let named = copies.iter().find(|(name, _)| name == from);
@@ -112,7 +114,8 @@ fn choose<'a>(copies: &'a [Named<'a>], choices: &Choices, now: Timestamp) -> any
     })
 }
 
-/// Fails if a node was forgotten: it may have a newer copy, or the most complete replicas.
+/// Fails if a node is neither salvaged nor declared lost. That node may have a newer copy of the metadata, or the most
+/// complete replicas.
 fn require_all_nodes(copy: &AppliedImage, nodes: &[SalvagedNode], choices: &Choices) -> anyhow::Result<()> {
     let mut missing = copy.image.brokers.keys().chain(copy.image.controllers.keys()).copied().collect_set();
     missing.extend(copy.replay.kraft_state.dynamic_voters().unwrap_or_default().iter().map(|voter| voter.id));
@@ -125,8 +128,9 @@ fn require_all_nodes(copy: &AppliedImage, nodes: &[SalvagedNode], choices: &Choi
     Ok(())
 }
 
-/// Returns true if the brokers may have worked with newer metadata: the copy is a backup, no broker has one of its own,
-/// or a log shows a later change.
+/// Returns true if the brokers may have worked with newer metadata than the chosen copy. That is so if the copy is
+/// ahead of all nodes (it is a backup), if no node with partition logs has a copy of its own, or if a log has a
+/// partition or a leader epoch that the copy does not know.
 fn is_older_than_logs(AppliedImage { image, end, .. }: &AppliedImage, nodes: &[SalvagedNode]) -> bool {
     let is_later = |log: &SalvagedLog| {
         let partition = image.topic_by_id(log.topic_id).and_then(|topic| topic.partitions.get(&log.partition));
@@ -166,7 +170,8 @@ fn reset_registrations(image: &mut Image, voters: &[Voter]) {
 
 fn next_producer_id(images: &[&Image], nodes: &[SalvagedNode]) -> anyhow::Result<ProducerId> {
     let allocated = images.iter().filter_map(|image| image.next_producer_id);
-    // A client can write under an id that it has made up. No controller has come near the upper half.
+    // Ignore ids in the upper half of the range. No controller has allocated that many, so such an id was made up by a
+    // client.
     let written = nodes.iter().flat_map(|node| &node.logs).map(|log| log.producer_id).filter(|id| id.0 < i64::MAX / 2);
     let highest = allocated.chain(written).fold(ProducerId(0), Ord::max);
     highest.0.checked_add(PRODUCER_ID_MARGIN).map(ProducerId).context("no producer ids are left")

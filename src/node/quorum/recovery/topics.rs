@@ -1,4 +1,4 @@
-//! Makes the topics of a copy agree with the salvaged logs, which may be newer.
+//! Makes the topics in a copy of the metadata agree with the salvaged logs, which may be newer than the copy.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,8 @@ const NO_COMPACTION: [(&str, &str); 2] = [("min.compaction.lag.ms", FOR_EVER), (
 /// The salvaged replicas of a topic's partitions.
 type Logs<'a> = BTreeMap<PartitionIndex, Vec<Replica<'a>>>;
 
-/// Adds the topics and partitions that only logs know, and resets all partitions. `copies` has all known images.
+/// Adds the topics and partitions that have logs but are missing from `image`, and resets the state of all partitions.
+/// `copies` holds the images of all known copies of the metadata.
 pub(super) fn reconcile(
     image: &mut Image,
     copies: &[&Image],
@@ -62,13 +63,14 @@ pub(super) fn reconcile(
     Ok(())
 }
 
-/// Lifts the limits of all topics, which may have been raised since the copy. Notes the commands that bring them back.
+/// Turns off retention and compaction for all topics but the internal ones, because their limits may have been raised
+/// after the copy was made. Adds the commands that restore the settings to `notes`.
 pub(super) fn suspend_retention(image: &mut Image, notes: &mut Vec<String>) {
     notes.push("the copy may be out of date, so retention and compaction are off; check each topic, then run:".into());
     for Topic { name, .. } in image.clone().topics().filter(|topic| InternalTopic::named(&topic.name).is_none()) {
         let resource = ConfigResource::topic(name);
         let mut configs = image.configs.get(&resource).cloned().unwrap_or_default();
-        // Without a policy of its own, the topic has the brokers' default.
+        // A topic without its own `cleanup.policy` uses the brokers' default, which may be `compact`.
         let may_compact = configs.get("cleanup.policy").is_none_or(|policy| policy.contains("compact"));
         for (key, lifted) in NO_RETENTION.into_iter().chain(NO_COMPACTION.into_iter().filter(|_| may_compact)) {
             notes.push(match configs.get(key) {
@@ -81,7 +83,8 @@ pub(super) fn suspend_retention(image: &mut Image, notes: &mut Vec<String>) {
     }
 }
 
-/// Decides which topic a name stands for. A broker that was down still has the logs of a deleted one.
+/// Decides which topic id a name belongs to. Logs with several ids may exist, because a broker that was down still has
+/// the logs of a deleted topic of that name.
 fn choose_id(
     current: Option<TopicId>,
     by_id: &BTreeMap<TopicId, Logs<'_>>,
@@ -91,7 +94,7 @@ fn choose_id(
     if let Some(id) = by_id.keys().find(|id| chosen.contains(&id.to_string())) {
         return Ok(Some(*id));
     }
-    // An id that no copy knows may be newer than all of them, or older.
+    // An id that no copy knows may be live: its topic may be newer than all copies, though it may also be older.
     let may_be_live = |id: &TopicId| Some(*id) == current || copies.iter().all(|copy| copy.topic_by_id(*id).is_none());
     let mut rivals = Vec::from_iter(by_id.iter().filter(|(id, _)| may_be_live(id)));
     if rivals.is_empty() && current.is_none() {
@@ -109,12 +112,14 @@ fn choose_id(
     Ok(rivals.first().map(|(id, _)| **id).or(current))
 }
 
-/// Returns true if a log has leader epochs below its first segment.
+/// Returns true if a log has leader epochs that begin before its first local segment. This indicates that its earlier
+/// records are in tiered storage.
 fn has_remote_part(log: &SalvagedLog) -> bool {
     log.epochs.first().is_some_and(|first| first.offset < log.start)
 }
 
-/// Turns tiered storage on for the topics that have got it since the copy. Without it, their logs would start on the disk.
+/// Turns tiered storage on for the topics whose logs show that it was turned on after the copy was made. Otherwise
+/// these logs would start at their first local segment.
 pub(super) fn keep_tiers(image: &mut Image, nodes: &[SalvagedNode], notes: &mut Vec<String>) {
     let logs = || nodes.iter().flat_map(|node| &node.logs);
     if logs().all(|log| InternalTopic::named(&log.topic) != Some(InternalTopic::RemoteLogMetadata)) {
@@ -134,7 +139,8 @@ pub(super) fn keep_tiers(image: &mut Image, nodes: &[SalvagedNode], notes: &mut 
     }
 }
 
-/// Returns a configuration under which a topic whose own is lost keeps its records.
+/// Returns the configuration for a topic whose own configuration is lost. It turns retention off, so that the topic
+/// keeps its records.
 fn cautious_configs(name: &str) -> Map<String, String> {
     let policy = match InternalTopic::named(name) {
         Some(InternalTopic::Offsets | InternalTopic::Transactions) => "compact",

@@ -30,7 +30,8 @@ pub fn verify(dir: &Path) -> io::Result<Vec<Problem>> {
         Ok(marks) => marks.unwrap_or_default(),
         Err(error) => return Ok([problems, vec![problem(dir.join(mark::FILE), error)]].concat()),
     };
-    // The mark of a log that is being replaced describes the leader's.
+    // The checks below compare the local log and journal with the mark. Skip them while the log is being replaced,
+    // because the mark then describes the leader's log.
     if !problems.is_empty() || marks.replaces.is_some() || marks.incoming.is_some() {
         return Ok(problems);
     }
@@ -48,7 +49,7 @@ pub fn verify(dir: &Path) -> io::Result<Vec<Problem>> {
     Ok(problems)
 }
 
-/// Checks that each snapshot is whole, and that one has the records before the first segment.
+/// Checks that each snapshot is complete, and that a snapshot covers the records before the log's first segment.
 fn check_snapshots(dir: &Path) -> io::Result<Vec<Problem>> {
     let mut paths = Vec::from_iter(Some(dir.with_file_name(BOOTSTRAP_FILE)).filter(|path| host::fs::exists(path)));
     let (mut covered, mut start, mut problems) = (Offset(0), None, Vec::new());

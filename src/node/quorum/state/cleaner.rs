@@ -27,7 +27,7 @@ pub(crate) struct Snapshots {
     /// The snapshots on disk, oldest first.
     ids: Vec<SnapshotId>,
     last: Instant,
-    /// A snapshot that another node needs, for the [`super::scrubber`] to check.
+    /// A snapshot that another node has asked for. The [`super::scrubber`] checks it for damage next.
     pub(crate) suspect: Option<SnapshotId>,
 }
 
@@ -66,8 +66,8 @@ impl Snapshots {
         self.ids.contains(&id)
     }
 
-    /// Returns the earliest snapshot that a log with this start offset continues. A failed or interrupted deletion may
-    /// have left older ones.
+    /// Returns the earliest snapshot that ends at or after `log_start`, so that the log continues it without a gap.
+    /// Older snapshots may exist if their deletion failed or was interrupted.
     pub(crate) fn earliest(&self, log_start: Offset) -> Option<SnapshotId> {
         self.ids.iter().copied().find(|id| id.end >= log_start)
     }
@@ -118,7 +118,8 @@ impl Snapshots {
             let path = self.dir.join(oldest.file_name());
             let total = i64::try_from(snapshots_size.saturating_add(log.size())).unwrap_or(i64::MAX);
             let too_large = self.config.retention_bytes >= 0 && total > self.config.retention_bytes;
-            // The records up to the next snapshot go too, and after a quiet week they may be new.
+            // Go by the age of the next snapshot, because the records up to that snapshot are deleted too. After a
+            // quiet week, those records may be new although the oldest snapshot is old.
             let too_old = self.config.retention_ms >= 0
                 && now.ms_since(snapshot::last_contained(&self.dir.join(next.file_name()))?) > self.config.retention_ms;
             if !too_large && !too_old {
@@ -158,7 +159,8 @@ pub(crate) async fn take_snapshot(state_machine: &Arc<Mutex<MetadataStateMachine
     Ok(true)
 }
 
-/// Writes a snapshot that is due. Without room it is left out, and the log is kept until the next one. Blocks on the disk.
+/// Writes a snapshot that is due. If the disk has no room, skips the snapshot; the log is then kept until a later
+/// snapshot is written. Blocks on the disk.
 pub(crate) fn write_if_room(
     state_machine: &Mutex<MetadataStateMachine>,
     snapshot: &MetadataSnapshot,

@@ -18,9 +18,10 @@ pub(crate) struct ImagePublisher {
     /// The end offset of the image that was current when the listener subscribed, and the listener itself.
     on_applied: Mutex<Option<(Offset, OnApplied)>>,
     images: watch::Sender<AppliedImage>,
-    /// As `images`, but it may be ahead of the disk; see [`crate::Lookahead`].
+    /// The newest image. Unlike `images`, it may have records that are not stored yet; see [`crate::Lookahead`].
     newest: watch::Sender<AppliedImage>,
-    /// True from an image that is not stored until the stored one is the same. Lock it before `newest` is changed.
+    /// Set when an image that is not stored is published to `newest`, and cleared once the stored image has the same
+    /// last batch. Take this lock before changing `newest`.
     is_ahead: Mutex<bool>,
     status: Arc<watch::Sender<Status>>,
 }
@@ -45,12 +46,13 @@ impl ImagePublisher {
         self.images.subscribe()
     }
 
-    /// As [`Self::watch`], with the images that are not stored yet.
+    /// Does the same as [`Self::watch`], but the receiver also sees images that are not stored yet.
     pub(crate) fn watch_newest(&self) -> watch::Receiver<AppliedImage> {
         self.newest.subscribe()
     }
 
-    /// Publishes an image that is not stored to the watchers of the newest one, unless they have a later one.
+    /// Publishes an image that is not stored yet, to the receivers of `watch_newest` only. Does nothing unless the
+    /// image is later than the newest one.
     pub(crate) fn publish_ahead(&self, applied: AppliedImage) {
         let mut is_ahead = self.is_ahead.lock();
         if applied.end > self.newest.borrow().end {
@@ -59,8 +61,8 @@ impl ImagePublisher {
         }
     }
 
-    /// Returns true if the newest image has records that the stored log is not known to have. A stored image that merely
-    /// ends later does not show that: the controllers may have lost those records, and written others.
+    /// Returns true if the newest image has records that the stored log is not known to have. It is not enough that the
+    /// stored image ends at a later offset: the controllers may have lost those records, and written others instead.
     pub(crate) fn is_ahead(&self) -> bool {
         *self.is_ahead.lock()
     }

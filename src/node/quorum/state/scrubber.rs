@@ -1,6 +1,8 @@
-//! Finds damage in the metadata log and the snapshots of a running node, and renews them from the image in memory.
+//! Looks for damage in the metadata log and the snapshots of a running node. If it finds any, it *renews* the files: it
+//! replaces them with a new snapshot of the image in memory.
 //!
-//! A node reads most of these files only when it starts, which is too late: the image is gone then.
+//! Otherwise a node would read most of these files only when it starts. That is too late for a repair, because the
+//! image is no longer in memory then.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,20 +16,20 @@ use storage::log::{Check, CheckStep};
 use super::metadata_state_machine::{MetadataStateMachine, Occasion};
 use crate::files::snapshot::{self, SnapshotId};
 
-/// A round of housekeeping reads no further file or part of the log after this many bytes.
+/// Once a round of housekeeping has read this many bytes, it starts on no further snapshot or part of the log.
 const ROUND_BYTES: u64 = 8 << 20;
-/// A disk that needs more renewals than this in a day is left to the operator.
+/// The maximum number of renewals in a day. A disk that needs more is left to the operator.
 const MAX_RENEWALS: usize = 3;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// The pause after a renewal has failed.
 const RETRY_MS: u64 = 60_000;
 
-/// What is still to be read, and what was found.
+/// The state of the scrubber: what the current pass over the files has yet to read, and which damage it has found.
 #[derive(Default)]
 pub(crate) struct Scrubber {
     pass_began: Option<Instant>,
     snapshots: Vec<SnapshotId>,
-    /// An offset of the next segment.
+    /// An offset in the segment that is checked next.
     log_from: Option<Offset>,
     check: Option<Check>,
     damage: Option<(String, Held)>,
@@ -35,7 +37,7 @@ pub(crate) struct Scrubber {
     failed_at: Option<Instant>,
 }
 
-/// Does one round. Blocks on the disk.
+/// Runs one round: checks the next files, and renews the files if any is damaged. Blocks on the disk.
 pub(crate) fn run(state_machine: &Mutex<MetadataStateMachine>) {
     let scrubber = state_machine.lock().scrubber.clone();
     let mut scrubber = scrubber.lock();
@@ -47,7 +49,8 @@ pub(crate) fn run(state_machine: &Mutex<MetadataStateMachine>) {
     scrubber.renew(state_machine, Occasion::Due);
 }
 
-/// Renews the files at once, after a read has failed that the node cannot do without. Returns false if it has not.
+/// Renews the files at once. Call it after a read that the node cannot do without has failed. Returns false if the
+/// files were not renewed.
 pub(crate) fn renew_now(state_machine: &Mutex<MetadataStateMachine>, cause: String) -> bool {
     let scrubber = state_machine.lock().scrubber.clone();
     let mut scrubber = scrubber.lock();
@@ -56,9 +59,9 @@ pub(crate) fn renew_now(state_machine: &Mutex<MetadataStateMachine>, cause: Stri
     scrubber.damage.is_none()
 }
 
-/// Has health warn for a day that the metadata in `dir` was damaged.
+/// Makes the health report warn, for a day, that the metadata in `dir` was damaged.
 pub fn report_replaced(dir: &Path, cause: &str) {
-    // A report lasts for two pauses.
+    // A recurring trouble is reported for about twice the given pause, so pass half a day.
     Trouble::MetadataReplaced.recurs(dir.display(), cause, Duration::from_millis(DAY_MS / 2));
 }
 
@@ -69,7 +72,7 @@ impl Scrubber {
         self.damage = Some((cause, trouble));
     }
 
-    /// Reads the next files. The error names a damaged one.
+    /// Checks the next files. Returns an error that names the file if one is damaged.
     fn read_on(&mut self, state_machine: &Mutex<MetadataStateMachine>) -> Result<(), String> {
         let mut locked = state_machine.lock();
         self.plan(&mut locked);
@@ -86,7 +89,8 @@ impl Scrubber {
         while bytes < ROUND_BYTES
             && let Some(from) = self.log_from.take()
         {
-            // Damage makes a segment suspect. Other errors end the pass; the next flush shows if the disk has failed.
+            // The errors can be ignored here. Damage marks a segment as suspect, which is looked up below. Any other
+            // error ends the pass, and the next flush shows whether the disk has failed.
             let Ok(mut check) = self.check.take().map_or_else(|| log.begin_check(from), Ok) else { break };
             match check.step(|_| {}) {
                 Ok(CheckStep::More(read)) => {
@@ -104,7 +108,7 @@ impl Scrubber {
         }
     }
 
-    /// Begins a pass if one is due, and adds a snapshot that may be damaged.
+    /// Begins a pass over all files if one is due. Also queues the snapshot that another node has asked for, if any.
     fn plan(&mut self, state_machine: &mut MetadataStateMachine) {
         let interval_ms = state_machine.snapshots.scrub_interval_ms();
         let began = *self.pass_began.get_or_insert_with(clock::monotonic);
@@ -127,7 +131,8 @@ impl Scrubber {
         let writing = state_machine.lock().writing.clone();
         let _writing = writing.lock();
         let mut state_machine = state_machine.lock();
-        // Records that an observer has not applied yet may be committed, and lost by the controllers.
+        // A renewal drops the records that an observer has stored but not applied yet. Wait for them if possible: they
+        // may be committed, and the controllers may have lost them.
         let has_unapplied = state_machine.log().end() > state_machine.mark().position.end;
         if state_machine.is_unconfirmed() || state_machine.in_transaction() || (can_wait && has_unapplied) {
             return;
@@ -144,13 +149,13 @@ impl Scrubber {
     }
 }
 
-/// Returns the number of bytes that it has read.
+/// Checks a snapshot for damage. Returns the number of bytes read.
 fn check_snapshot(state_machine: &Mutex<MetadataStateMachine>, dir: &Path, id: SnapshotId) -> Result<u64, String> {
     use snapshot::SnapshotError::Io;
     match snapshot::verify(&dir.join(id.file_name())) {
         Ok(bytes) => Ok(bytes),
         Err(_) if !state_machine.lock().snapshots.has(id) => Ok(0),
-        // A lack of descriptors, for example, says nothing about the file.
+        // Other I/O errors, such as a lack of file descriptors, do not show that the file is damaged.
         Err(Io(error)) if !host::fs::is_unreadable(&error) && error.kind() != std::io::ErrorKind::NotFound => Ok(0),
         Err(error) => Err(error.to_string()),
     }

@@ -54,7 +54,8 @@ pub(crate) struct ActiveController {
     proposed_end: Offset,
     /// The uncommitted proposals, each with its end offset and the time at which it was made.
     in_flight: VecDeque<(Offset, Instant, PendingWrite)>,
-    /// Set while a change of the voters is in flight, alone. Holds the channel for its result until that is sent.
+    /// Set while a change of the voters is in flight; no other proposal is made during that time. The inner option
+    /// holds the channel for the change's result until the result has been sent.
     change: Option<Option<ChangeReply>>,
     commit_times: Arc<Mutex<Histogram>>,
 }
@@ -166,7 +167,8 @@ impl ActiveController {
         match result {
             Some(Ok(response)) if response.data == ApplyResult::Appended(end) => {
                 if let Some(reply) = self.change.take() {
-                    // Control records take offsets, but are no part of the image.
+                    // The control records of the change occupy offsets, but do not change the image. So move the shard
+                    // to the new end offset, with the same image.
                     self.shard.restore(self.shard.latest().clone(), end);
                     let _ = reply.map(|reply| reply.send(Ok(())));
                 }

@@ -33,7 +33,7 @@ pub(crate) type ChangeReply = oneshot::Sender<Result<(), VoterChangeError>>;
 /// Failure to change the voter set.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VoterChangeError {
-    /// The change was not committed by this node. See [`SubmitError`] for whether it may still be.
+    /// This node did not commit the change. The [`SubmitError`] tells whether the change may still be committed.
     #[error(transparent)]
     Submit(#[from] SubmitError),
     /// The voters are static.
@@ -45,13 +45,13 @@ pub enum VoterChangeError {
     /// There is no such voter, or it is the last one.
     #[error("Cannot {0} voter {1} from the set of voters [{voters}]", voters = list(.2))]
     NotFound(&'static str, ReplicaKey, Vec<ReplicaKey>),
-    /// The request does not describe the controller that it names.
+    /// The request does not match the controller that it names, for example in its endpoints.
     #[error("{0}")]
     Invalid(String),
     /// A controller does not respond or lags behind, so the change would endanger the quorum. Nothing was written.
     #[error("{0}")]
     Unavailable(String),
-    /// The change was not committed in time. It may still be.
+    /// The change was not committed in time. It may still be committed later.
     #[error("Request timed out waiting for the voters to commit the voter change")]
     TimedOut,
 }
@@ -61,7 +61,8 @@ fn list(keys: &[ReplicaKey]) -> String {
 }
 
 impl VoterChange {
-    /// Returns the control records that make this change to `current`; none if it is already made.
+    /// Returns the control records that apply this change to `current`. Returns no records if `current` already has the
+    /// change.
     pub(crate) fn records(&self, current: &VoterSet) -> Result<Vec<Control>, VoterChangeError> {
         let mut voters = current.dynamic.clone();
         match self {

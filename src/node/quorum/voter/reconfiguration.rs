@@ -1,5 +1,6 @@
-//! Prepares changes of the voter set on the leader: checks the controllers that a change is about, and then hands it to
-//! the event loop. A voter counts from the moment its record is appended, so a wrong one could stop the quorum.
+//! Prepares changes of the voter set on the leader. It checks the controllers that a change concerns, and then hands
+//! the change to the event loop. The checks come first because a voter counts towards the majority as soon as its
+//! record is appended, so a wrong voter could stop the quorum.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +20,7 @@ use crate::lasting_wait::LastingWait;
 use crate::state::metadata_state_machine::MetadataStateMachine;
 use crate::status::Status;
 
-/// Time between two looks at the controllers that a change waits for.
+/// The time between two checks of the controllers that a change is waiting for.
 const POLL: Duration = Duration::from_millis(20);
 
 /// Changes the voters of a quorum (KIP-853). Every method fails unless this node is the active controller, and returns
@@ -74,7 +75,8 @@ impl Reconfiguration {
         }
     }
 
-    /// Records a voter's new endpoints. A static quorum records nothing: its upgrade asks each voter.
+    /// Records a voter's new endpoints. In a static quorum it only checks them: the upgrade to a dynamic quorum asks
+    /// each voter for its endpoints anyway.
     #[compiled_once]
     pub async fn update(&self, key: ReplicaKey, endpoints: Vec<Endpoint>) -> Result<(), VoterChangeError> {
         self.require_active()?;
@@ -131,7 +133,8 @@ impl Reconfiguration {
                 }
             }
             if has_failed {
-                // The attempts have made introductions of their own, which must not start the next round at once.
+                // Pause before the next round. The failed attempts have exchanged introductions themselves, which would
+                // otherwise wake this loop again at once.
                 task::sleep(Duration::from_millis(self.peers.election.leader_timeout_ms(0))).await;
             } else {
                 wait.end();
@@ -139,7 +142,8 @@ impl Reconfiguration {
         }
     }
 
-    /// Updates a voter that has moved, or adds a controller that joins automatically.
+    /// Acts on an introduction: records the new endpoints of a voter that has moved, or adds a controller that asks to
+    /// join automatically.
     async fn grant(&self, Introduction { voter, auto_join, .. }: Introduction) -> Result<(), VoterChangeError> {
         let (voters, key) = (self.peers.roster.voters(), voter.key());
         if self.require_active().is_err() || voters.is_static() {
@@ -148,7 +152,7 @@ impl Reconfiguration {
         if let Some(recorded) = voters.recorded(key) {
             return if *recorded == voter { Ok(()) } else { self.update(key, voter.endpoints).await };
         }
-        // An introduction outlives its sender, so make sure that the controller still runs.
+        // An introduction is kept even after its sender has stopped, so make sure that the controller still runs.
         if !auto_join || !self.peers.is_in_contact(key) {
             return Ok(());
         }
@@ -161,7 +165,7 @@ impl Reconfiguration {
         self.add(key, voter.endpoints, Duration::from_millis(self.peers.election.request_timeout_ms)).await
     }
 
-    /// Checks that the controller `key` responds at these endpoints, and returns its part of the VotersRecord.
+    /// Checks that the controller `key` responds at these endpoints, and returns its entry for the VotersRecord.
     async fn verify(&self, key: ReplicaKey, endpoints: Vec<Endpoint>) -> Result<Voter, VoterChangeError> {
         let Some(address) = self.peers.roster.address_among(&endpoints) else {
             let listener = self.peers.roster.own.endpoints.first().map_or("", |own| &own.listener);

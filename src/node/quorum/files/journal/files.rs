@@ -172,17 +172,17 @@ impl Chunk {
     }
 }
 
-/// All that can be read of a journal.
+/// Everything that can still be read from a journal that may be damaged.
 #[derive(Default)]
 pub(crate) struct Inspection {
     pub(crate) entries: BTreeMap<u64, Entry>,
-    /// The file and the position of each stretch that is not a chunk.
+    /// The file and the byte position at which each damaged stretch begins.
     pub(crate) damage: Vec<(PathBuf, usize)>,
-    /// True if no records follow the last damage, so that the journal's end is unknown.
+    /// True if no entry with records follows the last damaged stretch. It is then unknown where the journal ended.
     pub(crate) ends_in_damage: bool,
 }
 
-/// Reads a journal past any damage, without changing it.
+/// Reads a journal without changing it. Skips each damaged stretch, and continues at the next whole chunk.
 pub(crate) fn inspect(dir: &Path) -> io::Result<Inspection> {
     let mut found = Inspection::default();
     for (_, path) in names(dir)? {
@@ -212,7 +212,7 @@ pub(crate) fn inspect(dir: &Path) -> io::Result<Inspection> {
     Ok(found)
 }
 
-/// Gives the journal's files names that neither Ottla nor Apache Kafka reads.
+/// Renames the journal's files, so that neither Ottla nor Apache Kafka reads them any more.
 pub(crate) fn set_aside(dir: &Path, now: Timestamp) -> io::Result<()> {
     for (_, path) in names(dir)? {
         host::fs::rename(&path, path.with_extension(format!("{}.damaged", now.0)))?;

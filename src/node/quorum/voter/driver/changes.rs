@@ -1,7 +1,8 @@
 //! The event loop's part of a change of the voter set.
 //!
-//! Raft's rules for a change of one voter hold here. The leader has committed an entry of its own term, because it is
-//! the active controller. No other change is uncommitted, because no proposal at all is.
+//! Raft allows a change of one voter under two conditions, and both hold here. First, the leader must have committed an
+//! entry of its own term, which the active controller always has. Second, no other change may be uncommitted. A change
+//! therefore waits until all earlier proposals are committed.
 
 use host::clock::{self, Instant};
 
@@ -17,7 +18,7 @@ use crate::voter::failure::VoterFailure;
 use crate::voter::handle::SubmitError;
 
 impl Driver {
-    /// Proposes or rejects the change that waits, unless earlier proposals have to be committed first.
+    /// Proposes or rejects the pending change. Does nothing yet if earlier proposals have to be committed first.
     pub(super) async fn change_voters(&mut self) -> Result<(), VoterFailure> {
         let is_busy = self.active_controller.as_ref().is_some_and(ActiveController::has_in_flight);
         let must_wait = is_busy && self.status.borrow().majority;
@@ -33,8 +34,10 @@ impl Driver {
             }
         };
         if matches!(change, VoterChange::Remove(key, _) if key.id == self.config.node_id) {
-            // A leader that stopped with its own removal uncommitted could not be a candidate, while its longer log
-            // would make it refuse the others. In a quorum of two, nobody could be elected any more.
+            // A leader does not remove itself; it hands over the leadership instead. Suppose that it stopped while its
+            // own removal was uncommitted. It could not be a candidate, because its log says that it is no voter. It
+            // would not vote for the others either, because its log is longer. In a quorum of two, nobody could be
+            // elected any more.
             self.transfer_leadership().await;
             self.heartbeats.resume();
             let _ = reply.send(Err(SubmitError::NotController { leader: None }.into()));
@@ -50,12 +53,13 @@ impl Driver {
         Ok(())
     }
 
-    /// Returns the records of a change, if it may be made.
+    /// Checks that a change may be made, and returns its records.
     fn check(&self, change: &VoterChange) -> Result<Vec<Control>, VoterChangeError> {
         if !self.status.borrow().majority {
             return Err(SubmitError::NoMajority.into());
         }
-        // openraft must not take the voters from an entry whose records the metadata log would skip.
+        // The metadata log skips records that do not continue it, while openraft would still take the new voters from
+        // their entry. So require that the active controller's end and epoch match the journal's.
         let end = self.store.journal().end();
         if self.active_controller.as_ref().is_none_or(|active| (active.end(), active.epoch()) != (end.end, end.epoch)) {
             return Err(SubmitError::NotController { leader: self.leader() }.into());
@@ -68,7 +72,8 @@ impl Driver {
         Ok(records)
     }
 
-    /// Fails if the remaining voters could not commit the removal, which could then not be taken back either.
+    /// Fails unless a majority of the remaining voters has responded after `since`. Without that majority the removal
+    /// could neither be committed nor be taken back.
     fn check_majority_without(
         &self,
         removed: ReplicaKey,

@@ -1,7 +1,9 @@
-//! The leader sends its committed entries to controllers that are not voters, so that they can be added at any time.
+//! The leader sends its committed entries to the controllers that are not voters, so that they can become voters at any
+//! time. The task that sends to one such controller is called a *feed*.
 //!
-//! Such an observer runs openraft as a voter does, and gets the same messages. It is not one of openraft's learners,
-//! which would be a part of the membership that no VotersRecord shows. Nothing that it acknowledges counts.
+//! Such a controller is an observer, but it runs openraft and gets the same messages as a voter. Its acknowledgements
+//! do not count towards a commit. It is not one of openraft's learners, because learners are part of the membership,
+//! and no VotersRecord would show them.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -55,8 +57,9 @@ impl Feeds {
         }
     }
 
-    /// Returns this leader's vote and its last applied entry, once records of its epoch are committed. Until then, the
-    /// only voter of a quorum may have committed an entry that is not on its disk.
+    /// Returns this leader's vote and its last applied entry. Returns `None` if this voter does not lead, or if no
+    /// records of its epoch are committed yet. Until they are, the only voter of a quorum may have committed an entry
+    /// that is not on its disk.
     fn leadership(&self) -> Option<(Vote, LogId)> {
         let metrics = self.raft.metrics();
         let (vote, applied) = {
@@ -101,7 +104,8 @@ impl Feeds {
         Ok(())
     }
 
-    /// Returns the next committed entries; `None` if the journal does not continue a log that ends with `last`.
+    /// Returns the committed entries that follow `last`, the observer's last entry. Returns `None` if the journal does
+    /// not continue from that entry, so that the observer needs a snapshot.
     fn entries_after(&self, last: Option<LogId>, committed: LogId) -> Option<Vec<Entry>> {
         let (journal, next) = (&self.network.journal, last.next_index());
         let entries = if next <= committed.index { journal.read(next..=committed.index, MAX_READ) } else { Vec::new() };
@@ -110,7 +114,7 @@ impl Feeds {
         continues.then_some(entries)
     }
 
-    /// Returns the observer's last entry, or its newer vote.
+    /// Sends entries to an observer. Returns the observer's new last entry, or its vote if that is newer than `vote`.
     async fn send_entries(
         &self,
         (vote, committed): (Vote, LogId),
@@ -127,7 +131,8 @@ impl Feeds {
         }
     }
 
-    /// Returns the snapshot's last entry, or the observer's newer vote.
+    /// Sends a snapshot to an observer. Returns the snapshot's last entry, or the observer's vote if that is newer than
+    /// `vote`.
     async fn send_snapshot(&self, vote: Vote, observer: ReplicaKey) -> io::Result<Result<Option<LogId>, Vote>> {
         let snapshot = self.network.state_machine.lock().to_snapshot();
         let last = snapshot.mark.id;
@@ -138,8 +143,9 @@ impl Feeds {
         Ok(if theirs > vote { Err(theirs) } else { Ok(last) })
     }
 
-    /// Ends this leadership, so that the next one has a term that the observer accepts. A voter that is removed during
-    /// its candidacy is left with a term that no leader has.
+    /// Ends this leadership, because the observer has a higher term. The next leader then has a term that the observer
+    /// accepts. An observer can have a term that no leader has if it was removed from the voters while it was a
+    /// candidate.
     async fn step_down(&self, observer: ReplicaKey, newer: Vote) -> io::Result<()> {
         if self.probes.compare_with(observer).await?.1.diverges {
             return Err(io::Error::other("the observer's term is that of another cluster"));

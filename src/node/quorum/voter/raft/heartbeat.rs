@@ -35,7 +35,8 @@ pub(crate) struct Heartbeats {
     peers: Arc<Peers>,
     journal: Arc<Journal>,
     resigned: AtomicBool,
-    /// Locked while a voter has an extra heartbeat in flight. More of them would delay the regular ones.
+    /// One lock for each voter, held while an extra heartbeat from `confirm` is in flight to it. Several extra
+    /// heartbeats at once would delay the regular ones.
     extra: Mutex<BTreeMap<ReplicaKey, Arc<tokio::sync::Mutex<()>>>>,
 }
 
@@ -54,8 +55,9 @@ impl Heartbeats {
         self.resigned.store(false, Ordering::Relaxed);
     }
 
-    /// Waits until this leader has applied what it has committed, and a majority has accepted a message that was sent
-    /// after the call (Raft's read index). Returns `None` if it does not lead. The caller must limit the wait.
+    /// Confirms that this voter still leads (Raft's read index). Waits until it has applied all committed entries, and
+    /// until a majority has accepted a message that was sent after this call began. Returns `None` if this voter does
+    /// not lead. The caller must limit the wait.
     pub(crate) async fn confirm(self: &Arc<Self>, raft: &Raft) -> Option<()> {
         let since = clock::monotonic();
         let (vote, committed) = raft.with_raft_state(|state| (*state.vote_ref(), state.committed)).await.ok()?;
@@ -68,7 +70,7 @@ impl Heartbeats {
         for target in self.peers.others() {
             accepted.spawn(self.clone().until_accepted(raft.clone(), target, beat.clone(), since));
         }
-        // With this voter, half of the others are a majority.
+        // This voter and half of the other voters, rounded up, are a majority.
         for _ in 0..accepted.len().div_ceil(2) {
             accepted.join_next().await?.ok()?;
         }
@@ -81,7 +83,8 @@ impl Heartbeats {
         let turn = Some(extra.lock_owned().await);
         if let Some(turn) = turn.filter(|_| !has_accepted() && !self.resigned.load(Ordering::Relaxed)) {
             let sent = send(self.peers.clone(), self.journal.clone(), raft, target, beat);
-            // In a task of its own, which keeps the turn when the other voters have been faster.
+            // Send in a separate task, which holds the lock until the heartbeat is done. This future is dropped earlier
+            // if other voters complete the majority first.
             if let Ok((true, _)) = task::spawn(async move { (sent.await, turn) }).await {
                 return;
             }
@@ -97,7 +100,7 @@ impl Heartbeats {
         let mut metrics = raft.server_metrics();
         // A quorum of one needs no heartbeats.
         let _ = self.peers.roster.watch_voters().wait_for(|voters| voters.keys.len() > 1).await;
-        // The last applied entry, and when it was first seen with committed entries behind it.
+        // While committed entries wait to be applied: the last applied entry, and the time at which the wait began.
         let mut waiting = None;
         loop {
             let leads = metrics.wait_for(|seen| seen.current_leader == Some(me) && seen.vote.committed).await;
@@ -110,7 +113,9 @@ impl Heartbeats {
                 let Ok(committed) = raft.with_raft_state(|state| state.committed).await else { return };
                 while beats.try_join_next().is_some() {}
                 let now = clock::monotonic();
-                // While this node was paused, it has asked nobody. Falling silent for that would cause an election.
+                // Do not count the time by which this round is late. While this node was paused it sent no heartbeats,
+                // so it could get no responses. Stopping the heartbeats for that reason would cause a needless
+                // election.
                 had_majority_at = had_majority_at.plus_ms(now.ms_since(next)).min(now);
                 if self.peers.majority_within(now, self.peers.majority_ms()) {
                     had_majority_at = now;

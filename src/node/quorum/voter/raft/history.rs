@@ -19,7 +19,7 @@ use crate::files::position::{OffsetAndEpoch, synthetic_log_id};
 use crate::files::snapshot;
 use crate::state::metadata_state_machine::MetadataStateMachine;
 
-/// A voter's account of its own log.
+/// A voter's description of its own log, which it sends to another voter for comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Account {
     /// The voter's current term.
@@ -33,20 +33,21 @@ pub(crate) struct Account {
 /// The result of comparing another voter's [`Account`] with the local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Verdict {
-    /// True if no history explains both logs.
+    /// True if the logs contradict each other, so that they cannot both come from one history.
     pub(crate) diverges: bool,
     /// The last entry that the comparing voter knows to be committed.
     pub(crate) committed: Option<Point>,
     /// The term that the comparing voter leads; 0 if it is not the leader.
     pub(crate) led_term: u64,
-    /// True if it is the leader, has committed an entry of its term, and has a majority without the other voter.
+    /// True if the comparing voter is the leader, has committed an entry of its term, and has a majority without the
+    /// other voter.
     pub(crate) is_established: bool,
 }
 
 /// What the local log says about a [`Point`] of another voter.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Found {
-    /// The log has the point, or no longer has that part.
+    /// The log has the point, or has already deleted the part that would show a difference.
     Compatible,
     /// The log ends earlier, or has an entry of another term there.
     Missing,
@@ -76,7 +77,8 @@ impl History {
         Ok(Account { term: vote.leader_id.term, committed, tail })
     }
 
-    /// Compares another voter's account with the local log. `has_majority` leaves that voter out.
+    /// Compares another voter's account with the local log. `has_majority` says whether this voter has a majority
+    /// without that other voter.
     pub(crate) async fn compare(&self, theirs: &Account, has_majority: bool) -> Result<Verdict, MessageError> {
         let (vote, committed) = self.state().await?;
         let own = self.committed_point(committed).await?;
@@ -106,10 +108,12 @@ impl History {
         Ok(Verdict { diverges: diverges || is_leader && leader_lacks, committed: own, led_term, is_established })
     }
 
-    /// Returns true if the local log diverges from that of the controller which has given this verdict on it.
+    /// Returns true if the local log diverges from the log of another controller. `verdict` is the result of that
+    /// controller's comparison of the two logs.
     pub(crate) async fn diverges(&self, verdict: &Verdict, is_only_voter: bool) -> Result<bool, MessageError> {
-        // Only the voter that is ahead can find the other's last committed entry. But nobody deposes an only voter, so
-        // it has the entries of every term.
+        // Compare here too, because only the voter that is ahead can find the other's last committed entry. If this
+        // voter lacks that entry, it may merely have been deposed, so assume that the other's term is later. But nobody
+        // deposes the only voter of a quorum, so that voter must have the entries of every term.
         let term = if is_only_voter { 0 } else { u64::MAX };
         let theirs = Account { term, committed: verdict.committed, tail: Vec::new() };
         Ok(verdict.diverges || self.compare(&theirs, false).await?.diverges)
@@ -120,14 +124,16 @@ impl History {
         let start = self.state_machine.lock().log().start();
         let stored = self.stored(start.max(Offset(1))).await?;
         let stored = if stored.is_some() { stored } else { self.stored(start.plus(1)).await? };
-        // After a quiet time, the log may have only new records, or none.
+        // Look at the oldest snapshot too. After a long time without changes, the log may have only new records, or
+        // none.
         let path = self.state_machine.lock().snapshots.oldest_path();
         let in_snapshot = host::task::blocking(move || crate::files::snapshot::last_contained(&path?).ok()).await;
         let known = [stored.map(|(_, timestamp)| timestamp), in_snapshot.ok().flatten().filter(|it| it.0 > 0)];
         known.into_iter().flatten().min().ok_or(MessageError::Unavailable)
     }
 
-    /// Returns the point of the last committed entry; `None` if there is none, or if it stands for an unconfirmed log.
+    /// Returns the point of the last committed entry. Returns `None` if there is no such entry, or if the entry only
+    /// stands for an unconfirmed log that was taken over from Apache Kafka.
     async fn committed_point(&self, committed: Option<LogId>) -> Result<Option<Point>, MessageError> {
         let Some(id) = committed else { return Ok(None) };
         match self.journal.place_of(id.index) {
@@ -156,7 +162,8 @@ impl History {
         })
     }
 
-    /// Adds the timestamp if the journal has purged the entry that it comes from.
+    /// Fills in a point's missing timestamp from the metadata log. The timestamp is missing if the journal has purged
+    /// the entry that it comes from.
     async fn with_timestamp(&self, point: Point) -> Result<Point, MessageError> {
         if point.timestamp.0 > 0 {
             return Ok(point);

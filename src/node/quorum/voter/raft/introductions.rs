@@ -1,8 +1,11 @@
 //! Controllers of a dynamic quorum tell each other who they are, where they listen, and where the leader is.
 //!
-//! This one exchange does what Kafka does with an observer's Fetch to `controller.quorum.bootstrap.servers`, with the
-//! endpoints in BeginQuorumEpoch, and with UpdateRaftVoter. The voters of a static quorum introduce themselves only for
-//! the upgrade of `kraft.version`. An earlier release closes the connection, so introductions have their own.
+//! This one exchange replaces three of Kafka's: an observer's Fetch to `controller.quorum.bootstrap.servers`, the
+//! endpoints in BeginQuorumEpoch, and UpdateRaftVoter. The voters of a static quorum introduce themselves only when
+//! `kraft.version` is upgraded.
+//!
+//! Introductions use a separate connection, because a controller of an earlier release closes the connection on which
+//! it receives one.
 
 use std::io;
 use std::sync::Arc;
@@ -50,13 +53,14 @@ impl Peers {
             return;
         }
         if self.roster.voters().find(key).is_none() {
-            // Only voters are probed, so nothing else ends the refusal of a leader whose address was unknown.
+            // This node may have refused the sender as a leader because it did not know the sender's address. Only a
+            // successful probe would end that refusal, and only known voters are probed. So end it here.
             self.contact(key, Contact::forget_probes);
         }
         self.roster.note_introduction(introduction);
     }
 
-    /// Exchanges introductions with a known controller, or with the one that has taken its address.
+    /// Exchanges introductions with a known controller, or with whichever controller now listens at its address.
     pub(crate) async fn introduce_to(&self, target: ReplicaKey) -> io::Result<Introduction> {
         self.introduce(&*self.roster.route(target), target.id).await
     }
@@ -131,7 +135,8 @@ fn audience(peers: &Peers, leads: bool) -> Vec<ReplicaKey> {
     peers.others().filter(|voter| Some(*voter) != leader).chain(leader).collect()
 }
 
-/// Goes on to the leader that another controller names, if this one has none. Returns the reason of a failure.
+/// If this controller hears no leader, introduces it to the leader that another controller has named. Returns the
+/// reason if that fails.
 async fn follow_hint(peers: &Peers, theirs: Introduction) -> Option<String> {
     let leader = theirs.leader.filter(|_| !peers.hears_leader())?;
     let error = peers.introduce_at(&leader).await.err()?;

@@ -36,7 +36,7 @@ pub enum MessageError {
     /// The message is for another node.
     #[error("the message is for another node")]
     OtherNode,
-    /// The sender is not a voter of this static quorum, or asks for a vote that only a voter can get.
+    /// The sender is not a voter of this static quorum, or it asks for votes although it is not a voter.
     #[error("the sender is not a voter")]
     NotAVoter,
     /// The message's term is implausibly high. Terms must fit in Kafka's 31-bit leader epochs, so accepting such a term
@@ -139,8 +139,9 @@ pub(crate) enum Message {
     /// Says who the sender is, and asks the same of the receiver, whichever node that is; see [`super::introductions`].
     Introduce(Introduction),
     IntroduceResponse(Introduction),
-    /// Asks a controller whose log diverges about its cluster; see [`super::split`]. An earlier release closes the
-    /// connection, which nothing else uses.
+    /// Asks a controller whose log diverges about the state of its cluster; see [`super::split`]. A controller of an
+    /// earlier release closes the connection when it gets this message, so the message is sent on a connection that
+    /// nothing else uses.
     Legitimacy,
     LegitimacyResponse(Legitimacy),
 }

@@ -17,7 +17,8 @@ const MIN_OTHER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The duration that stands in for a disabled timeout. It is longer than any timeout that [`super::Peers`] sets.
 const NEVER: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// openraft's ticks have next to no work: its elections and heartbeats are off, and a leader does not remove itself.
+/// The interval of openraft's ticks. It can be long, because the ticks have almost no work: openraft's own elections
+/// and heartbeats are turned off, and a leader never removes itself.
 const TICK: Duration = Duration::from_secs(2);
 
 /// openraft's runtime.
@@ -49,7 +50,7 @@ impl AsyncRuntime for Runtime {
         task::sleep(duration)
     }
 
-    /// openraft uses this only between its ticks.
+    /// Ignores the deadline and sleeps for about `TICK`. openraft calls this only to wait between its ticks.
     fn sleep_until(_: Self::Instant) -> Self::Sleep {
         task::sleep_about(TICK)
     }

@@ -36,8 +36,9 @@ pub(crate) struct Store {
 /// The vote in `quorum-state` and the latest vote in memory. The file may lag behind: if another voter wins with this
 /// one's vote, the file records the win only later, in [`Store::write_leader`].
 ///
-/// This voter's own win is written before its first record, and stays. Apache Kafka would otherwise go on as a candidate
-/// in an epoch that its log already has, and exit.
+/// This voter's own win is written before its first record, and the file keeps it after a restart. Otherwise Apache
+/// Kafka, started on this directory, would continue as a candidate in an epoch that its log already has, and would
+/// exit.
 struct Votes {
     own: NodeId,
     static_voters: Option<Vec<NodeId>>,
@@ -119,7 +120,8 @@ impl Votes {
     fn write(&mut self, dir: &Path, vote: &Vote) -> io::Result<()> {
         let node = vote.leader_id.voted_for.map_or(NodeId::NONE, node_id);
         let epoch = epoch_of(vote.leader_id.term);
-        // After a restart, the vote in memory does not say that its candidate has won.
+        // After a restart, the vote in memory no longer says that its candidate has won. So keep a win that the file
+        // already records.
         let has_won = vote.committed || self.written.as_ref().is_some_and(|it| (it.epoch, it.leader) == (epoch, node));
         let state = QuorumState {
             leader: if has_won { node } else { NodeId::NONE },

@@ -13,7 +13,8 @@ use super::{Message, Peers, Vote};
 use crate::files::voter_set::ReplicaKey;
 
 /// A transfer fails after this many consecutive attempts that make no progress. It fails at once if the receiver has
-/// dropped what it had: it may have refused the whole, and only the caller knows whether this voter still leads.
+/// dropped the parts that it had. The receiver may then have refused the whole message, and only the caller knows
+/// whether this voter still leads and should send it again.
 pub(super) const MAX_TRIES: usize = 4;
 /// Maximum size of a reassembled message. The journal (the Raft log on disk) has the same limit for one chunk.
 const MAX_MESSAGE: u64 = 1 << 30;
