@@ -43,7 +43,7 @@ impl ControllerRegistration {
     }
 }
 
-/// The task never ends by itself, and would keep the quorum and its directory open.
+/// Cancels the task, which never ends by itself and would keep the quorum and its directory open.
 impl Drop for ControllerRegistration {
     fn drop(&mut self) {
         self.abort();
@@ -78,7 +78,7 @@ async fn register(
         let reason = match controllers.call(request.clone()).await.map(|it| ErrorCode::from_code(it.error_code)) {
             Ok(Some(ErrorCode::None)) => break,
             Ok(code) => Some(code.map_or("an unknown error", ErrorCode::name).to_owned()),
-            // The quorum reports a missing leader.
+            // No active controller is known. The quorum reports that already, so do not report it here too.
             Err(ControllerError::Unknown) => None,
             Err(error) => Some(error.to_string()),
         };

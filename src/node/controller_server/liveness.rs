@@ -1,6 +1,7 @@
 //! Background tasks of a controller. For each broker, a probe task keeps a connection open, to detect the broker's
-//! death before its session times out. Periodic tick events make the active controller check for expired sessions.
-//! A broker that hangs keeps its connections; its `pings` stop instead.
+//! death before its session times out. Periodic tick events make the active controller check for expired sessions. A
+//! broker that hangs keeps its connections open, so a probe cannot detect it. The controller notices such a broker
+//! because its `pings` stop.
 
 mod connection;
 pub(crate) mod pings;

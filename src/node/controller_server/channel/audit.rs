@@ -1,4 +1,5 @@
-//! Fetches the recent audit lines of the controllers, whose listeners clients cannot reach.
+//! Fetches the recent audit lines of the controllers on behalf of clients, which cannot reach the controllers'
+//! listeners.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use super::Controllers;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Controllers {
-    /// Asks each controller that is no broker.
+    /// Asks each controller that is not also a broker for its recent audit lines.
     pub async fn recent_audit(&self) -> ControllersAudit {
         let image = self.images.borrow().image.clone();
         let voters = self.local.config.voters.iter().map(|voter| NodeId(voter.id));

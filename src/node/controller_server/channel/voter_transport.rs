@@ -52,7 +52,8 @@ struct Listener {
     port: u16,
     channel: ChannelBuilder,
     timeout: Duration,
-    /// What the voter said on its latest connection; true before the first.
+    /// Whether the voter accepts a message in parts, according to its latest ApiVersions response. True until the first
+    /// response.
     accepts_parts: AtomicBool,
 }
 

@@ -39,8 +39,8 @@ pub enum ConnectionEnd {
     ClosedByBroker,
     /// The network failed, or the peer does not behave like a broker.
     Lost,
-    /// The peer says that it is another node, or the broker's name has come to lead elsewhere. The end of such a peer
-    /// would say nothing about the broker.
+    /// The peer says that it is another node, or the broker's host name now resolves to other addresses. If such a peer
+    /// closed the connection, that would say nothing about the broker.
     WrongPeer,
 }
 
@@ -112,7 +112,7 @@ impl Connection {
         let ended = tokio::select! {
             biased;
             ended = self.read_until_end(cluster, broker, responded) => ended,
-            // A peer does not say who it is before a TLS handshake or a login.
+            // Watch the host name too, because a peer does not say who it is before a TLS handshake or a login.
             () = names::until_moved(&self.host, std::slice::from_ref(&self.address)) => Ok(ConnectionEnd::WrongPeer),
         };
         match ended {

@@ -16,14 +16,14 @@ use quorum::{AppliedImage, Quorum, Status};
 use super::connection::{self, ConnectResult, ConnectionEnd};
 use super::witness::Witness;
 
-/// Delays before each reconnect, for a broker that keeps closing connections soon after accepting them. Its kill is
-/// noticed after the last one.
+/// Delays before each reconnect, for a broker that keeps closing connections soon after accepting them. If such a
+/// broker is killed, the probe notices that only after the current delay, which is at most the last one here.
 const CLOSED_MS: &[u64] = &[0, 20, 50, 100, 250, 500];
 /// Delays after refused connections.
 const REFUSED_MS: &[u64] = &[20, 50, 100, 250];
 /// Delays after inconclusive attempts, such as timeouts, which do not show whether the broker is dead or alive.
 const INCONCLUSIVE_MS: &[u64] = &[100, 250, 500, 1_000];
-/// The delay after a connection to another node than the broker.
+/// The delay after a connection has reached a node that is not the broker.
 const WRONG_PEER_DELAY: Duration = Duration::from_secs(1);
 /// After a reconnect, a broker that does not respond to ApiVersions within this time is reported as not serving.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -148,7 +148,8 @@ pub(super) async fn watch(
                     other_backoff.next_delay(INCONCLUSIVE_MS)
                 }
             }
-            // A proxy or a firewall refuses, and the broker runs. A kill closes the connection of its pings too.
+            // The broker still pings this controller, so it is running, and the refusal comes from a proxy or a
+            // firewall. If the broker had been killed, the connection of its pings would be closed too.
             ConnectResult::Refused if witness.hears(broker.broker_id, broker.broker_epoch) => {
                 other_backoff.next_delay(REFUSED_MS)
             }
@@ -179,7 +180,7 @@ pub(super) async fn watch(
             biased;
             () = host::task::sleep(next_delay) => {}
             _ = status.wait_for(|status| status.active && status.epoch != epoch) => {}
-            // A broker starts to listen just before it is unfenced.
+            // Retry as soon as the broker is unfenced, because it starts to listen just before that.
             _ = images.wait_for(|applied| !is_fenced(applied)), if was_fenced => {}
         }
     }

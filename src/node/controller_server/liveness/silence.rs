@@ -1,5 +1,6 @@
-//! Measures for how long brokers have not pinged this controller. The active controller asks the other voters about a
-//! broker that it misses, and submits what a majority of them says (`controller/liveness/silence.rs`).
+//! Measures how long each broker has not pinged this controller. When the active controller misses a broker's pings, it
+//! asks the other voters whether they miss them too. It then submits the silence on which a majority agrees to the
+//! controller's state machine (`controller/liveness/silence.rs`).
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -25,12 +26,13 @@ pub struct SilenceMonitor {
     quorum: Arc<Quorum>,
     pinger: Arc<Pinger>,
     timeout_ms: i64,
-    /// Notified at each tick at which this controller is active, and has missed a broker for the timeout.
+    /// Notified at each tick at which this controller is active and some broker has been silent for `timeout_ms`.
     is_overdue: Notify,
 }
 
 impl SilenceMonitor {
-    /// Starts the task, unless only `broker.session.timeout.ms` applies.
+    /// Starts the task. Returns `None` if there is no silence timeout, so that only `broker.session.timeout.ms`
+    /// applies.
     pub fn start(node: Arc<ControllerNode>, quorum: Arc<Quorum>, tasks: &Essential) -> Option<Worker> {
         let timeout_ms = node.config.broker_silence_timeout_ms()?;
         let monitor = Self { pinger: Pinger::new(node.clone()), node, quorum, timeout_ms, is_overdue: Notify::new() };
@@ -50,7 +52,8 @@ impl SilenceMonitor {
             self.node.witness.until_pinged().await;
             let since = monotonic();
             sleep_about(Duration::from_millis(TICK_MS)).await;
-            // A late tick means that this node was paused or starved, and pings may be waiting unread.
+            // Count at most two ticks. A late tick means that this node was paused or starved, so pings may have
+            // arrived that it has not read yet.
             let listened_ms = since.elapsed_ms().min(2 * TICK_MS);
             let image = self.node.image();
             self.node.witness.on_listened(listened_ms as i64, limit_ms, &|broker| image.is_active(broker));
@@ -78,7 +81,8 @@ impl SilenceMonitor {
         }
     }
 
-    /// Returns the missed brokers as soon as a majority agrees about one of them; `None` if it does not.
+    /// Asks the other voters which brokers they miss. Returns all brokers that this controller misses as soon as a
+    /// majority agrees that one of them has been silent for the timeout. Returns `None` if no majority agrees.
     async fn ask_other_voters(&self) -> Option<Vec<SilentBroker>> {
         let voters = self.quorum.voter_ids();
         let missed = self.missed();
@@ -95,7 +99,8 @@ impl SilenceMonitor {
             let answer = if answers.len() < other_witnesses(voters.len()) {
                 asked.join_next().await?
             } else {
-                // Those that have answered may agree a tick later, so do not wait long for a voter that hangs.
+                // Enough voters have answered, but they do not agree yet. They may agree a tick later, when they are
+                // asked again, so do not wait long for a voter that may hang.
                 host::task::timeout(Duration::from_millis(2 * TICK_MS), asked.join_next()).await.ok()??
             };
             let Ok(Ok(Some(pong))) = answer else { continue };
@@ -108,7 +113,7 @@ impl SilenceMonitor {
     }
 }
 
-/// Returns how many other voters must agree. With this one, half of all voters are a majority.
+/// Returns how many other voters must agree: enough to form a majority with this voter, and at least one.
 fn other_witnesses(voters: usize) -> usize {
     (voters / 2).max(1)
 }
@@ -119,7 +124,8 @@ fn agreed(own: &MissedPings, others: &[Vec<MissedPings>], voters: usize) -> Sile
     let mut silences: Vec<_> = others.iter().flatten().filter(is_same).map(|other| other.silent_ms).collect();
     silences.order_by(|a, b| b.cmp(a));
     let confirmed_ms = silences.get(other_witnesses(voters) - 1).copied().unwrap_or(0);
-    // Any majority has a voter that has granted a claim.
+    // Combine the claims that all these voters know. A claim counts only once a majority has granted it, and any two
+    // majorities share a voter, so no such claim is missed.
     let mut claims = own.claims.clone();
     for other in others.iter().flatten().filter(is_same) {
         claims.extend(&other.claims);

@@ -1,4 +1,8 @@
-//! What one controller has heard of the brokers' pings.
+//! Records what one controller has heard of the brokers' pings.
+//!
+//! A ping carries the broker's *claims*: the topics whose leadership the broker asks to keep if it falls silent
+//! (`replication::lease`). The controller *honours* a version of the claims if every report of the broker's silence
+//! that may still be acted on includes that version.
 
 use std::collections::BTreeMap;
 use std::sync::Weak;
@@ -9,13 +13,15 @@ use tokio::sync::Notify;
 use wire::Session;
 use wire::own_fields::{Complaint, MissedPings, Ping};
 
-/// A silence is reported from this length on. It is above the interval of the pings, and below any timeout.
+/// A silence is reported once it has lasted this long. The value is above the interval of the pings, and below any
+/// silence timeout.
 const REPORTED_MS: i64 = 500;
-/// A report of a silence may be acted on for this long. It lacks the claims that the broker has made since.
+/// The active controller may act on a report of a silence for this long. The report lacks the claims that the broker
+/// has made since, so newer claims are not honoured during this time.
 const REPORT_LIFE_MS: i64 = 9_000;
 
-/// The silence of each broker that has pinged this controller. Brokers of Apache Kafka and of earlier releases never do,
-/// so nothing is said about them.
+/// Tracks how long each broker that has pinged this controller has been silent. Brokers of Apache Kafka and of earlier
+/// releases never ping, so they are never reported as silent.
 #[derive(Default)]
 pub(crate) struct Witness {
     brokers: Mutex<BTreeMap<NodeId, Heard>>,
@@ -28,11 +34,12 @@ struct Heard {
     /// The connection of the last ping.
     connection: Weak<Session>,
     silent_ms: i64,
-    /// True if this silence has begun while the controller was cut off. The broker may need seconds to connect again.
+    /// True if this controller seemed to be cut off from the network during this silence. Such a silence is not held
+    /// against the broker, which may need seconds to connect again.
     is_excused: bool,
-    /// The newest version of its claims that no report lacks.
+    /// The newest version of the broker's claims that this controller honours.
     honoured: i64,
-    /// For how long a report of its silence may still be acted on.
+    /// How much longer a report of the broker's silence may be acted on.
     reported_for_ms: i64,
 }
 
@@ -43,14 +50,14 @@ impl Heard {
 }
 
 impl Witness {
-    /// Returns the newest version of the broker's claims that this controller honours.
+    /// Records a ping. Returns the newest version of the broker's claims that this controller honours.
     pub(crate) fn on_ping(&self, ping: Ping, connection: Weak<Session>) -> i64 {
         let mut brokers = self.brokers.lock();
         let heard = brokers.entry(ping.broker_id).or_default();
         if heard.ping.broker_epoch != ping.broker_epoch {
             *heard = Heard::default();
         }
-        // A ping on an abandoned connection may arrive late.
+        // Keep the newer claims, because an older ping may arrive late on a connection that the broker has abandoned.
         if ping.claims_version >= heard.ping.claims_version {
             heard.ping = ping;
         }
@@ -64,7 +71,8 @@ impl Witness {
         heard.honoured
     }
 
-    /// Returns true if the pings of this incarnation go on, and their connection is open. Its process runs then.
+    /// Returns true if this incarnation of the broker is still pinging, and the connection of its pings is open. In
+    /// that case the broker's process is running.
     pub(crate) fn hears(&self, broker: NodeId, epoch: BrokerEpoch) -> bool {
         let brokers = self.brokers.lock();
         let Some(heard) = brokers.get(&broker) else { return false };
@@ -77,7 +85,8 @@ impl Witness {
         host::task::wait_for(&self.pinged, has_brokers).await;
     }
 
-    /// Counts time in which this controller has listened, and forgets the brokers that are silent for `limit_ms`.
+    /// Adds `ms`, a time during which this controller has listened for pings, to each broker's silence. Forgets the
+    /// brokers that have been silent for `limit_ms`.
     pub(crate) fn on_listened(&self, ms: i64, limit_ms: i64, is_active: &dyn Fn(NodeId) -> bool) {
         let mut brokers = self.brokers.lock();
         let mut active = 0;
@@ -92,7 +101,8 @@ impl Witness {
             }
             heard.silent_ms < limit_ms
         });
-        // A controller that misses most brokers is the one that is cut off. A single one may be all that ping it.
+        // If this controller misses most of the active brokers, it is probably the one that is cut off, so excuse their
+        // silence. One missed broker is not enough, because it may be the only broker that pings this controller.
         if missed > 1 && missed > active / 2 {
             for heard in brokers.values_mut() {
                 heard.is_excused |= heard.is_missed();
@@ -100,7 +110,7 @@ impl Witness {
         }
     }
 
-    /// Returns the brokers whose pings have stopped. An excused silence has the length 0.
+    /// Returns the brokers whose pings have stopped. An excused silence is reported with a length of 0.
     pub(crate) fn missed(&self) -> Vec<MissedPings> {
         let report = |heard: &Heard| MissedPings {
             broker_id: heard.ping.broker_id,
@@ -112,7 +122,8 @@ impl Witness {
         self.brokers.lock().values().filter(|heard| heard.is_missed()).map(report).collect()
     }
 
-    /// Returns the complaints that concern a leader, of the brokers that are still heard.
+    /// Returns the complaints that concern the partition leader `leader`: those of the brokers that have lost contact
+    /// with it, or whose disk has stalled. Only brokers that are still pinging are included.
     pub(crate) fn complaints_for(&self, leader: NodeId) -> Vec<Complaint> {
         let mut complaints = Vec::new();
         for Heard { ping, .. } in self.brokers.lock().values().filter(|heard| !heard.is_missed()) {

@@ -8,7 +8,7 @@ use wire::Context;
 use super::ControllerNode;
 
 impl ControllerNode {
-    /// As [`ControllerNode::submit`], for a client's request.
+    /// Submits an event as [`ControllerNode::submit`] does, and writes the audit lines for the client's request.
     pub async fn submit_for(&self, context: &Context, event: Event) -> Result<Reply, SubmitError> {
         let Some(quorum) = self.quorum.clone() else { return self.submit(event).await };
         if event.is_validate_only() {
@@ -17,7 +17,7 @@ impl ControllerNode {
         let caller = Caller::of(context);
         let resources = event.resources();
         let was_active = self.is_active();
-        // In a task of its own, so that a client cannot avoid the lines by closing its connection.
+        // Submit in a separate task, so that a client cannot avoid the audit lines by closing its connection.
         let audited = host::task::spawn(async move {
             let result = quorum.submit(Event::Audited(Box::new(event))).await;
             match result {

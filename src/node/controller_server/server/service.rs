@@ -80,7 +80,8 @@ impl net::Service for ControllerService {
 
 impl CredentialStore for ControllerNode {
     fn metadata(&self) -> Image {
-        // Voters that log in to each other with SCRAM need the stored credentials to catch up.
+        // If the voters log in to each other with SCRAM, use the stored credentials even before this node has caught
+        // up. Without those logins it could never catch up.
         let mechanism = self.config.settings().get("sasl.mechanism.controller.protocol");
         let voters_use_scram = mechanism.is_some_and(|name| name.trim().starts_with("SCRAM-"));
         let image = if voters_use_scram { self.image() } else { self.trusted_image() };

@@ -1,5 +1,5 @@
-//! AllocateProducerIds v0: allocates a block of producer ids to a broker (KIP-730). Also carries the changes to
-//! mirrors.
+//! AllocateProducerIds v0: allocates a block of producer ids to a broker (KIP-730). Brokers also use this request to
+//! send changes to mirrors, in a tagged field.
 
 use controller::{AllocateProducerIds, ChangeMirror, Event, Reply};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};

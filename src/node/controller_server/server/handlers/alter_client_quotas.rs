@@ -31,7 +31,8 @@ impl Handle<AlterClientQuotasRequest> for ControllerNode {
         for entry in request.entries {
             let quotas = entry.ops.iter().map(|op| (op.key.to_string(), (!op.remove).then_some(op.value)));
             alterations.push(QuotaAlteration { entity: entity(&entry.entity), quotas: quotas.collect() });
-            // A rejection names the entities. Keep them as they came: a `QuotaEntity` takes several times the memory.
+            // A rejection must name the entities, so keep them. Keep them in the request's form, because a
+            // `QuotaEntity` takes several times as much memory.
             entities.push(entry.entity);
         }
         let reject = |error: ApiError| entities.iter().map(|parts| (entity(parts), Err(error.clone()))).collect();

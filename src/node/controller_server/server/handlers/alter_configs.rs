@@ -24,7 +24,7 @@ impl Handle<IncrementalAlterConfigsRequest> for ControllerNode {
         context: &Context,
         mut request: IncrementalAlterConfigsRequest,
     ) -> HandlerResponse<IncrementalAlterConfigsResponse, FileSlice> {
-        // As in Apache Kafka, a controller asks for another permission than a broker does.
+        // As in Apache Kafka, a change of log levels needs a different permission on a controller than on a broker.
         let is_authorized = || self.authorization(context).cluster(AclOperation::ClusterAction);
         let loggers = requests::loggers::take(self.id(), context, &mut request, is_authorized);
         let resources: Vec<_> = request

@@ -19,7 +19,7 @@ impl Handle<ApiVersionsRequest> for ControllerNode {
         if let Some(ping) = own_fields::get_tag::<Ping>(&request.unknown_tags)
             && self.is_voter_session(context.session())
         {
-            // The sender reads nothing else.
+            // The sender of a ping reads only the pong, so leave the rest of the response empty.
             let mut response = ApiVersionsResponse::default();
             own_fields::insert_tag(&mut response.unknown_tags, &self.pong(context, ping));
             return response.into();

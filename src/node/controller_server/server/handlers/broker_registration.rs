@@ -22,7 +22,8 @@ impl Handle<BrokerRegistrationRequest> for ControllerNode {
     ) -> HandlerResponse<BrokerRegistrationResponse, FileSlice> {
         let reject =
             |code: ErrorCode| BrokerRegistrationResponse::default().with_error_code(code.code()).with_broker_epoch(-1);
-        // Before this node has caught up, a denial would be wrong and final, while NOT_CONTROLLER is retried.
+        // Until this node has caught up, it trusts no ACLs, and could deny the broker wrongly. The broker would take a
+        // denial as final, but it retries after NOT_CONTROLLER.
         if !self.is_caught_up() {
             return reject(ErrorCode::NotController).into();
         }
@@ -42,7 +43,8 @@ impl Handle<BrokerRegistrationRequest> for ControllerNode {
             max_supported_version: feature.max_supported_version,
             ..BrokerFeature::default()
         });
-        // Added here, so that a controller of Apache Kafka never meets the feature in a request.
+        // The broker announces these features in tagged fields, and they become features only here. That way a
+        // controller of Apache Kafka never finds them among the features of a request.
         let reports = own_fields::is_requested::<BrokerState>(&request.unknown_tagged_fields)
             .then(|| BrokerFeature { name: REPORTS_FEATURE.to_owned(), ..BrokerFeature::default() });
         let registry = own_fields::is_requested::<own_fields::RegistryCall>(&request.unknown_tagged_fields)

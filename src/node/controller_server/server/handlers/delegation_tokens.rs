@@ -91,7 +91,8 @@ impl Handle<RenewDelegationTokenRequest> for ControllerNode {
         context: &Context,
         request: RenewDelegationTokenRequest,
     ) -> HandlerResponse<RenewDelegationTokenResponse, FileSlice> {
-        // The token may be older than the DENY.
+        // A client whose group has a DENY may not create a token, because a login with a token has no groups. It may
+        // not renew its own token either, since that token may have been created before the DENY.
         if self.is_own_token(context, &request.hmac) && !self.authorization(context).may_shed_groups() {
             let error = ErrorCode::DelegationTokenRequestNotAllowed.code();
             return RenewDelegationTokenResponse::default().with_error_code(error).with_expiry_timestamp_ms(-1).into();

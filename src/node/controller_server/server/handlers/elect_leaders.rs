@@ -15,7 +15,8 @@ use wire::{Context, Handle, HandlerResponse};
 use super::submit_error;
 use crate::server::ControllerNode;
 
-/// Together, these cover more than the default `broker.heartbeat.interval.ms`.
+/// How many times an election is repeated while it waits for replicas to report their logs. With `REPORT_PAUSE` between
+/// them, the attempts take longer than the default `broker.heartbeat.interval.ms`.
 const REPORT_ATTEMPTS: u32 = 15;
 const REPORT_PAUSE: Duration = Duration::from_millis(200);
 
@@ -65,7 +66,8 @@ impl Handle<ElectLeadersRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Runs the elections, and repeats those for a while that lack the report of a replica.
+    /// Runs the elections. An unclean election fails if a running replica has not reported its log yet; such elections
+    /// are repeated for a while.
     async fn elect(&self, context: &Context, request: ElectLeaders) -> Result<Reply, SubmitError> {
         let kind = request.kind;
         let mut reply = self.submit_for(context, Event::ElectLeaders(request)).await?;

@@ -29,7 +29,8 @@ impl Handle<EnvelopeRequest> for ControllerNode {
         request: EnvelopeRequest,
     ) -> HandlerResponse<EnvelopeResponse, FileSlice> {
         let response = EnvelopeResponse::default().with_response_data(None);
-        // Before this node has caught up, a denial would be wrong and final, while NOT_CONTROLLER is retried.
+        // Until this node has caught up, it trusts no ACLs, and could deny the broker wrongly. The broker would take a
+        // denial as final, but it retries after NOT_CONTROLLER.
         if !self.is_caught_up() {
             return response.with_error_code(ErrorCode::NotController.code()).into();
         }
