@@ -55,7 +55,8 @@ impl Assignments {
     pub(crate) fn report_if_changed(&self, partition: &Partition, registered: &PartitionRegistration) {
         let Some(dir) = self.logs.dir_of(&partition.id) else { return };
         let target = partition.future().and_then(|future| future.directory());
-        // A replica is reported as lost even though its directory is online, so that another broker becomes leader.
+        // A corrupt replica, or one that hands over its leadership, is reported as lost even though its directory is
+        // online. That makes the controller elect another broker as leader.
         let directory = match partition.standing() {
             _ if partition.log().is_corrupt() && registered.replicas.len() > 1 => DirectoryId::LOST_DIR,
             Standing::Leaving => DirectoryId::LOST_DIR,

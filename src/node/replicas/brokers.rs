@@ -16,7 +16,7 @@ use crate::contacts::Contacts;
 #[derive(Default)]
 pub struct Brokers {
     registered: ArcSwap<BTreeMap<NodeId, Registered>>,
-    /// What this broker hears of the others.
+    /// What this broker knows of its contact with the other nodes.
     pub contacts: Arc<Contacts>,
 }
 

@@ -24,7 +24,7 @@ const CONFIG_CHECK: Duration = Duration::from_millis(500);
 /// The longest backoff while a disk is short of space.
 const SPACE_CHECK: Duration = Duration::from_secs(1);
 
-/// Returns the bytes for the offset maps of all cleaner tasks.
+/// Returns the total memory for the offset maps of all cleaner tasks, in bytes.
 type Memory = fn(&NodeConfig) -> u64;
 
 /// The configuration of the log cleaner. All of it can change dynamically.
@@ -127,7 +127,7 @@ async fn work(
     }
 }
 
-/// Waits, but not while a disk fills up.
+/// Sleeps for `time`, but ends the sleep early if a disk is short of space.
 async fn back_off(replicas: &ReplicaManager, time: Duration, stop: &StopSignal) {
     let is_filling = || replicas.logs.volumes().iter().any(|volume| volume.is_low_on_space());
     let until_filling = async { while stop.sleep_about(SPACE_CHECK).await && !is_filling() {} };
@@ -158,7 +158,8 @@ async fn clean_one(
     if !without_report.is_empty() {
         let key = (log.topic_id().unwrap_or_default(), id.partition);
         let mut removals = Removals::new(log.clone(), key, &without_report);
-        // What an error leaves uncompared stays until the next compaction.
+        // An error ends the comparison. The tombstones and markers that were not compared stay until the next
+        // compaction.
         while !stop.is_set()
             && let Ok(Some(bytes)) = removals.step(&replicas.others).await
         {

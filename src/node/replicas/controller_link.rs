@@ -7,11 +7,12 @@ use kafka_protocol::messages::{
     AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
 };
 
-/// The most partitions in one request. The controller refuses a request with 250,000 elements however often it is sent,
-/// and does nothing else while it decides on one.
+/// The most partitions in one request. The controller refuses a request with 250,000 elements, so retrying such a
+/// request would never help. The controller also does nothing else while it decides on a request.
 pub(crate) const MAX_PARTITIONS: usize = 2_000;
 
-/// The way to the active controller. A request is sent once; after an error, it may still have been executed.
+/// Sends requests to the active controller. Each call makes one attempt. A request that returns an error may still have
+/// been executed.
 pub trait ControllerLink: Send + Sync {
     /// Proposes changes of ISRs.
     fn alter_partition(&self, request: AlterPartitionRequest) -> BoxFuture<'_, io::Result<AlterPartitionResponse>>;

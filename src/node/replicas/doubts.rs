@@ -1,6 +1,8 @@
-//! Replicas that lack committed records: this broker's short ones, and the leaders that its followers object to.
+//! Tells the controller about replicas that lack committed records. Such a report is called a *doubt*, and has one of
+//! two reasons. Either a replica on this broker is *short*: it has lost its newest records. Or a follower on this
+//! broker *objects* to its leader, because the leader orders it to truncate committed records.
 //!
-//! Each heartbeat takes [`DoubtedReplicas::report`] to the controller, and its response goes to
+//! Each heartbeat carries [`DoubtedReplicas::report`] to the controller. The controller's response is passed to
 //! [`DoubtedReplicas::obey`].
 
 use std::collections::BTreeMap;
@@ -24,7 +26,8 @@ pub struct DoubtedReplicas {
     logs: Arc<LogManager>,
     partitions: Arc<Partitions>,
     controller: Arc<dyn ControllerLink>,
-    /// The short replicas, each with the leader epoch in which that was noticed. No lost record has a later one.
+    /// The short replicas, each with the leader epoch in which the loss was noticed. None of the lost records has a
+    /// later epoch.
     short: Mutex<BTreeMap<TopicIdPartition, LeaderEpoch>>,
     objections: Mutex<BTreeMap<TopicIdPartition, Objection>>,
 }
@@ -44,7 +47,7 @@ impl DoubtedReplicas {
         Self { metadata, logs, partitions, controller, short: Mutex::default(), objections: Mutex::default() }
     }
 
-    /// Notes whether a replica is short, after its log was opened or cut in `epoch`.
+    /// Records that a replica is short, if it is. Call this after its log was opened or truncated in `epoch`.
     pub(crate) fn check(&self, partition: &Partition, epoch: LeaderEpoch) {
         if partition.log().lost_end().is_some() {
             self.logs.note_not_intact(&partition.id);
@@ -53,7 +56,8 @@ impl DoubtedReplicas {
         }
     }
 
-    /// Gives up the records that a short follower has lost, if it has just fetched later ones in their place.
+    /// Gives up the records that a short follower has lost, if the follower has just fetched records of a later leader
+    /// epoch at their offsets. Those cannot be the lost records.
     pub(crate) fn check_refill(&self, partition: &Partition, lost_end: Offset) {
         let Some(noticed_in) = self.short.lock().get(&partition.key()).copied() else { return };
         let log = partition.log();
@@ -65,7 +69,8 @@ impl DoubtedReplicas {
         }
     }
 
-    /// Objects to a truncation by the leader of `epoch`. Returns false if the controller has overruled that.
+    /// Objects to a truncation that the leader of `epoch` has ordered. Returns false if the controller has overruled
+    /// the objection, so the follower must truncate.
     pub(crate) fn object(&self, partition: &Partition, epoch: LeaderEpoch) -> bool {
         let mut objections = self.objections.lock();
         if let Some(earlier) = objections.get(&partition.key())
@@ -79,7 +84,7 @@ impl DoubtedReplicas {
         true
     }
 
-    /// Ends the objection of a follower that has dropped the records.
+    /// Withdraws the objection of a follower that has dropped the records after all.
     pub(crate) fn withdraw(&self, partition: &Partition) {
         self.objections.lock().remove(&partition.key());
     }
@@ -100,7 +105,8 @@ impl DoubtedReplicas {
         is_needed.then_some(doubts)
     }
 
-    /// Returns the short replicas that the metadata has as in sync or eligible, of partitions that have others.
+    /// Returns the short replicas that the metadata still lists as in sync or as eligible to lead. Partitions with only
+    /// one replica are left out.
     pub fn trusted_but_short(&self) -> Vec<PartitionId> {
         let mut keys = self.logs.vanished();
         let mut short = self.short.lock();
@@ -122,7 +128,8 @@ impl DoubtedReplicas {
         trusted
     }
 
-    /// Carries out the answer to `sent`. A controller that cannot compare logs gives none, and so upholds nothing.
+    /// Carries out the controller's rulings on the doubts in `sent`. Every objection that is not upheld is overruled. A
+    /// controller that cannot compare logs sends no rulings, and so overrules all objections.
     pub fn obey(self: &Arc<Self>, sent: &Doubts, rulings: Rulings) {
         let upheld = rulings.upheld.iter().map(PartitionId::key).collect_set();
         for extent in sent.objections.iter().filter(|it| !upheld.contains(&it.id.key())) {
@@ -138,7 +145,8 @@ impl DoubtedReplicas {
         }
     }
 
-    /// If this fails, the next response asks again.
+    /// Raises a replica's log start offset, as the controller requires. If this fails, the next heartbeat response asks
+    /// for it again.
     fn raise_start(&self, required: &RequiredStart) {
         let Some(partition) = self.partitions.get(required.id.topic, required.id.partition) else { return };
         let Some(_turn) = partition.try_write_turn() else { return };
@@ -147,7 +155,7 @@ impl DoubtedReplicas {
         if start <= log.start_offset() || start > log.end_offset() {
             return;
         }
-        // Only committed records are deleted.
+        // A replica deletes only committed records, so the high watermark may rise to the new start too.
         let news = FetchedRecords { bytes: &[], high_watermark: log.high_watermark().max(start), log_start: start };
         match partition.append_as_follower(required.leader_epoch, &news, host::clock::now()) {
             Ok(()) => {

@@ -1,9 +1,11 @@
-//! Hands over the leaderships of a log directory whose disk stays stalled, and offers its replicas again afterwards.
+//! Hands over the leaderships of a log directory whose disk stays stalled. When the disk works again, its replicas are
+//! made available again.
 //!
-//! The directory does not go offline, which would last until a restart. Its replicas are only reported as being in a
-//! lost directory (KIP-858), for which any controller elects another leader. No acknowledged record is lost on the way,
-//! whatever its `acks`: each step waits for evidence (see [`Standing`]). A leader with a damaged log (`unfit.rs`)
-//! or a full disk (`room.rs`) takes the same steps.
+//! The directory is not taken offline, because it would then stay offline until a restart. Instead, its replicas are
+//! only reported as being in a lost directory (KIP-858), which makes any controller elect another leader. No
+//! acknowledged record is lost on the way, whatever its `acks`, because each step waits for evidence that the previous
+//! one is complete (see [`Standing`]). A leader with a damaged log (`unfit.rs`) or a full disk (`room.rs`) takes the
+//! same steps.
 
 use std::sync::Arc;
 
@@ -20,11 +22,11 @@ use crate::partition::{Partition, Standing};
 
 /// A follower that has not been caught up for this many milliseconds may have left the ISR.
 const MAX_LAG_MS: i64 = 3_000;
-/// A disk counts as working again after this many checks without a write that is half way to a stall. This only keeps
-/// the leaderships from going back and forth.
+/// A disk counts as working again after this many checks in a row in which no write has lasted half of `STALL_MS`. The
+/// delay only serves to keep the leaderships from going back and forth.
 const CALM_CHECKS: u32 = 6;
-/// The leaders on a full disk look for successors after this many checks. By then, followers whose disks have filled
-/// up at the same time have said so.
+/// The leaders on a full disk look for successors after this many checks. The wait gives followers whose disks have
+/// filled up at the same time a chance to report that.
 const FULL_CHECKS: u32 = 4;
 
 /// Watches one log directory.
@@ -54,12 +56,12 @@ enum Successors {
 }
 
 impl Handovers {
-    /// Starts with a disk that works.
+    /// Starts watching a directory. Its disk is assumed to work.
     pub fn new(dir: Arc<LogDir>) -> Self {
         Self { dir, handed_over: Vec::new(), stall: None, calm_checks: 0, full_checks: 0, checks: 0 }
     }
 
-    /// Looks at the disk, without touching it. Call it twice a second.
+    /// Checks the state of the disk, without doing any I/O, and advances the handovers. Call this twice a second.
     pub fn check(&mut self, replicas: &ReplicaManager) {
         let waited_ms = self.dir.disk().longest_write_ms();
         self.calm_checks = if waited_ms < STALL_MS / 2 { self.calm_checks.saturating_add(1) } else { 0 };
@@ -89,7 +91,8 @@ impl Handovers {
         self.handed_over.retain(|(partition, _)| partition.standing() != Standing::Serving);
     }
 
-    /// Hands over those of these partitions that are on this disk: their followers run, but none reaches this broker.
+    /// Hands over those of `partitions` that are on this disk. They are partitions whose followers are running, but
+    /// cannot reach this broker.
     pub fn leave_to_followers(&mut self, replicas: &ReplicaManager, partitions: &[Arc<Partition>]) {
         let before = self.handed_over.len();
         for partition in partitions {
@@ -127,7 +130,8 @@ impl Handovers {
         partitions.into_iter().for_each(|partition| self.begin(partition, Cause::FullDisk));
     }
 
-    /// A follower frees its disk only as far as its leader's start has moved.
+    /// Runs retention early for the partitions that have a follower which is short of space. A follower can delete only
+    /// the records below its leader's log start offset.
     fn expire_for_followers(&self, replicas: &ReplicaManager) {
         for partition in replicas.partitions.all() {
             if self.has(&partition) && replicas.partitions.room.has_follower_low_on_space(&partition) {
@@ -147,7 +151,7 @@ impl Handovers {
         self.handed_over.push((partition, cause));
     }
 
-    /// Moves a replica on to its next standing, if it is due.
+    /// Moves a replica on to the next stage of its handover, if the condition for that stage is met.
     fn advance(&self, replicas: &ReplicaManager, partition: &Arc<Partition>, cause: Cause) {
         let Some(registered) = registration(replicas, partition) else {
             return partition.set_standing(Standing::Serving);
@@ -176,7 +180,8 @@ impl Handovers {
             Standing::Away if is_over || registered.leader == me => {
                 partition.set_standing(Standing::Serving);
                 replicas.partitions.postpone(partition.topic_id, partition.id.partition);
-                // Queue it whatever the metadata shows: the opposite report may be queued, or on its way.
+                // Report the real directory even if the metadata shows it already. A report that the replica is lost
+                // may still be queued, or be on its way to the controller.
                 let target = partition.future().and_then(|future| future.directory());
                 target.or_else(|| Some(replicas.logs.dir_of(&partition.id)?.id())).into_iter().for_each(report);
             }
@@ -197,8 +202,8 @@ fn registration(replicas: &ReplicaManager, partition: &Arc<Partition>) -> Option
     published.image.topic_by_id(topic)?.partitions.get(&index).cloned()
 }
 
-/// Only a leader gives up, and only if enough replicas remain. So disks that stall together leave a partition a leader,
-/// and as many in-sync replicas as its writes need.
+/// Returns true if this broker leads the partition and has enough successors. A follower never gives up its place. So
+/// even if several disks stall together, a partition keeps a leader, and as many in-sync replicas as its writes need.
 fn can_hand_over_to(replicas: &ReplicaManager, partition: &Arc<Partition>, successors: Successors) -> bool {
     let Some(registered) = registration(replicas, partition) else { return false };
     if registered.leader != replicas.metadata.id()
@@ -207,12 +212,14 @@ fn can_hand_over_to(replicas: &ReplicaManager, partition: &Arc<Partition>, succe
         return false;
     }
     if partition.is_blocked_by_damage() {
-        // Its followers cannot catch up, and any successor is better.
+        // The followers cannot catch up past the damage, so do not require that. Any successor is better than this
+        // leader.
         let mut eligible = registered.isr.iter().chain(&registered.elr).filter(|id| **id != registered.leader);
         return replicas.metadata.with_image(|image| eligible.any(|id| image.is_active(*id)));
     }
     let successors = if successors == Successors::InSync || partition.is_suspended() {
-        // A suspended replica was elected during the stall, so that only the metadata knows its followers.
+        // A suspended replica was elected during the stall and has not taken its role yet, so only the metadata knows
+        // its followers.
         registered.isr.len().saturating_sub(1)
     } else {
         // A follower that has stopped stays in the ISR for a while, so count only those that keep fetching.

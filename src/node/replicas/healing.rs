@@ -47,7 +47,7 @@ use crate::partitions::Partitions;
 use crate::remote::RemoteLogManager;
 use crate::throttles::Throttler;
 
-/// How far background work may be ahead of its limit.
+/// How many milliseconds background work may run ahead of its rate limit before it has to wait.
 const SLACK_MS: u64 = 50;
 
 /// The scrubber, the checks that operators order, and the repairs.
@@ -101,7 +101,7 @@ impl Healing {
         workers
     }
 
-    /// Starts a task that begins `work` again after a panic.
+    /// Starts a task that runs `work`, and runs it again after a panic.
     fn worker<F>(self: &Arc<Self>, name: &'static str, work: impl Fn(Arc<Self>) -> F + Send + Sync + 'static) -> Worker
     where
         F: Future<Output = ()> + Send + 'static,
@@ -118,7 +118,7 @@ impl Healing {
     }
 }
 
-/// Drops `work` at the signal. Work that ends earlier is not begun again.
+/// Runs `work` until `stop` is set. If `work` ends earlier, waits for `stop` anyway, so that it is not restarted.
 async fn until(stop: StopSignal, work: impl Future<Output = ()>) {
     tokio::select! {
         biased;
@@ -142,10 +142,10 @@ impl Pace {
         Self(Mutex::new(Throttler::new(bytes_per_second as f64, monotonic())))
     }
 
-    /// Counts bytes that were read or written, and waits until the next ones are due.
+    /// Counts bytes that were read or written, and waits until the limit allows more.
     async fn after(&self, bytes: u64) {
         let wait_ms = self.0.lock().charge(bytes, monotonic());
-        // Short waits are left to add up, so that the time of the work itself counts towards them.
+        // Skip short waits and let them add up. That way, the time that the work itself takes counts as waiting time.
         if wait_ms > SLACK_MS {
             host::task::sleep(Duration::from_millis(wait_ms - SLACK_MS)).await;
         }

@@ -1,7 +1,8 @@
 //! Creates and deletes logs for the metadata publisher, which must not wait for a stalled disk.
 //!
-//! Each log directory has a queue of errands, and so has each pair of directories between which a replica moves. The
-//! publisher waits for the queues while they get on, and goes on without those that do not.
+//! Such a piece of work is called an *errand*. Each log directory has a queue of errands, and so has each pair of
+//! directories between which a replica moves. The publisher waits for a queue as long as its errands finish quickly. If
+//! an errand takes too long, the publisher continues without waiting for that queue.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,17 +20,18 @@ use tracing::warn;
 /// How long the publisher waits for an errand that creates logs. Meanwhile no other change of the metadata takes effect
 /// on this broker.
 const CREATION_PATIENCE: Duration = Duration::from_secs(2);
-/// The same for any other errand. Only a new log of the same name depends on a deletion.
+/// How long the publisher waits for any other errand. The wait is short, because nothing depends on a deletion except a
+/// new log of the same name.
 const PATIENCE: Duration = Duration::from_millis(300);
 /// The number of logs that one errand creates.
 const LOGS_PER_ERRAND: usize = 16;
 
-/// A log that was asked for; `None` if its disk has not got to it yet.
+/// The result of opening a log; `None` if the errand that opens it has not finished yet.
 pub type Opened = Option<Result<Arc<Log>, CreateError>>;
 
 pub struct LogErrands {
     logs: Arc<LogManager>,
-    /// By the directories that their errands touch.
+    /// The queues, keyed by the directories that their errands touch.
     queues: Mutex<BTreeMap<Vec<PathBuf>, Queue>>,
     /// The partitions with unfinished errands. Later errands for them must join the same queue.
     busy: Arc<Mutex<BTreeMap<TopicPartition, Busy>>>,
@@ -46,7 +48,7 @@ struct Busy {
     errands: usize,
 }
 
-/// Counts an errand for its partitions, until it is dropped.
+/// Counts an errand as unfinished for its partitions, until this guard is dropped.
 struct BusyGuard {
     busy: Arc<Mutex<BTreeMap<TopicPartition, Busy>>>,
     partitions: Vec<TopicPartition>,
@@ -57,8 +59,8 @@ impl LogErrands {
         Self { logs, queues: Mutex::default(), busy: Arc::default() }
     }
 
-    /// Returns the logs of partitions, in the same order, and creates those that do not exist. Ask again for those that
-    /// are not there yet.
+    /// Returns the logs of partitions, in the same order, and creates those that do not exist. The result is `None` for
+    /// a log that is not ready yet; the caller must ask for it again later.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Opened> {
         let mut opened: Vec<Opened> = specs.iter().map(|_| None).collect();
         let (all, mut places, mut specs) = (specs, Vec::new(), Vec::new());
@@ -87,7 +89,7 @@ impl LogErrands {
         let (done, mut awaited) = (Arc::new(Mutex::new(Vec::new())), Vec::new());
         for (dirs, specs) in by_dir {
             let queue = self.queue(dirs);
-            // A queue that was left behind before is not waited for again.
+            // Do not wait for a queue that is still busy with errands from an earlier call.
             if queue.errands.wait(Duration::ZERO) {
                 awaited.push(queue.clone());
             }
@@ -139,7 +141,7 @@ impl LogErrands {
         }
     }
 
-    /// Returns true if a partition's errands are behind one that has stalled.
+    /// Returns true if a partition's errands are in a queue for a disk that has stalled.
     pub fn is_stalled(&self, partition: &TopicPartition) -> bool {
         let Some(queue) = self.busy.lock().get(partition).map(|busy| busy.queue.clone()) else { return false };
         self.logs.dirs().any(|dir| dir.disk().is_stalled() && queue.dirs.iter().any(|path| path == dir.path()))

@@ -1,6 +1,7 @@
-//! Finds reassignments that get no nearer to their end, whatever the reason.
+//! Finds reassignments that make no progress, whatever the reason.
 //!
-//! The moves from this leader to one broker are judged together, because a throttle lets some of them wait for others.
+//! All moves from this leader to one broker are judged together, because under a throttle it is normal that some of
+//! them wait for others.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use model::NodeId;
 use crate::manager::ReplicaManager;
 
 const INTERVAL_MS: u64 = 10_000;
-/// How long the moves to a broker may go without a new lowest lag.
+/// The moves to a broker count as stuck if their total lag has not reached a new minimum for this long.
 const PATIENCE_MS: u64 = 60_000;
 
 /// Watches the replicas that are being added to the partitions that this broker leads.
@@ -70,7 +71,8 @@ impl MoveProgress {
                     tracing::warn!("the moves to broker {target} make no progress: {cause}");
                 }
                 Trouble::Move.keep(&mut watch.stuck, target, cause);
-                // A move that has fallen behind is well again as soon as it gains.
+                // Compare with the current lag from now on. Moves that have fallen behind then count as healthy again
+                // as soon as their lag shrinks.
                 (watch.left, watch.since) = (left, monotonic());
             }
         }

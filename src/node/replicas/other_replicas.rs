@@ -19,7 +19,7 @@ use wire::own_fields::{self, PartitionId, RepairFetch, ReplicaQuery, ReplicaRepo
 
 use crate::metadata_cache::MetadataCache;
 
-/// The longest wait for an answer. Another replica may have one sooner.
+/// The longest wait for an answer. It is short, because another replica may be able to answer sooner.
 const TIMEOUT_MS: u32 = 5_000;
 /// The size of a read for a repair.
 pub const READ_BYTES: usize = 1 << 20;
@@ -28,7 +28,7 @@ pub const READ_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactedReplica {
     pub broker: NodeId,
-    /// -1 if the replica is down or damaged, or was never compacted.
+    /// The offset up to which the replica is compacted; -1 if the replica is down or damaged, or was never compacted.
     pub upto: Offset,
 }
 
@@ -42,7 +42,8 @@ impl OtherReplicas {
         Self { pool: Pool::new(format!("broker-{}-repair", metadata.id()), channel), metadata }
     }
 
-    /// Returns the brokers with another replica: the leader, then those in sync. `None` if the partition is unknown.
+    /// Returns the other brokers that have a replica: first the leader, then those in sync, then the rest. Returns
+    /// `None` if the partition is unknown.
     pub fn of(&self, (topic, index): TopicIdPartition) -> Option<Vec<NodeId>> {
         let published = self.metadata.published();
         let registered = published.image.topic_by_id(topic)?.partitions.get(&index)?;
@@ -78,7 +79,8 @@ impl OtherReplicas {
         reports.map(|mut it| it.replicas.pop().ok_or_else(|| io::Error::other("the replica is offline"))).transpose()
     }
 
-    /// Returns what a replica knows of the batches below `offset`; nothing if its broker makes no such reports.
+    /// Returns another replica's producer state for the batches below `offset`. The state is empty if that broker makes
+    /// no such reports.
     pub async fn producers_below(&self, node: NodeId, key: TopicIdPartition, offset: Offset) -> io::Result<Producers> {
         match self.query(node, key, offset).await?.filter(|_| offset.0 > 0) {
             Some(it) => {
@@ -109,7 +111,8 @@ impl OtherReplicas {
         Ok(sizes)
     }
 
-    /// Reads a replica as a consumer does, but up to its end. `wanted` has the offset, and any epochs to check.
+    /// Reads another replica as a consumer does, but up to its log end offset. `wanted` has the fetch offset, and any
+    /// leader epochs to check.
     pub async fn fetch(
         &self,
         node: NodeId,
@@ -123,7 +126,8 @@ impl OtherReplicas {
         response.responses.pop().and_then(|mut topic| topic.partitions.pop()).ok_or(io::ErrorKind::InvalidData.into())
     }
 
-    /// Returns the other replica that is compacted least far, and the brokers that do not tell, such as Apache Kafka.
+    /// Returns the other replica whose compaction is furthest behind. Also returns the brokers that do not report how
+    /// far they have compacted, such as Apache Kafka.
     pub async fn least_compacted(&self, id: &TopicPartition) -> (CompactedReplica, Vec<NodeId>) {
         let key = self.metadata.topic_id(&id.topic).map(|topic| (topic, id.partition));
         let Some((key, others)) = key.and_then(|key| Some((key, self.of(key)?))) else {

@@ -45,7 +45,8 @@ pub use standing::Standing;
 
 /// How long a change of the role waits for the writes in progress, before it suspends the replica instead.
 const ROLE_PATIENCE: Duration = Duration::from_millis(500);
-/// The same on a disk that is slow already, so that the waits of its replicas do not add up.
+/// How long a change of the role waits on a disk that is already slow. The wait is short, because the waits of all
+/// replicas on that disk add up.
 const ROLE_PATIENCE_IF_SLOW: Duration = Duration::from_millis(20);
 
 /// This broker's replica of a partition. It holds the log and the role (leader or follower).
@@ -67,9 +68,9 @@ pub struct Partition {
     pub share_fetches: Watchers,
     /// Fetches of followers, parked until enough records are appended, committed or not.
     pub follower_fetches: DelayedFetches,
-    /// The followers' fetch sessions in which this partition rests.
+    /// The fetch sessions of followers in which this partition *rests*: their fetches leave it out while it is idle.
     follower_alarms: Alarms,
-    /// The consumers' fetch sessions in which it rests.
+    /// The fetch sessions of consumers in which this partition rests.
     consumer_alarms: Alarms,
     /// The task that moves this replica to another log directory, parked until records are appended.
     pub log_dir_move: Watchers,
@@ -90,14 +91,16 @@ pub struct Partition {
     pub(crate) health: Mutex<health::Health>,
     /// True while this replica is being added by a reassignment of the kind that the controller begins by itself.
     pub(crate) is_being_added: AtomicBool,
-    /// Held by a fetcher while it changes the log. Counts how often a fetcher has been given the partition.
+    /// Held by a fetcher while it changes the log. The value counts how often the partition was assigned to a fetcher,
+    /// so that work from an earlier assignment can be recognized as outdated.
     pub(crate) fetching: Mutex<u64>,
     /// Held while a request starts or cancels a move to another log directory.
     pub(crate) altering: Mutex<()>,
     membership: Mutex<Membership>,
     /// The [`Standing`].
     standing: AtomicUsize,
-    /// True while `role` is outdated, and cannot be changed because a write to this replica's log holds it.
+    /// True while `role` is outdated, because a write to this replica's log is still in progress and prevents the
+    /// change.
     is_suspended: AtomicBool,
     contact: contact::Contact,
     syncs: syncs::Syncs,
@@ -186,7 +189,8 @@ impl Partition {
     }
 
     /// Makes this broker the leader of the partition, or updates the ISR and replicas if it already leads
-    /// (`makeLeader`). If a write to the log lasts, the replica is suspended instead, and the call must be repeated.
+    /// (`makeLeader`). If a write to the log takes too long, the replica is suspended instead, and the call must be
+    /// repeated later.
     ///
     /// # Errors
     /// The log is offline or closed, and cannot start the new leader epoch.
@@ -204,7 +208,7 @@ impl Partition {
             LeaderEffects { high_watermark: effects.high_watermark.or(config_effects.high_watermark), ..effects }
         };
         if self.has_role(true, epoch) {
-            // Do not wait for appends, which may go on within an epoch.
+            // The role does not change, so there is no need to wait for appends or to block them.
             let _ = self.decide(|leader, _| Ok(update(leader, leadership)));
             self.delayed_deletes.wake();
             self.end_rests();
@@ -214,7 +218,8 @@ impl Partition {
             self.suspend();
             return Ok(());
         };
-        // If another broker may have led meanwhile, the new epoch must start at the log's very end.
+        // If an epoch was skipped, another broker may have led meanwhile, and the new epoch must start at the very end
+        // of the log. The leader state learns of that end only when the pending syncs are done, so wait for them.
         if self.syncs.are_pending() && epoch.0 - 1 > self.leader_epoch().0 {
             self.suspend();
             return Ok(());
@@ -232,7 +237,7 @@ impl Partition {
                 let (mut leader, effects) =
                     Leader::new(me, leadership, end, high_watermark, isr_config, now, &*self.brokers);
                 leader.require_start(self.log().start_offset());
-                // The log may have records that an earlier leader has acknowledged early.
+                // Assume that an earlier leader has acknowledged all records in the log before they were replicated.
                 let acknowledged_early = AtomicI64::new(end.0);
                 *role = Role::Leader { leader: Mutex::new(leader), leader_term: *last_term + 1, acknowledged_early };
                 self.traffic.restart(now);
@@ -259,7 +264,8 @@ impl Partition {
             return self.wake();
         }
         let Some(mut role) = self.role.try_write(self.role_patience()) else { return self.suspend() };
-        // A follower's fetch vouches for its whole log, so the leader's last sync must end first.
+        // A follower's fetch tells the leader that the whole log is safely stored. So the syncs that this replica began
+        // as leader must end first.
         if self.syncs.are_pending() {
             return self.suspend();
         }
@@ -280,7 +286,8 @@ impl Partition {
         !self.is_suspended() && self.is_leader() == leads && self.leader_epoch() == epoch
     }
 
-    /// A suspended replica begins no write, so its role is free unless the write that suspended it still lasts.
+    /// Returns how long a change of the role may wait for writes. A suspended replica does not wait at all. It begins
+    /// no new write, so its role is free unless the write that caused the suspension is still stalled.
     fn role_patience(&self) -> Duration {
         if self.is_suspended() {
             return Duration::ZERO;

@@ -14,7 +14,8 @@ use crate::partition::Partition;
 use crate::room::Room;
 use crate::unfit::UnfitLeaders;
 
-/// The simulation lists the partitions after each step, and would spend most of its time on empty shards.
+/// A debug build has few shards. The simulation lists all partitions after each step, and would otherwise spend most of
+/// its time on empty shards.
 const SHARDS: usize = if cfg!(debug_assertions) { 4 } else { 256 };
 
 type Hosted = BTreeMap<(TopicId, PartitionIndex), Arc<Partition>>;
@@ -29,7 +30,7 @@ pub struct Partitions {
     pub(crate) leaderless: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     metadata: Arc<MetadataCache>,
     pub(crate) logs: Arc<LogManager>,
-    /// Each partition of each request is looked up here.
+    /// Sharded, because every partition of every request is looked up here.
     hosted: Sharded<RwLock<Hosted>>,
     /// Assigned partitions whose logs could not be opened, or that wait for their disks. The metadata publisher retries.
     postponed: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
@@ -149,7 +150,8 @@ impl Partitions {
         std::mem::take(&mut *self.postponed.lock())
     }
 
-    /// Returns true if the controller may wait for a report about a replica.
+    /// Returns true if a partition on this broker has no leader. The controller may then be waiting for a report about
+    /// the replica here.
     pub fn has_leaderless(&self) -> bool {
         !self.leaderless.lock().is_empty()
     }

@@ -42,8 +42,8 @@ pub enum Purpose {
     Follower,
     /// Always checked.
     Repair,
-    /// The broker itself, which decides by the headers which batches a consumer does not get. Always checked, because no
-    /// client would notice if a damaged header made the broker pass over records.
+    /// The broker itself, which reads the batch headers to decide which batches to hide from a consumer. Always
+    /// checked, because no client would notice if a damaged header made the broker skip records.
     Search,
 }
 
@@ -67,7 +67,8 @@ pub struct Records {
     pub batches: Batches,
     /// The producer and first offset of each aborted transaction among them, if those were wanted.
     pub aborted: Vec<(ProducerId, Offset)>,
-    /// The offset after them; `None` if waiting could add no batch, because the next one is in another segment.
+    /// The offset after the batches. `None` if the next batch is in another segment, so that waiting could add nothing
+    /// to this read.
     pub next_offset: Option<Offset>,
     /// See [`storage::log::Slice::is_known_ordinary`].
     pub is_known_ordinary: bool,
@@ -76,7 +77,8 @@ pub struct Records {
 /// What a read waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pending {
-    /// Too many reads wait for the disk, and this one misses the page cache. Nothing announces the end of that.
+    /// The disk: its read turns are all taken, and the records are not in the page cache. Nothing wakes the reader when
+    /// a turn is free, so the reader must poll.
     Disk,
     /// Remote storage. Its answer wakes the partition's fetches.
     Remote,
@@ -85,7 +87,7 @@ pub enum Pending {
 /// The reason why a partition cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadFailure {
-    /// The first offset is below this one, the log start offset.
+    /// The first wanted offset is below the log start offset, which is given here.
     BelowLogStart(Offset),
     /// Remote storage fails, or the records are being repaired.
     Unavailable,
@@ -134,8 +136,8 @@ impl Reads {
         }
     }
 
-    /// Returns the offsets and the place of each batch, up to the first that reaches `upto` (exclusive); `None` if the
-    /// disk is busy.
+    /// Returns the offsets and the byte range of each batch, up to the first batch that reaches `upto` (exclusive).
+    /// Returns `None` if the disk is busy.
     pub fn boundaries(
         &self,
         partition: &Partition,

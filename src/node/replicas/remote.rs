@@ -1,8 +1,8 @@
 //! Tiered storage on one broker (KIP-405, `RemoteLogManager`).
 //!
-//! Every broker replays `__remote_log_metadata`, looks for the copies in its own store, and tells its logs how far they
-//! are copied. A task for each led partition copies and expires segments, and one more deletes those of deleted topics.
-//! The `tiering` crate decides.
+//! Every broker replays `__remote_log_metadata`, checks that the recorded copies exist in its own store, and tells its
+//! logs how far they are copied. For each partition that the broker leads, a task copies and expires segments. One more
+//! task deletes the segments of deleted topics. The decisions are made in the `tiering` crate.
 
 mod copy;
 mod deleted_topics;
@@ -73,7 +73,7 @@ impl RemoteLogManager {
         self.tier.get().map(|tier| &tier.store)
     }
 
-    /// Returns a partition's remote segments, as far as this broker has read of them.
+    /// Returns a partition's remote segments, as far as this broker has read their metadata.
     ///
     /// # Errors
     /// Their metadata has not been read to its end yet.
@@ -93,7 +93,7 @@ impl RemoteLogManager {
         self.tier.get().ok_or(MetadataError::Off)?.topic.current_segments(topic, index).await
     }
 
-    /// Returns the last offset of a log whose copy is recorded; -1 if there is none, or if that is not known yet.
+    /// Returns the last offset of a log that is recorded as copied; -1 if there is none, or if that is not known yet.
     pub fn highest_offset(&self, partition: &Partition) -> Offset {
         let log = partition.log();
         match self.segments(partition.topic_id, partition.id.partition) {
@@ -102,7 +102,7 @@ impl RemoteLogManager {
         }
     }
 
-    /// Notes that a read has missed a segment in the store, so that the next one prefers another copy.
+    /// Records that a read has not found a segment in the store, so that the next read prefers another copy.
     pub fn record_absence(&self, segment: &SegmentId) {
         if let Some(tier) = self.tier.get() {
             tier.topic.set_sighting(segment, Sighting::Absent(host::clock::uptime()));

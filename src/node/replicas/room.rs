@@ -23,7 +23,8 @@ use crate::partition::Partition;
 /// The space on the disks of this broker's followers.
 pub struct Room {
     metadata: Arc<MetadataCache>,
-    /// Empty on all but a bad day, and then nothing else is looked at.
+    /// The shortages that each follower has reported. The map is almost always empty, and then no further check is
+    /// made.
     followers: ArcSwap<BTreeMap<NodeId, Shortages>>,
 }
 
@@ -35,9 +36,9 @@ pub struct DiskFull(pub NodeId);
 /// How a leader treats a follower.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Treatment {
-    /// It leaves the ISR as soon as it lacks a record.
+    /// The partition goes on without the follower, which leaves the ISR as soon as it lacks a record.
     pub is_spared: bool,
-    /// It gets no records, which it could not append.
+    /// The follower gets no records, because it could not append them.
     pub is_paused: bool,
 }
 
@@ -46,7 +47,7 @@ impl Room {
         Self { metadata, followers: ArcSwap::default() }
     }
 
-    /// Takes the tagged fields of a Fetch request from an authorized follower.
+    /// Records the shortages in the tagged fields of a Fetch request. The follower must have been authorized.
     pub fn note_fetch(&self, follower: NodeId, fields: &TaggedFields) {
         let reported = own_fields::get(fields).map(DirectoryShortages::into_shortages);
         if self.followers.load().get(&follower) == reported.as_ref() {
@@ -85,8 +86,8 @@ impl Room {
         self.look(partition, |replicas| replicas.treatment(follower)).unwrap_or_default()
     }
 
-    /// Returns true if this leader has no room for clients, and enough followers have plenty. With less than plenty, the
-    /// leadership would go round the disks that fill up together.
+    /// Returns true if this leader has no room for clients' records, and enough in-sync followers report no shortage at
+    /// all. If a little room were enough, the leadership would go round in a circle among disks that fill up together.
     pub(crate) fn wants_successor(&self, partition: &Partition) -> bool {
         partition.is_leader()
             && !partition.has_room_for(Writer::Client)
@@ -121,7 +122,7 @@ struct Replicas<'a> {
 }
 
 impl Replicas<'_> {
-    /// Returns an in-sync replica without room, if too few others have some.
+    /// Returns an in-sync replica that has no room for `writer`, if too few in-sync replicas have room.
     fn blocker(&self, writer: Writer) -> Option<NodeId> {
         if self.have_enough_room(writer) {
             return None;

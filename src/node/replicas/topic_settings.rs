@@ -57,7 +57,8 @@ impl TopicSettings {
                     && config.remote_storage_enable
                     && !(config.compact && overrides.contains_key("cleanup.policy"))
                     && model::InternalTopic::named(topic).is_none();
-                // A change of the broker's default policy must not end a tier: that would give up its remote segments.
+                // A tiered topic is never compacted. Otherwise a change of the broker's default `cleanup.policy` would
+                // end the tier, and give up its remote segments.
                 config.compact &= !is_tiered;
                 let mut settings = Self::from_config(node, &config, is_tiered);
                 let ends = image.topic(topic).into_iter().flat_map(|it| [it.partitions.first(), it.partitions.last()]);
@@ -78,15 +79,17 @@ impl TopicSettings {
         }
     }
 
-    /// A copy's log start follows the source's. Its own retention would act on configs that arrive later than the
-    /// records, and on segments with other boundaries. Only a protected copy waits for its own too.
+    /// Switches off retention for a mirror's copy, whose log start offset follows that of the source. The copy's own
+    /// retention could delete the wrong records, because configs arrive later than records, and because its segments
+    /// have other boundaries. Only a copy that a rule protects from deletions keeps its own retention.
     fn leave_deletes_to_source(&mut self, image: &Image, topic: &str) {
         self.log.is_mirrored = true;
         if mirroring::protecting_rule(image, topic).is_none() {
             self.log.retention_ms = -1;
             self.log.retention_bytes = -1;
         }
-        // Without a marker that it has missed, compaction would let an aborted record replace a committed one.
+        // The copy may have missed tombstones or markers, so suspend its compaction. Without a marker, compaction would
+        // let an aborted record replace a committed one.
         if !Mark::MayLackTombstones.all_of(image, topic).is_empty() {
             self.log.min_compaction_lag_ms = i64::MAX / 2;
         }

@@ -9,7 +9,8 @@ use model::{LeaderEpoch, PartitionIndex, TopicId};
 
 use crate::partition::Partition;
 
-/// The least time between two handovers of a replica. If all copies are damaged, the leadership keeps coming back.
+/// The least time between two handovers of a replica. The pause is needed because the leadership keeps coming back if
+/// all copies are damaged.
 const PAUSE_MS: u64 = 30_000;
 
 /// The leaders on this broker that want a successor.
@@ -23,14 +24,15 @@ struct Unfit {
 }
 
 impl UnfitLeaders {
-    /// Has the leadership of `epoch` handed over as soon as enough replicas are in sync. The replica then follows.
+    /// Asks for the leadership of `epoch` to be handed over as soon as enough replicas are in sync. The replica then
+    /// becomes a follower.
     pub fn ask_for_successor(&self, partition: &Arc<Partition>, epoch: LeaderEpoch) {
         let (mut all, key) = (self.0.lock(), (partition.topic_id, partition.id.partition));
         let not_before = all.get(&key).map_or_else(monotonic, |earlier| earlier.not_before);
         all.insert(key, Unfit { partition: Arc::downgrade(partition), epoch, not_before });
     }
 
-    /// Returns the leaders whose handover is due and that `can_begin`, and starts their pauses.
+    /// Returns the leaders whose handover is due, and for which `can_begin` returns true. Starts the pause of each.
     pub(crate) fn take_due(&self, can_begin: impl Fn(&Arc<Partition>) -> bool) -> Vec<Arc<Partition>> {
         let (now, mut due) = (monotonic(), Vec::new());
         self.0.lock().retain(|_, unfit| {

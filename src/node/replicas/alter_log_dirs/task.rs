@@ -16,7 +16,7 @@ use crate::partition::{FutureReplica, Partition, ReplaceLogError, Standing};
 
 /// Time to wait for a directory assignment to appear in the metadata before resending it to the controller.
 const ASSIGN_RETRY: Duration = Duration::from_secs(1);
-/// Time after which a move without room asks again.
+/// The time after which a move tries again if the target directory had no room.
 const ROOM_RETRY: Duration = Duration::from_secs(1);
 
 /// The move of one replica.
@@ -194,7 +194,8 @@ impl AlterLogDirsTask {
     /// Asks the controller to assign the replica to the target log directory.
     async fn assign(&mut self, moves: &AlterLogDirsManager) {
         self.assigned = host::clock::monotonic();
-        // A handover ends only when the metadata shows the replica as lost.
+        // Do not replace the report of a handover (`handovers.rs`). The handover has reported the replica as being in a
+        // lost directory, and it can only end once the metadata shows that.
         if self.partition.standing() == Standing::Leaving {
             return;
         }

@@ -1,4 +1,5 @@
-//! Tells health of whatever holds the compaction of a log back for long.
+//! Reports a trouble if something holds back the compaction of a log for a long time. The cause may be another replica,
+//! an uncommitted record, an open transaction, or a cleaner that is too busy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,10 +16,11 @@ use crate::manager::ReplicaManager;
 use crate::other_replicas::CompactedReplica;
 
 const CHECK: Duration = Duration::from_secs(60);
-/// A restart, a transaction or a busy cleaner may take this long.
+/// A delay is reported once it has lasted this long. A shorter one is normal during a restart, during a transaction, or
+/// with a busy cleaner.
 const LONG_MS: u64 = 3_600_000;
 
-/// The logs whose last compaction has kept tombstones or markers for another replica.
+/// The logs whose last compaction had to keep tombstones or markers, because another replica may still need them.
 #[derive(Default)]
 pub(super) struct Holds(Mutex<BTreeMap<TopicPartition, Hold>>);
 
@@ -26,12 +28,13 @@ pub(super) struct Holds(Mutex<BTreeMap<TopicPartition, Hold>>);
 struct Hold {
     replica: CompactedReplica,
     since: Instant,
-    /// True if the replica has held more than one compaction back. After one, its own may just not be due yet.
+    /// True if the replica has held back more than one compaction. A single time means little, because the replica's
+    /// own compaction may simply not have been due yet.
     has_recurred: bool,
 }
 
 impl Holds {
-    /// Notes the end of a compaction, and the replica that has held it back, if any.
+    /// Records the end of a compaction. `replica` is the other replica that has held it back, if any.
     pub(super) fn note(&self, partition: TopicPartition, replica: Option<CompactedReplica>) {
         let mut holds = self.0.lock();
         let earlier = holds.remove(&partition);
@@ -43,7 +46,7 @@ impl Holds {
         holds.insert(partition, hold);
     }
 
-    /// Reports the holds that last, until the cleaner stops.
+    /// Reports the delays that have lasted long. Runs until the cleaner stops.
     pub(super) async fn watch(self: Arc<Self>, replicas: Arc<ReplicaManager>, stop: StopSignal) {
         let mut delays = Delays::default();
         while stop.sleep(CHECK).await {
@@ -63,7 +66,8 @@ impl Holds {
             if !is_stuck || since.elapsed_ms() < LONG_MS || stop.is_set() {
                 continue;
             }
-            // The next compaction may be weeks away, so ask whether the cause is still there.
+            // The next compaction may be weeks away, so the recorded hold may be outdated. Ask the other replicas
+            // whether its cause still exists.
             let (least_compacted, without_report) = replicas.others.least_compacted(&partition).await;
             if replica.upto != Offset::NONE && without_report.contains(&replica.broker) {
                 if since.elapsed_ms() < usual_delay_of_kafka_ms(replicas, &partition) {
@@ -82,14 +86,15 @@ impl Holds {
     }
 }
 
-/// Apache Kafka removes a tombstone in its second compaction, and each may wait for a new segment.
+/// Returns how long a replica on Apache Kafka may normally keep a tombstone. Kafka removes a tombstone only in its
+/// second compaction, after `delete.retention.ms`, and each of the two compactions may have to wait for a new segment.
 fn usual_delay_of_kafka_ms(replicas: &ReplicaManager, partition: &TopicPartition) -> u64 {
     let Some(log) = replicas.logs.get(partition) else { return u64::MAX };
     let config = log.config();
     config.segment_ms.saturating_mul(2).saturating_add(config.delete_retention_ms).unsigned_abs()
 }
 
-/// Since when each log has waited at the same offset.
+/// The logs whose compaction is delayed, each with the time since which it has been waiting at the same offset.
 #[derive(Default)]
 struct Delays(BTreeMap<TopicPartition, (CompactionDelay, Instant)>);
 

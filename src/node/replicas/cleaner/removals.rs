@@ -1,7 +1,8 @@
-//! Finds out which expired tombstones and markers a replica on Apache Kafka has removed, by reading it.
+//! Finds out which expired tombstones and markers a replica on Apache Kafka has removed, by reading that replica.
 //!
-//! Kafka does not tell how far it has compacted. While it has a tombstone or a marker, it may also have the records that
-//! this is for. A repair could copy those, and they would then be undeleted, or count as committed.
+//! Kafka does not report how far it has compacted. As long as its replica has a tombstone or a marker, it may also have
+//! the older records that the tombstone deletes or the marker aborts. If this replica dropped its tombstone or marker
+//! first, a repair could copy those records from Kafka. They would then be undeleted, or count as committed.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,12 +17,13 @@ use storage::log::Log;
 
 use crate::other_replicas::{CompactedReplica, OtherReplicas, READ_BYTES};
 
-/// The comparison ends after so many reads in a row in which nothing can go: Kafka has not compacted that far.
+/// The comparison ends after this many reads in a row that find nothing to remove. Kafka has evidently not compacted
+/// that far.
 const MAX_VAIN_READS: usize = 8;
-/// This bounds the memory. The next compaction gets further.
+/// The most ranges that one comparison collects, to bound its memory. The next compaction gets further.
 const MAX_RANGES: usize = 1 << 16;
 
-/// Compares the compacted part of a log with some other replicas.
+/// Compares the compacted part of a log with the replicas that do not report how far they have compacted.
 pub(super) struct Removals {
     log: Arc<Log>,
     key: TopicIdPartition,
@@ -31,18 +33,18 @@ pub(super) struct Removals {
     vain_reads: usize,
 }
 
-/// The result of a comparison, as far as it has got.
+/// The result of a comparison so far.
 #[derive(Default)]
 pub(super) struct Found {
-    /// In these ranges, no replica has any of the expired tombstones and markers.
+    /// In these ranges, none of the other replicas has any of this log's expired tombstones and markers.
     pub(super) removed: Vec<Range<Offset>>,
-    /// The first that a replica has.
+    /// The first expired tombstone or marker that another replica still has, and the broker of that replica.
     pub(super) first_kept: Option<CompactedReplica>,
-    /// True if the last batch that was compared is in the last range.
+    /// True if the batch that was compared last is in the last range of `removed`, so the next batch can extend it.
     is_range_open: bool,
 }
 
-/// What one read has shown of a replica.
+/// What one read has found in a replica.
 #[derive(Default)]
 struct Stretch {
     end: Offset,
@@ -57,7 +59,7 @@ impl Removals {
         Self { log, key, unread, replicas, found: Found::default(), vain_reads: 0 }
     }
 
-    /// Compares the next batches. Returns the bytes that it has read, or `None` at the end.
+    /// Compares the next batches. Returns about how many bytes it has read, or `None` if the comparison has ended.
     pub(super) async fn step(&mut self, others: &OtherReplicas) -> io::Result<Option<u64>> {
         if self.unread.is_empty() || self.found.removed.len() >= MAX_RANGES {
             return Ok(None);
@@ -117,7 +119,8 @@ impl Stretch {
         host::task::blocking(move || Self::of(&bytes, None)).await.map_err(io::Error::other)?
     }
 
-    /// With `expired_at`, lists only the batches whose delete horizon has passed then. Fails if there is no batch.
+    /// Lists the batches in `bytes` that have tombstones or a marker. If `expired_at` is set, lists only those whose
+    /// delete horizon has passed by that time. Fails if `bytes` has no batch at all.
     fn of(bytes: &[u8], expired_at: Option<Timestamp>) -> io::Result<Self> {
         let mut end = None;
         let mut batches = BTreeSet::new();

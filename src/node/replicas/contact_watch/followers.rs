@@ -1,9 +1,12 @@
-//! Lets writes go on within seconds when followers run, but cannot fetch: their link to this leader is cut, or their disk
-//! has stalled.
+//! Lets writes continue within seconds when followers are running but cannot fetch, because their link to this leader
+//! is cut or their disk has stalled.
 //!
-//! Both sides must agree. The follower says so through the voters, which shows that it is alive, and this leader sees it
-//! make no progress. So neither a slow link nor a dead follower counts. A broken link does not tell which side is at
-//! fault, so whoever leaves an ISR for it must leave a spare copy there ([`may_leave_isr_early`]).
+//! This takes evidence from both sides. The follower must send a complaint through the voters, which also shows that it
+//! is alive. And this leader must see that the follower makes no progress. So neither a slow link nor a dead follower
+//! triggers this mechanism.
+//!
+//! A broken link does not show which side is at fault, so the replica that leaves the ISR may be the healthy one.
+//! Therefore a replica leaves for this reason only if a spare copy remains in the ISR ([`may_leave_isr_early`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,19 +20,21 @@ use super::Fetches;
 use crate::manager::ReplicaManager;
 use crate::partition::{InSyncFollower, Partition, Standing};
 
-/// A complaint counts at so many checks in a row. By then the other followers have complained too, if they have cause.
+/// A complaint counts once this many checks in a row have seen it. By then, the other followers have complained too if
+/// they have a reason to.
 const CHECKS: u32 = 3;
 
 #[derive(Default)]
 pub(super) struct LostFollowers {
-    /// Each with the number of checks that have seen it.
+    /// The complaint of each follower, and the number of checks in a row that have seen it.
     complaints: BTreeMap<NodeId, (Complaint, u32)>,
-    /// The followers at the last check, while there are complaints.
+    /// The in-sync followers of each partition at the previous check. Empty while there are no complaints.
     before: BTreeMap<TopicIdPartition, Vec<InSyncFollower>>,
 }
 
 impl LostFollowers {
-    /// Evicts followers. Returns the partitions that this broker should hand over instead.
+    /// Proposes to remove stuck followers from their ISRs. Returns the partitions for which this broker should hand
+    /// over its leadership instead.
     pub(super) fn check(&mut self, replicas: &ReplicaManager, fetches: &Fetches) -> Vec<Arc<Partition>> {
         self.take_complaints(replicas);
         let before = std::mem::take(&mut self.before);
@@ -79,8 +84,9 @@ impl LostFollowers {
         (*checks >= CHECKS).then_some(complaint)
     }
 
-    /// Returns true if all followers have lost the leader, and nothing else. A handover takes the leader out of the ISR,
-    /// so handovers cannot go round even if the followers turn out to have lost each other too.
+    /// Returns true if all in-sync followers have lost their link to this leader, and have no other problem. A handover
+    /// takes the old leader out of the ISR. So the leadership cannot go round in a circle, even if the followers turn
+    /// out to have lost their links to each other too.
     fn should_hand_over(
         &self,
         me: NodeId,
@@ -101,7 +107,8 @@ impl LostFollowers {
         may_leave_isr_early(followers.len(), partition.min_insync_replicas()) && partition.is_drained()
     }
 
-    /// Proposes an ISR without the followers that complain, hold the high watermark back, and are where they were `earlier`.
+    /// Proposes an ISR without the stuck followers. A follower is stuck if it complains, holds the high watermark back,
+    /// and has not advanced since the previous check (`earlier`).
     fn evict(
         &self,
         me: NodeId,

@@ -1,4 +1,4 @@
-//! Tells health of a follower that stays in sync, but makes writes with acks=all wait for seconds.
+//! Reports a trouble for a follower that stays in sync, but makes writes with acks=all wait for seconds.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,12 +13,13 @@ use crate::manager::ReplicaManager;
 /// The time from one round to the next.
 const PAUSE_MS: i64 = 8_000;
 
-/// A round notes the end of each log that a follower lacks, and looks later whether it has got that far.
+/// Works in rounds. A round first records the end offset of each log that has uncommitted records. Some time later, it
+/// checks whether the followers have reached those offsets.
 #[derive(Default)]
 pub(super) struct SlowFollowers {
     elapsed_ms: i64,
     ends: Vec<(TopicIdPartition, Offset)>,
-    /// Those of the last round. It takes two rounds in a row.
+    /// The followers that were slow in the last round. A follower is reported if it is slow in two rounds in a row.
     slow: BTreeSet<NodeId>,
 }
 

@@ -1,4 +1,5 @@
-//! Tells a leader that cannot be reached from one that is slow: while a fetch is overdue, new connections are tried.
+//! Distinguishes a leader that cannot be reached from one that is only slow. While a fetch is overdue, the fetcher
+//! tries to open new connections to the leader. The link counts as lost only if that fails too.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
@@ -17,7 +18,7 @@ const NOT_WAITING: i64 = i64::MAX;
 
 /// The state of a fetcher's link to its leader.
 pub(super) struct Link {
-    /// The uptime of the first fetch since the last response.
+    /// The uptime at which the first fetch after the last response was sent.
     waiting_since: AtomicI64,
     on_overdue: Notify,
     has_failed_to_connect: AtomicBool,
@@ -38,7 +39,8 @@ impl Link {
         self.waiting_since.store(NOT_WAITING, Relaxed);
     }
 
-    /// Returns true if a fetch is overdue, and the last new connection has failed too. Call it regularly.
+    /// Returns true if a fetch is overdue, and the last attempt to open a new connection has failed too. Call this
+    /// regularly, because each call with an overdue fetch triggers the next attempt.
     pub(super) fn is_lost(&self, fetch_wait_ms: i32) -> bool {
         if uptime().0.saturating_sub(self.waiting_since.load(Relaxed)) < i64::from(fetch_wait_ms) + OVERDUE_MS {
             self.has_failed_to_connect.store(false, Relaxed);

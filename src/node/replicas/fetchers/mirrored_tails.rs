@@ -1,7 +1,10 @@
-//! Gives a follower of a mirror's compacted partition the batches that its new leader has above the high watermark.
+//! Makes a follower of a mirror's compacted partition agree with its new leader on the batches above the high
+//! watermark. The two may have copied those offsets at different stages of the source's compaction, and leader epochs
+//! do not reveal such a difference.
 //!
-//! The follower is held meanwhile, and reads as for a repair, which acknowledges nothing. A difference may also be from
-//! the leader's own compaction of committed batches. So the follower drops nothing until it has read the replacement.
+//! During the comparison the follower is *held*, which means that it sends no ordinary fetches. It reads from the
+//! leader as a repair does, because such reads acknowledge nothing. A difference may also come from the leader's own
+//! compaction of committed batches. So the follower drops nothing until it has read the batches that replace its own.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -20,10 +23,11 @@ use super::{LeaderFetcher, LocalReplicas, request};
 use crate::partition::{FollowerError, Partition};
 use crate::special_timestamps::{EARLIEST, LATEST};
 
-/// How much of a replacement a replica that is out of sync keeps in memory. It reads the rest too, to see that the leader
-/// has it, and then fetches it again.
+/// How many bytes of a replacement a replica keeps in memory if it cannot be elected. It still reads the rest, to make
+/// sure that the leader has it, and later fetches that part again.
 const KEPT_BYTES: usize = 64 << 20;
-/// Compared partitions join the fetch in groups, because each interruption costs a request for all of its partitions.
+/// The least time between two interruptions of the fetcher. Compared partitions rejoin the fetch in groups, because
+/// each interruption costs a new request for all partitions of the fetcher.
 const WAKE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The leader's batches, from the first one that the follower lacks.
@@ -36,9 +40,9 @@ struct Replacement {
 enum Found {
     /// Intact batches, and the offset after them.
     Batches(Bytes, Offset),
-    /// A hole that no replica could fill.
+    /// A hole that no replica could fill, up to this offset.
     LostUpto(Offset),
-    /// It is Apache Kafka, which shows only a follower what is not committed.
+    /// Nothing is visible. The leader is Apache Kafka, which shows uncommitted records only to a follower's fetch.
     Hidden,
 }
 
@@ -50,7 +54,7 @@ enum CompareError {
     Local(#[from] FollowerError),
 }
 
-/// Compares the held partitions one by one, until each fetches or has been removed.
+/// Compares the held partitions one by one, until each of them fetches again or has been removed.
 pub async fn compare_held(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     let released = Notify::new();
     let wake_fetcher = async {
@@ -110,12 +114,13 @@ impl Comparison<'_> {
         }
         let handovers = *partition.fetching.lock();
         let replacement = self.replacement().await?;
-        // The logs may diverge below the compared offsets, and the leader's batches would hide that from the next fetch.
+        // The logs may also diverge below the compared offsets. Check that first: once this log ends with the leader's
+        // batches, the next fetch could no longer detect it.
         let diverges_at = if replacement.is_some() { self.divergence().await? } else { None };
         let replacement = diverges_at.map(|from| Replacement { from, bytes: Vec::new() }).or(replacement);
         let _turn = partition.log().disk().writes.take().await;
         let fetching = partition.fetching.lock();
-        // Whoever has got the partition meanwhile compares it again.
+        // If the partition was given to a fetcher again meanwhile, that fetcher repeats the comparison.
         if *fetching != handovers || !self.is_wanted() {
             return Ok(());
         }
@@ -144,7 +149,8 @@ impl Comparison<'_> {
         fetcher.follower(self.partition.key()).is_some_and(|it| it.is_held() && it.leader_epoch() == self.epoch)
     }
 
-    /// Returns `None` if the log stays as it is. Fetches deal with what the leader has deleted.
+    /// Reads the leader's batches that must replace the end of this log. Returns `None` if this log can stay as it is.
+    /// Offsets that the leader has deleted are left to the ordinary fetches.
     async fn replacement(&self) -> io::Result<Option<Replacement>> {
         let (leader_start, leader_end) = (self.offset(EARLIEST).await?, self.offset(LATEST).await?);
         let log = self.partition.log();
@@ -181,7 +187,8 @@ impl Comparison<'_> {
         registered.is_some_and(|it| it.isr.contains(&id) || it.elr.contains(&id))
     }
 
-    /// Returns the offset to which leader epochs would have a fetch truncate the log.
+    /// Returns the offset to which an ordinary fetch would truncate the log, because the leader epochs of the two logs
+    /// diverge there. Returns `None` if they do not diverge.
     async fn divergence(&self) -> io::Result<Option<Offset>> {
         let (log, end) = (self.partition.log(), self.partition.log().end_offset());
         let last_epoch = log.epoch_at(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);

@@ -87,7 +87,8 @@ pub fn partition_response(data: &PartitionData) -> PartitionResponse {
     }
 }
 
-/// Returns true if the leader has compacted away the end of the follower's log. Ottla 0.4.0 adds a diverging epoch.
+/// Returns true if the leader has compacted away the offsets at which the follower's log ends. A leader that runs Ottla
+/// 0.4.0 also sends a diverging epoch in that case.
 pub fn is_tail_compacted(data: &PartitionData) -> bool {
     data.unknown_tagged_fields.contains_key(&CompactedTail::TAG)
 }

@@ -1,5 +1,6 @@
 //! Decides whether a follower has room for what it has fetched. A replica that a reassignment adds needs room for the
-//! leader's whole log: half a copy would only bring a healthy disk near to its marks.
+//! leader's whole log. A copy that had to stop halfway would be useless, and would only make a healthy disk short of
+//! space.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -14,11 +15,12 @@ use tokio::sync::Notify;
 use super::{LeaderFetcher, LocalReplicas};
 use crate::partition::{Membership, Partition};
 
-/// How long a follower without room waits. It fetches all the same, to learn which records it may delete.
+/// How long a follower without room waits before its next fetch. It keeps fetching, because the responses tell it which
+/// records it may delete.
 pub(super) const PAUSE: Duration = Duration::from_secs(3);
 /// The least time between two requests for the sizes of a leader's logs.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
-/// A size is asked for again at this age.
+/// When a known size is this old, the leader is asked for it again.
 const FRESH_MS: u64 = 5_000;
 const FORGOTTEN_MS: u64 = 60_000;
 
@@ -40,7 +42,8 @@ pub(super) struct LeaderSizes {
 }
 
 impl LeaderSizes {
-    /// Returns what is known now, and has the leader asked.
+    /// Returns the last known size of the leader's log. If that size is missing or old, the leader is asked in the
+    /// background.
     fn of(&self, id: &TopicPartition) -> Option<u64> {
         let known = self.known.lock().get(id).copied();
         let is_fresh = known.is_some_and(|(_, at)| at.elapsed_ms() < FRESH_MS);
@@ -50,7 +53,7 @@ impl LeaderSizes {
         known.map(|(size, _)| size)
     }
 
-    /// Takes the leader's answer. A log that is not in it keeps its last size.
+    /// Stores the leader's answer. A log that is missing from the answer keeps its last known size.
     fn note(&self, asked: BTreeSet<TopicPartition>, answer: &BTreeMap<TopicPartition, u64>) {
         let mut known = self.known.lock();
         known.retain(|_, (_, at)| at.elapsed_ms() < FORGOTTEN_MS);
@@ -80,7 +83,8 @@ pub(super) fn check(partition: &Partition, bytes: usize, sizes: &LeaderSizes) ->
     if partition.has_room_for(writer) { Ok(()) } else { Err(Refusal::DiskFull) }
 }
 
-/// Asks the leader for the sizes that [`check`] has wanted. Without an answer, a copy goes on for as long as it has room.
+/// Asks the leader for the sizes that [`check`] has requested. If the leader does not answer, the copy continues for as
+/// long as each fetch has room.
 pub(super) async fn ask_for_sizes(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     loop {
         leader.sizes.on_wanted.notified().await;

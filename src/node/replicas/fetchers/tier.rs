@@ -1,7 +1,8 @@
 //! Restarts a follower whose next records are only in remote storage (`TierStateMachine`).
 //!
-//! Each restart is a task with its own connection to the leader, so that a slow store delays no other partition. The
-//! follower meanwhile backs off as after any error, and each OFFSET_MOVED_TO_TIERED_STORAGE is a reason to try again.
+//! Each restart is a task with its own connection to the leader, so that a slow store delays no other partition.
+//! Meanwhile the follower backs off, as after any error. Each further OFFSET_MOVED_TO_TIERED_STORAGE starts a new
+//! attempt, unless one is still running.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +41,7 @@ enum RestartError {
 /// The restarts of one fetcher. They end when it is dropped.
 pub struct Restarts {
     tasks: JoinSet<()>,
-    /// A partition's task holds the other reference.
+    /// A token for each partition. The partition's task holds a second reference to the token for as long as it runs.
     running: BTreeMap<TopicIdPartition, Arc<()>>,
     permits: Arc<Semaphore>,
 }
@@ -92,7 +93,8 @@ impl Restarts {
 }
 
 impl LeaderFetcher {
-    /// Returns `None` if the next fetch can do without remote storage.
+    /// Downloads the state with which the follower's log starts over. Returns `None` if the next fetch can succeed
+    /// without remote storage.
     async fn download_state(
         &self,
         local: &LocalReplicas,

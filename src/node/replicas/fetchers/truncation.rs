@@ -1,4 +1,5 @@
-//! Carries out a leader's order to truncate, unless it costs committed records that an election can save.
+//! Carries out a leader's order to truncate. If the order would drop committed records that the election of another
+//! leader could save, the follower objects instead (`doubts.rs`).
 
 use std::time::Duration;
 
@@ -12,17 +13,20 @@ use super::{Cut, LeaderFetcher, LocalReplicas};
 use crate::partition::Partition;
 use crate::topic_settings::TopicSettings;
 
-/// A trouble lasts for twice its pause, so health warns for an hour.
+/// The pause with which lost records are reported as a trouble. A trouble lasts for twice its pause, so the warning
+/// stays for an hour.
 const HALF_OF_WARNING: Duration = Duration::from_secs(1_800);
 
 impl LeaderFetcher {
-    /// Carries out an order that a leader of Ottla 0.4.0 gives only because this log ends in one of its gaps, as far as the
-    /// records are not committed. `storage/log/divergence.rs` says why that suffices.
+    /// Handles the order to truncate that a leader on Ottla 0.4.0 gives only because this log ends in one of the
+    /// leader's gaps. Drops only the records that are not known to be committed. `storage/log/divergence.rs` explains
+    /// why that is enough.
     pub(super) fn truncate_uncommitted(&self, local: &LocalReplicas, partition: &Partition, order: Truncation) {
         let config = local.metadata.config();
         let settings =
             local.metadata.with_image(|image| TopicSettings::of(&config, image, partition.id.topic.as_str()));
-        // In such a partition, the gap may well stand for other records than the committed ones.
+        // With unclean elections or a mirror, the records that were in the leader's gap may well differ from those that
+        // this replica has as committed. So treat the order like any other.
         if settings.allows_unclean_election || kind_of(partition) == LogKind::Mirrored {
             return self.truncate_or_object(local, partition, order);
         }
@@ -62,9 +66,11 @@ impl LeaderFetcher {
     }
 }
 
-/// Returns true if a follower that ends in a gap of its leader has records that it does not know to be committed.
+/// Returns true if a follower whose log ends in a gap of its leader should drop its last records. That is so if it has
+/// records that it does not know to be committed.
 ///
-/// A mirror's follower can be in sync there, since its leader copies gaps. It compares the bytes (`mirrored_tails.rs`).
+/// A mirror's follower is an exception. Its leader copies the gaps of the source, so the follower can be in sync
+/// although it ends in a gap. It compares the bytes of its batches instead (`mirrored_tails.rs`).
 pub(super) fn may_drop_tail(partition: &Partition) -> bool {
     let log = partition.log();
     committed_end(&log) < log.end_offset() && kind_of(partition) != LogKind::Mirrored
@@ -72,7 +78,8 @@ pub(super) fn may_drop_tail(partition: &Partition) -> bool {
 
 /// Returns the offset below which all records of a log are known to be committed.
 pub(super) fn committed_end(log: &Log) -> Offset {
-    // After a crash, the stored high watermark may be older than the last compaction.
+    // Only committed records are compacted. After a crash, the stored high watermark may be older than the last
+    // compaction, so use whichever is higher.
     let compacted = log.compaction().checkpoint().filter(|checkpoint| *checkpoint <= log.end_offset());
     log.high_watermark().max(compacted.unwrap_or(Offset::NONE))
 }
@@ -88,8 +95,8 @@ fn kind_of(partition: &Partition) -> LogKind {
     }
 }
 
-/// Counts what a truncation has dropped, and tells health if this broker had acknowledged some of it from
-/// `lost_from` on.
+/// Counts the offsets that a truncation has dropped. Reports a trouble if this broker had acknowledged any of them,
+/// from `lost_from` on, to a producer with acks=1 or acks=0.
 pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Offset, lost_from: Offset) {
     local.metrics.truncated_offsets.add(u64::try_from(end_before.0 - partition.log().end_offset().0).unwrap_or(0));
     let acknowledged = partition.take_lost_acknowledgements();

@@ -1,4 +1,5 @@
-//! Weighs what the sources have answered for the first missing offset of a hole. Does no I/O.
+//! Decides which batches to use for the first missing offset of a hole, given the answers of the *sources*: the other
+//! replicas, the tier, and the files that were set aside. Does no I/O.
 //!
 //! | batches | are taken |
 //! |---|---|
@@ -19,23 +20,23 @@ use super::sources::{Answer, Source};
 /// Batches that may go into the hole.
 pub(super) struct Found {
     pub(super) batches: Bytes,
-    /// The offsets that they account for, gaps included.
+    /// The offsets that the batches cover, including any gaps between them.
     pub(super) offsets: Range<Offset>,
 }
 
-/// What is known when no source has given the first wanted offset.
+/// What is known when no source has supplied the first wanted offset.
 pub(super) struct Miss {
-    /// From that offset to the next one that some source may have.
+    /// The missing offsets: from the first wanted offset to the next one that some source may have.
     pub(super) offsets: Range<Offset>,
-    /// True if a source has deleted them on purpose.
+    /// True if a source has deleted these offsets on purpose.
     pub(super) is_deleted: bool,
-    /// True if a source may know more after its own repair.
+    /// True if a source is being repaired itself, and may have the records afterwards.
     pub(super) awaits_repair: bool,
-    /// The sources that may have them, and why they did not say.
+    /// The sources that may have these offsets but gave no usable answer, each with the reason.
     pub(super) silent: Vec<(Source, String)>,
 }
 
-/// The replica with the hole, when an answer arrives.
+/// The state of the replica with the hole, at the time when an answer arrives.
 #[derive(Clone, Copy)]
 pub(super) struct OwnLog {
     pub(super) start: Offset,
@@ -47,16 +48,16 @@ pub(super) struct OwnLog {
 pub(super) struct Answers<'a> {
     wanted: &'a Wanted,
     miss: Miss,
-    /// The first batches of the table's second row.
+    /// The first batches received that match the second row of the table at the top of this file.
     uncommitted: Option<Found>,
-    /// The first batches of its third row.
+    /// The first batches received that match the third row of that table.
     inexact: Option<Found>,
-    /// True if the hole is at the log start, and a source starts later without saying why.
+    /// True if the hole is at the start of this log, and a source's log starts later without a stated reason.
     starts_later: bool,
 }
 
 impl Found {
-    /// Returns the beginning of `batches` that fits.
+    /// Returns the leading part of `batches` that fits into the hole; `None` if no batch fits.
     fn fitting(wanted: &Wanted, batches: &Bytes) -> Option<Self> {
         let usable = wanted.usable(batches)?;
         debug_assert!(usable.offsets.contains(&wanted.offsets.start), "a repair should leave no offset out");
@@ -88,7 +89,7 @@ impl<'a> Answers<'a> {
         Self { wanted, miss, uncommitted: None, inexact: None, starts_later: false }
     }
 
-    /// Notes an answer. Returns its batches if no other source needs to be asked.
+    /// Records the answer of a source. Returns its batches if they are so good that no other source needs to be asked.
     pub(super) fn add(&mut self, source: Source, answer: io::Result<Answer>, own: OwnLog) -> Option<Found> {
         match answer {
             Ok(Answer::Batches(batches, high_watermark)) => return self.add_batches(&batches, high_watermark, own),
@@ -115,7 +116,8 @@ impl<'a> Answers<'a> {
 
     fn add_batches(&mut self, batches: &Bytes, high_watermark: Offset, own: OwnLog) -> Option<Found> {
         if let Some(found) = Found::fitting(self.wanted, batches) {
-            // That replica may have copied the offsets at another stage of the mirrored topic's compaction.
+            // The source has not committed these batches of a mirror. It may have copied the offsets at another stage
+            // of the mirrored topic's compaction than this replica did.
             let may_differ = own.has_mirrored_tail && high_watermark < found.offsets.end;
             if !may_differ {
                 return Some(found);
@@ -124,7 +126,8 @@ impl<'a> Answers<'a> {
             return None;
         }
         if self.inexact.is_none() {
-            // The topic may once have been compacted, and this log's epochs may have been rebuilt around the hole.
+            // The batches do not fit exactly, but may still be right. A gap is possible if the topic was once
+            // compacted. An unknown epoch is possible if this log's epochs were rebuilt while it had the hole.
             let trusted_below = high_watermark.min(own.high_watermark);
             let lenient = Wanted { allows_gaps: true, trusted_below, ..self.wanted.clone() };
             self.inexact = Found::fitting(&lenient, batches);
@@ -135,19 +138,20 @@ impl<'a> Answers<'a> {
         None
     }
 
-    /// Notes that a source may have `offset`. The search always moves on, whatever a source says.
+    /// Records that a source may have the records from `offset` on. The miss always covers at least one offset, so the
+    /// search advances whatever a source says.
     fn resume_by(&mut self, offset: Offset) {
         let missing = &mut self.miss.offsets;
         missing.end = missing.end.min(offset).max(missing.start.plus(1));
     }
 
-    /// Decides, once every source has been asked.
+    /// Chooses the best batches, or returns the miss. Call this once every source has been asked.
     pub(super) fn conclude(mut self) -> Result<Found, Miss> {
         if let Some(found) = self.uncommitted {
             return Ok(found);
         }
         let has_heard_all = self.miss.silent.is_empty();
-        // No gap may pass over what another source has, or may have.
+        // Accept a gap only if no other source has, or may have, records within that gap.
         if let Some(found) = self.inexact
             && has_heard_all
             && found.gap_end() <= self.miss.offsets.end

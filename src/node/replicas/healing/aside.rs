@@ -1,4 +1,5 @@
-//! Removes the files that were set aside when they are too old, too many, or in the way.
+//! Removes the files that were set aside when they are too old, when they take too much space in total, or when the
+//! disk needs their space.
 
 use std::sync::Arc;
 
@@ -36,7 +37,8 @@ impl Healing {
             let is_old = now().ms_since(file.since) > config.healing.set_aside_retention_ms;
             let is_surplus = total_bytes > config.healing.set_aside_retention_bytes.unsigned_abs();
             let must_go = if is_needed {
-                // A read error may pass, and the repair then takes the records from this file.
+                // Keep a file that was unreadable: the read error may pass, and the repair then takes the records from
+                // it.
                 is_surplus && !file.was_unreadable()
             } else {
                 is_surplus || is_old || lacking_bytes > 0
@@ -51,7 +53,8 @@ impl Healing {
         Ok(())
     }
 
-    /// Returns the files in the order in which they may go: the oldest first, and the needed ones last.
+    /// Returns the files in the order in which they may be removed: first those that are not needed, and within each
+    /// group the oldest first.
     fn files_set_aside(&self, dir: &LogDir) -> Vec<Kept> {
         let mut files = Vec::new();
         for partition in self.replicas_in(dir) {

@@ -18,22 +18,23 @@ use super::repairs::restorable_from;
 use crate::partition::Partition;
 
 const TICK: Duration = Duration::from_millis(500);
-/// The time between two looks at all logs and at the files that were set aside.
+/// The time between two rounds. A round checks all logs for damage, and removes old files that were set aside.
 const ROUND_MS: u64 = 60_000;
 /// The pause after the first attempt. It doubles with each further one.
 const FIRST_PAUSE_MS: u64 = 250;
-/// The longest pause between two attempts while another replica is awaited.
+/// The longest pause between two attempts while the repair waits for another replica.
 const MAX_PAUSE_MS: u64 = 4_000;
-/// The same after the disk has been read in vain, or when no replica has the records.
+/// The longest pause after an attempt has failed, or when no replica has the records.
 const MAX_HOPELESS_PAUSE_MS: u64 = 30_000;
-/// The same while there is no room. An attempt may find that the records are deleted by now.
+/// The longest pause while the disk has no room for the repair. Attempts continue, because one may find that the
+/// missing records have been deleted by now.
 const MAX_ROOMLESS_PAUSE_MS: u64 = 120_000;
 
 /// How an attempt has ended.
 enum Outcome {
     /// Nothing has failed. Damage that is left waits for another replica, an operator, or the next attempt.
     Done,
-    /// The disk lacks this room; with the cause in words.
+    /// The disk has no room for the repair. The string describes the cause.
     NoRoom(NoRoom, String),
     Failed(String),
     GivenUp(Recurring),
@@ -44,7 +45,7 @@ struct Retry {
     outcome: Outcome,
     due: Instant,
     pause_ms: u64,
-    /// Shows the failure in health until it is dropped.
+    /// Reports the failure as a trouble for as long as it is kept.
     trouble: Option<Held>,
 }
 
@@ -62,7 +63,8 @@ impl Healing {
                 self.recurrences.lock().expire(monotonic());
                 self.tidy(&dir).await;
             }
-            // The log of a postponed replica may have given its hint before the replica was listed.
+            // A log sets the disk's damage hint when it finds damage. If its replica was postponed, the hint may have
+            // been taken before the replica was listed in `partitions`, so the hint alone is not enough.
             let may_have_new_damage = dir.disk().take_damage_hint() || self.partitions.has_postponed();
             if may_have_new_damage || is_round || !retries.is_empty() {
                 retries = self.attempt_all(&dir, retries).await;
@@ -169,7 +171,7 @@ impl Outcome {
     }
 }
 
-/// Tells health of a failure, and logs it unless the earlier attempt has failed in the same way.
+/// Reports a failed attempt as a trouble. Also logs it, unless the previous attempt has failed in the same way.
 fn report(partition: &Partition, outcome: &Outcome, earlier: Option<Retry>) -> Option<Held> {
     let (kind, failure) = outcome.failure()?;
     let mut trouble = None;
@@ -178,7 +180,7 @@ fn report(partition: &Partition, outcome: &Outcome, earlier: Option<Retry>) -> O
         && let Some((earlier_kind, earlier_failure)) = earlier.outcome.failure()
         && earlier_kind == kind
     {
-        // The missing room differs from one attempt to the next.
+        // A lack of room counts as the same failure, although the missing amount differs from one attempt to the next.
         let still_lacks_room = matches!((&earlier.outcome, outcome), (Outcome::NoRoom(..), Outcome::NoRoom(..)));
         is_new = failure != earlier_failure && !still_lacks_room;
         trouble = earlier.trouble;

@@ -1,4 +1,5 @@
-//! Tells health and the metrics which committed records are gone. The heads of the logs keep that across restarts.
+//! Reports the committed records that replicas have dropped, for the cluster's health and for the metrics. The head of
+//! each log stores these offsets, so they are still known after a restart.
 
 use host::clock::now;
 use model::Offset;

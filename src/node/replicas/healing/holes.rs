@@ -1,6 +1,6 @@
-//! Closes a hole with batches from whichever source has them, stretch by stretch.
+//! Closes a hole with batches from whichever source has them, one range of offsets after the other.
 //!
-//! Each stretch is filled, or turns out to be deleted, or stays a hole. Only an operator gives a hole up.
+//! Each range is filled, or turns out to be deleted, or remains a hole. Only an operator can give up a hole.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,11 +23,12 @@ struct HoleRepair<'a> {
     healing: &'a Healing,
     partition: &'a Partition,
     log: &'a Arc<Log>,
-    /// The log's truncations when `wanted` got its epochs. After another one, the log refuses the batches.
+    /// How often the log had been truncated when its epochs were copied into `wanted`. After one more truncation, the
+    /// log refuses the batches.
     truncations: u64,
-    /// The one that has helped last comes first.
+    /// The sources to ask. The one that has supplied batches most recently comes first.
     sources: Vec<Source>,
-    /// The rest of the hole.
+    /// The part of the hole that this pass has not handled yet.
     wanted: Wanted,
     filled_bytes: u64,
 }
@@ -46,7 +47,7 @@ impl Healing {
                 Err(miss) => miss,
             };
             repair.advance_to(miss.offsets.end);
-            // That offset may be a source's log start, which can lie within a batch.
+            // The search may now continue at a source's log start offset, which can lie within a batch.
             repair.wanted.may_begin_earlier = true;
             if miss.is_deleted {
                 repair.raise_start(miss.offsets.end).await?;
@@ -58,7 +59,7 @@ impl Healing {
                 misses.push(miss);
             }
         }
-        // Only now has each of them become a hole of its own.
+        // Record the misses last. Only after the ranges between them have been filled is each miss a hole of its own.
         for miss in &misses {
             repair.record(miss, &hole);
         }
@@ -77,7 +78,7 @@ impl Healing {
             }
         }
         partition.wake();
-        // It is a success too if the hole was filled, perhaps from a replica that has skipped it.
+        // The skip also counts as a success if the hole was filled instead, perhaps from a replica that has skipped it.
         let overlaps = |hole: &Hole| offsets.start < hole.offsets.end && hole.offsets.start < offsets.end;
         if log.repair().holes().iter().any(overlaps) {
             return Err(ErrorCode::OffsetNotAvailable);
@@ -95,7 +96,7 @@ impl Healing {
         if !log.repair().holes().contains(&lost) {
             return Ok(());
         }
-        // A replica may have returned since the last search.
+        // Search once more, because a replica with the records may have returned since the last search.
         self.close_hole(partition, log, lost.clone()).await?;
         if !log.repair().holes().contains(&lost) {
             return Ok(());
@@ -154,7 +155,8 @@ impl<'a> HoleRepair<'a> {
         answers.conclude()
     }
 
-    /// Writes one segment: up to the end of the hole, the next offset that no source has, or `segment.bytes`.
+    /// Writes one new segment, starting with `found`. The segment ends at the end of the hole, at the next offset that
+    /// no source has, or when it reaches `segment.bytes`.
     async fn fill(&mut self, mut found: Found) -> Result<(), CleanError> {
         let room = self.log.disk().volume.check_room(Work::Copy, self.filled_bytes, self.bytes_left(&found));
         room.map_err(|refused| CleanError::NoSpace(refused.into()))?;
@@ -181,7 +183,8 @@ impl<'a> HoleRepair<'a> {
             found = next;
         }
         let source = self.sources[0];
-        // The file of a compacted segment has no later batch that would account for its last offsets.
+        // Compaction may have removed the last offsets of the segment that was set aside. Its file has no later batch
+        // that would show this gap, so treat the rest of the hole as closed if the segment may end here.
         if source == Source::SetAside && self.log.repair().may_lack(self.wanted.offsets.clone()) {
             self.wanted.offsets.start = end;
         }
@@ -197,11 +200,12 @@ impl<'a> HoleRepair<'a> {
         Ok(())
     }
 
-    /// Estimates the size of the rest of the hole, so that segments which an operator has deleted to free the disk stay
-    /// away until all of them fit. It errs on the low side: each write asks for room again.
+    /// Estimates the size of the rest of the hole. The repair starts only if all of it fits, so segments that an
+    /// operator has deleted to free the disk do not come back too early. The estimate errs on the low side, which is
+    /// safe because each write checks for room again.
     fn bytes_left(&self, found: &Found) -> u64 {
         let found_bytes = found.batches.len() as u64;
-        // The offsets of a compacted log say nothing of its size.
+        // In a compacted log, the number of offsets says nothing about the size.
         if self.wanted.allows_gaps {
             return found_bytes;
         }
@@ -212,19 +216,20 @@ impl<'a> HoleRepair<'a> {
             bytes_per_offset = bytes_per_offset.min(self.log.size() as f64 / present);
         }
         let estimate = (bytes_per_offset * count(&self.wanted.offsets)) as u64;
-        // Such an estimate is wrong, since the records have been on this disk before.
+        // An estimate above the disk's capacity must be wrong, because the records have been on this disk before.
         if estimate >= self.log.disk().volume.capacity() {
             return found_bytes;
         }
         estimate.max(found_bytes)
     }
 
-    /// Follows a source that has deleted the records below `start`.
+    /// Raises the log start offset to `start`, because a source has deleted the records below it.
     async fn raise_start(&self, start: Offset) -> Result<(), CleanError> {
         let log = self.log.clone();
         info!(partition = %self.partition.id, %start, "the missing records are deleted elsewhere; raising the log start offset");
         on_disk(move || {
-            // A replica deletes only what is committed, and the records below go with it.
+            // A replica deletes only committed records, so the high watermark may rise to `start`. This replica's own
+            // records below `start` are deleted along with the hole.
             log.set_high_watermark(start);
             match log.increment_log_start_offset(start) {
                 Ok(()) => Ok(()),
@@ -235,7 +240,8 @@ impl<'a> HoleRepair<'a> {
         .await
     }
 
-    /// Records how a search has ended, and logs that unless it has ended that way `before`.
+    /// Records how the search for missing offsets has ended. Also logs that, unless the previous search (`before`) has
+    /// ended in the same way.
     fn record(&self, miss: &Miss, before: &Hole) {
         let id = &self.partition.id;
         let first = miss.offsets.start;
@@ -261,7 +267,8 @@ impl<'a> HoleRepair<'a> {
         if miss.silent.is_empty() && !miss.awaits_repair {
             return Search::Lost;
         }
-        // The replica stays out of the ISR while its leader may have records that it lacks.
+        // If the leader has not answered, it may have the missing records. `Search::New` keeps this replica out of the
+        // ISR until that is known.
         if let Some(leader) = self.healing.metadata.leader_of(self.partition.topic_id, self.partition.id.partition)
             && miss.silent.iter().any(|(source, _)| *source == Source::Broker(leader.0))
         {

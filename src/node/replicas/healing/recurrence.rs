@@ -1,6 +1,8 @@
-//! Gives up a repair that does not last. Each one copies up to a segment, and sets a file aside.
+//! Stops repairing a place that is damaged again after every repair. Such repairs are costly: each one copies up to a
+//! segment, and sets a file aside.
 //!
-//! Repairs are counted by their place, so a replica that is damaged often, but in different places, keeps healing.
+//! Repairs are counted for each place in a log. So a replica that is damaged often, but in different places, keeps
+//! being repaired.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +13,7 @@ use replication::follower::TopicIdPartition;
 
 /// The number of repairs that one place gets.
 const MAX_REPAIRS: u32 = 10;
-/// The repairs of a place are forgotten so long after the last one.
+/// The count of a place is forgotten this long after its last repair.
 const MEMORY_MS: u64 = 3_600_000;
 
 /// What was repaired in a replica.
@@ -23,7 +25,7 @@ pub(super) enum Place {
     Hole(Offset),
 }
 
-/// A place that is damaged again, and has had all its repairs.
+/// A place that is damaged again, although it has been repaired the maximum number of times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Recurring(pub(super) Place);
 

@@ -14,7 +14,8 @@ use crate::partition::Partition;
 use crate::read::remote::producers_in_tier;
 
 impl Healing {
-    /// Repairs what can be repaired now. Returns a place that it has left alone because its damage recurs.
+    /// Repairs whatever can be repaired now. If it has left a place alone because the damage there keeps recurring,
+    /// returns that place.
     pub(super) async fn repair(&self, partition: &Partition, log: &Arc<Log>) -> Result<Option<Recurring>, CleanError> {
         let mut given_up = self.mend_suspects(partition, log).await?;
         for hole in log.repair().holes() {
@@ -34,10 +35,10 @@ impl Healing {
         Ok(given_up)
     }
 
-    /// Mends the suspect segments in order, since each is judged by the producer state of those before it. Stops at one
-    /// whose damage recurs, and returns it.
+    /// Mends the suspect segments in order, because the check of a segment needs the producer state of the segments
+    /// before it. Stops at a segment whose damage keeps recurring, and returns that segment.
     async fn mend_suspects(&self, partition: &Partition, log: &Arc<Log>) -> Result<Option<Recurring>, CleanError> {
-        // The loop is bounded, because readers may keep suspecting a segment in which nothing is found.
+        // The loop is bounded, because readers may keep marking a segment as suspect although no damage is found in it.
         for _ in 0..log.repair().suspect_count() {
             let Some(base) = log.repair().first_suspect_base() else { break };
             if let Err(recurring) = self.check_recurrence(partition, Place::Segment(base)) {
@@ -69,13 +70,15 @@ impl Healing {
         }
     }
 
-    /// Replays the producer state if it is invalid. What lies below the local log comes from a peer, and the tier.
+    /// Rebuilds the producer state from the log if the state is invalid. The state for the offsets below the local log
+    /// comes from another replica and from the tier.
     async fn restore_producers(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {
         let Some(from) = restorable_from(log) else { return Ok(()) };
         let own = log.clone();
         let tier_end = on_disk(move || Ok(own.repair().producers_needed_from_tier(now())?)).await?;
         if tier_end.is_some() {
-            // Batches that only another replica's disk has would count as empty, and their transactions as unknown.
+            // First make sure that the tier and this disk together have all batches. A batch that is only on another
+            // replica's disk would be left out of the replay, and its transaction would remain unknown.
             if self.check_tiered_head(partition).await.is_none() {
                 let reason = "the producer state is in remote storage, or on a replica that does not answer";
                 return Err(CleanError::Uncleanable(reason.to_owned()));
@@ -108,9 +111,10 @@ impl Healing {
         Ok(())
     }
 
-    /// Returns the producers whose batches are below `start`; `None` if the replica should wait for a peer that knows.
+    /// Returns the producer state for the batches below `start`, preferably from another replica. Returns `None` if no
+    /// replica has answered, and this one should wait for an answer.
     async fn ask_for_producers(&self, partition: &Partition, log: &Log, start: Offset) -> Option<Producers> {
-        // A leader cannot wait: it takes no idempotent write meanwhile.
+        // A leader cannot wait, because it accepts no idempotent write while its producer state is invalid.
         let can_wait = !partition.is_leader();
         let others = self.others.of(partition.key()).unwrap_or_default();
         for node in &others {
@@ -142,7 +146,8 @@ impl Healing {
     }
 }
 
-/// Returns the offset from which the producer state is invalid, unless records above it are still awaited.
+/// Returns the offset from which the producer state must be restored. Returns `None` if the state is valid, or if a
+/// hole above that offset may still be filled.
 pub(super) fn restorable_from(log: &Log) -> Option<Offset> {
     let from = log.repair().producers_invalid_from()?;
     let awaits_records = log.repair().holes().iter().any(|hole| hole.offsets.end > from && hole.search != Search::Lost);

@@ -10,7 +10,7 @@ use wire::own_fields::{LogExtent, MissingOffsets, PartitionId, ReplicaQuery, Rep
 use super::Healing;
 use crate::partition::Partition;
 
-/// The number of holes in a report.
+/// The most holes that a report lists.
 const MAX_HOLES: usize = 1_000;
 
 impl Healing {
@@ -38,7 +38,7 @@ impl Healing {
         (damaged.len(), lost.map(|hole| hole.offsets.end.0 - hole.offsets.start.0).sum())
     }
 
-    /// Returns the logs of the partitions without a leader. They stay as they are until there is one.
+    /// Describes the logs of the partitions that have no leader. These logs do not change until a leader is elected.
     pub fn leaderless(&self) -> Vec<LogExtent> {
         let (published, keys) = (self.metadata.published(), self.partitions.leaderless.lock().clone());
         let extents = keys.into_iter().filter_map(|(topic, index)| {
@@ -49,7 +49,8 @@ impl Healing {
                 return None;
             }
             let mut extent = partition.extent();
-            // A kill can fall between the truncation of a mirrored tail and the append that replaces it.
+            // A replica with a mirrored tail cannot claim to be intact. The process may have been killed after it
+            // truncated the tail, and before it appended the replacement.
             if !partition.has_mirrored_tail() {
                 extent.intact_min_isr = self.logs.intact_min_isr(&partition.id).unwrap_or(0).try_into().unwrap_or(0);
                 extent.was_found_empty = self.logs.was_found_empty(&partition.id);
@@ -61,7 +62,8 @@ impl Healing {
 }
 
 fn report(partition: &Partition) -> ReplicaReport {
-    // In the order in which damage moves on, so that none slips through between them.
+    // Read the verification first, then the suspect segments, then the holes. Damage passes through these stages in the
+    // same order, so damage that moves on meanwhile is still seen in one of them.
     let (log, verification) = (partition.log(), partition.health.lock().verification.clone());
     let is_suspect = log.repair().has_suspects();
     let holes = log.repair().holes().into_iter().take(MAX_HOLES).map(|hole| {

@@ -1,4 +1,5 @@
-//! Reads all segments of a log directory in turn, past the page cache, so that damage is found while other copies exist.
+//! Reads all segments of a log directory in turn, so that damage is found while good copies still exist elsewhere. The
+//! reads bypass the page cache.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,12 +17,13 @@ use crate::partition::Partition;
 
 /// The file in a log directory that has the [`Position`].
 const CHECKPOINT: &str = "ottla-scrub-checkpoint";
-/// What opening a segment costs, as a number of bytes.
+/// The cost of opening a segment, expressed as a number of bytes read.
 const SEGMENT_COST: u64 = 64 << 10;
-/// The longest wait after a start, during which the broker has better things to do.
+/// How long the scrubber waits after the broker has started, unless its interval is shorter. The broker has more urgent
+/// work at first.
 const START_DELAY_MS: i64 = 300_000;
 
-/// Where and when the scrubber goes on.
+/// Where and when the scrubber continues.
 #[derive(Debug)]
 struct Position {
     due: Timestamp,
@@ -61,7 +63,8 @@ pub(super) struct Checked {
 }
 
 impl Healing {
-    /// Reads the directory once in each interval. Each replica gets a share of that time by its size.
+    /// Reads the whole directory once in each interval. Each replica gets a share of the interval in proportion to its
+    /// size.
     pub(super) async fn scrub(self: Arc<Self>, dir: Arc<LogDir>) {
         let config = self.metadata.config().healing.clone();
         let interval_ms = config.scrub_interval_ms;
@@ -103,8 +106,8 @@ impl Healing {
         costs
     }
 
-    /// Spreads the segments that a replica has now over `time_ms`. That may be days, so the log is looked up anew for
-    /// each segment: a deleted one must not be kept open.
+    /// Checks the segments that a replica has now, spread evenly over `time_ms`. That may be days, so the log is looked
+    /// up again for each segment. Otherwise a log that was deleted meanwhile would be kept open.
     async fn scrub_replica(&self, dir: &LogDir, id: &TopicPartition, mut offset: Offset, time_ms: f64, pace: &Pace) {
         let Some(log) = self.logs.get(id) else { return };
         let end = log.end_offset();
@@ -131,7 +134,7 @@ impl Healing {
             offset = next;
             Position { due, partition: id.clone(), offset }.store(dir).await;
             pace.after(SEGMENT_COST).await;
-            // The limit is for a clock that is set back.
+            // Cap the sleep, in case the wall clock has been set back.
             sleep_ms(due.ms_since(now()).min(time_ms as i64)).await;
         }
         if is_readable && let Some(partition) = self.replica_named(id) {
@@ -143,8 +146,8 @@ impl Healing {
         self.partitions.get(self.metadata.topic_id(&id.topic)?, id.partition)
     }
 
-    /// Checks the segment with `offset`, which becomes suspect if it is damaged. Calls `on_step` with the size and the
-    /// good batches of each step.
+    /// Checks the segment that contains `offset`, and marks it as suspect if it is damaged. After each step, calls
+    /// `on_step` with the number of bytes read and the good batches found.
     pub(super) async fn check_segment(
         &self,
         log: Arc<Log>,

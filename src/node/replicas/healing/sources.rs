@@ -17,7 +17,7 @@ use crate::partition::Partition;
 use crate::read::remote::{RemoteReadError, copy_of};
 use crate::special_timestamps::EARLIEST;
 
-/// The replica id with which ListOffsets is answered by followers too.
+/// The replica id that makes a follower answer ListOffsets too, and not only the leader.
 const ANY_REPLICA: NodeId = NodeId(-2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,17 +31,19 @@ pub(super) enum Source {
 /// What a source has at the first wanted offset.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Answer {
-    /// Batches, which may be damaged or of another history, and the source's high watermark.
+    /// Batches, and the source's high watermark. The batches may be damaged, or belong to a log that has diverged.
     Batches(Bytes, Offset),
     /// Compaction had removed all wanted offsets from this replica before the damage.
     Compacted,
-    /// Nothing below this offset.
+    /// The source has none of the wanted records below this offset.
     MissingUpto(Offset),
-    /// Nothing below this offset until its own repair. It may then have the records, or a batch after their gap.
+    /// The source has none of the wanted records below this offset until its own repair is done. Afterwards it may have
+    /// the records, or a later batch which shows that their offsets are a gap.
     RepairingUpto(Offset),
-    /// It has deleted the records below this offset on purpose.
+    /// The source has deleted the records below this offset on purpose.
     DeletedUpto(Offset),
-    /// Its log starts at this offset. Apache Kafka's also does if it has lost its first segments.
+    /// The source's log starts at this offset. The source is Apache Kafka, so the earlier records may have been deleted
+    /// on purpose, or its first segments may have been lost.
     StartsAt(Offset),
 }
 
@@ -56,7 +58,8 @@ impl fmt::Display for Source {
 }
 
 impl Healing {
-    /// An error means that the source may have the records.
+    /// Asks one source for the wanted offsets. An error means that the source may have the records, but has not said
+    /// so.
     pub(super) async fn ask(&self, source: Source, partition: &Partition, wanted: &Wanted) -> io::Result<Answer> {
         let offsets = wanted.offsets.clone();
         match source {
@@ -118,24 +121,27 @@ async fn ask_files_set_aside(partition: &Partition, offsets: Range<Offset>) -> i
     }
 }
 
-/// Returns `None` if the holes of a replica do not explain why its fetch at `from` had no batch.
+/// Derives an answer from the holes that another replica reports. Returns `None` if those holes do not explain why a
+/// fetch from that replica at `from` returned no batch.
 fn answer_of_holes(report: &ReplicaReport, from: Offset, error: ErrorCode) -> Option<Answer> {
-    // Its holes are not all known yet.
+    // A replica with a suspect segment does not know all of its holes yet.
     if report.is_suspect {
         return None;
     }
     let hole = report.holes.iter().find(|hole| hole.upto > from)?;
     if hole.from <= from {
-        // That wait is for a disk and has a limit, so no two replicas wait for each other.
+        // Wait for the other replica only if it expects to read the records from its own disk. That takes a limited
+        // time and depends on no other replica, so two replicas never wait for each other.
         let answer = if hole.expects_salvage { Answer::RepairingUpto } else { Answer::MissingUpto };
         return Some(answer(hole.upto));
     }
-    // Compaction may have left nothing between the offset and this hole.
+    // The hole begins above `from`. The fetch may still have run into it, if compaction has left no record in between.
     let has_run_into_hole = report.is_compacted && error != ErrorCode::None;
     if !has_run_into_hole {
         return None;
     }
-    // A hole waits only for one that begins above it, so no two wait for each other.
+    // The repair of a hole waits only for a hole that begins at a higher offset, so two repairs never wait for each
+    // other.
     Some(if hole.is_lost { Answer::MissingUpto(hole.upto) } else { Answer::RepairingUpto(hole.upto) })
 }
 

@@ -1,7 +1,7 @@
 //! Finds tiered logs that have lost their first segments before those were copied to the tier.
 //!
-//! On the disk, that looks like local retention. So after a start each tiered log is compared once with the tier,
-//! and again before its producer state is taken from there.
+//! On the disk, such a loss looks as if local retention had deleted the segments. So each tiered log is compared with
+//! the tier once after the broker starts, and again before its producer state is restored from the tier.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tiering::Lineage;
 use super::{Healing, on_disk};
 use crate::partition::Partition;
 
-/// The pause before logs are looked at again whose remote segments or other replicas were not known.
+/// The pause before a log is checked again if its remote segments or its other replicas were not known.
 const RETRY: Duration = Duration::from_secs(5);
 
 impl Healing {
@@ -34,7 +34,8 @@ impl Healing {
         }
     }
 
-    /// Makes a hole of the offsets that only another replica's disk has. Returns `None` if that cannot be told yet.
+    /// Finds the offsets below the local log that the tier lacks but another replica still has on its disk, and makes
+    /// them a hole. Returns `None` if that cannot be determined yet.
     pub(super) async fn check_tiered_head(&self, partition: &Partition) -> Option<()> {
         let log = partition.log();
         let start = log.start_offset();
@@ -45,7 +46,8 @@ impl Healing {
         let segments = self.remote.current_segments(partition.topic_id, partition.id.partition).await.ok()?;
         let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
         let others = self.others.of(partition.key())?;
-        // The end of the tier says nothing: as a leader, this replica may have copied later segments meanwhile.
+        // Look for the first missing offset, not for the end of the tier. As a leader, this replica may have copied
+        // later segments since the loss.
         if segments.first_missing(&lineage, start) >= local_start {
             return Some(());
         }

@@ -14,7 +14,7 @@ use wire::own_fields::{DIGESTS, ReplicaOrder, ReplicaOrders, Verification};
 use super::{Healing, Pace};
 use crate::partition::Partition;
 
-/// The latest order for each replica that has not been begun, with its id.
+/// The orders that have not been started yet, each with its id. Only the latest order for a replica is kept.
 #[derive(Default)]
 pub(super) struct Queue {
     orders: Mutex<BTreeMap<TopicIdPartition, (i64, ReplicaOrder)>>,
@@ -40,7 +40,7 @@ impl Healing {
 
     fn queue_verification(&self, id: i64, order: &ReplicaOrder) -> Result<(), ErrorCode> {
         let partition = self.partitions.replica(order.id.topic, order.id.partition)?;
-        // This is how an operator resumes repairs that were given up.
+        // Ordering a verification is how an operator resumes repairs that were given up.
         self.recurrences.lock().forget(partition.key());
         let total_bytes = partition.log().size() as i64;
         partition.health.lock().verification = Verification { id, total_bytes, ..Default::default() };
@@ -88,7 +88,8 @@ impl Healing {
             let mut with_segment = digests;
             let on_step = |bytes: u64, batches: Vec<CheckedBatch>| {
                 update(partition, id, |verification| verification.checked_bytes += bytes as i64);
-                // Compaction may have merged the segment with one that is counted already.
+                // Skip the batches below `offset`: compaction may have merged this segment with one that is already
+                // counted.
                 for batch in batches.iter().filter(|batch| batch.base >= offset) {
                     add_to_digest(&mut with_segment, order, batch);
                 }
@@ -128,7 +129,8 @@ fn update(partition: &Partition, id: i64, change: impl FnOnce(&mut Verification)
     }
 }
 
-/// A digest is a sum, so it does not depend on where a replica has rolled its segments.
+/// Adds a batch to the digest of its range of offsets. A digest is a sum of hashes, so it does not depend on where a
+/// replica has rolled its segments.
 fn add_to_digest(digests: &mut [i64; DIGESTS], order: &ReplicaOrder, batch: &CheckedBatch) {
     if (order.from..order.upto).contains(&batch.base) {
         let index = batch.base.0.saturating_sub(order.from.0) / order.offsets_per_digest();
@@ -137,7 +139,7 @@ fn add_to_digest(digests: &mut [i64; DIGESTS], order: &ReplicaOrder, batch: &Che
     }
 }
 
-/// Brokers of different releases compare sums of these, so this must not change.
+/// Hashes a batch. This function must never change, because brokers of different releases compare sums of its results.
 fn hash(batch: &CheckedBatch) -> i64 {
     (i64::from(batch.crc) << 32 | i64::from(batch.epoch.0 as u32)).wrapping_mul(batch.base.0 << 1 | 1)
 }

@@ -1,4 +1,5 @@
-//! Waits until appends are synced, if they have to be, and until the ISR has those with acks=all (`DelayedProduce`).
+//! Waits until appends can be acknowledged (`DelayedProduce`). An append may need a sync first, and with acks=all it
+//! must also be replicated to the ISR.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,9 +9,11 @@ use tokio::sync::Notify;
 
 use crate::partition::{Acks, LeaderAppend, Partition};
 
-/// How often an append with acks=1 looks whether the lease is back. Only a commit wakes it.
+/// How often a waiting append with acks=1 checks whether this leader has its lease again. The append has to poll,
+/// because only a commit wakes it.
 const LEASE_CHECK: Duration = Duration::from_millis(20);
-/// Kafka ignores the timeout with acks=1, so a short one must not fail a write within a session.
+/// The least time for which an append with acks=1 waits for the lease. Kafka ignores the request's timeout with acks=1,
+/// so a short timeout must not fail a write before a broker session could have expired.
 const MIN_LEASE_WAIT: Duration = Duration::from_secs(15);
 
 /// An append that cannot be acknowledged yet.
@@ -48,8 +51,8 @@ impl<P> DelayedProduce<P> {
     }
 }
 
-/// Waits until all appends can be acknowledged. Calls `fail` for each that fails or times out. As in Kafka, the time
-/// counts from the end of the syncs.
+/// Waits until all appends can be acknowledged. Calls `fail` for each append that fails or times out. As in Kafka, the
+/// timeout starts only when the syncs have ended.
 pub async fn wait_for_isr<P>(
     mut delayed: Vec<DelayedProduce<P>>,
     timeout: Duration,

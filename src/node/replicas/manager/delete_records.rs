@@ -11,7 +11,8 @@ use tokio::sync::Notify;
 use super::ReplicaManager;
 use crate::partition::Partition;
 
-/// A request's timeout is for the other replicas. This one's disk gets at least so long.
+/// The least time for which a request waits until this broker has stored its new log start offsets. The request's own
+/// timeout is meant for the other replicas, and may be shorter.
 const MIN_STORE_WAIT: Duration = Duration::from_secs(1);
 const STORE_POLL: Duration = Duration::from_millis(100);
 
@@ -94,7 +95,8 @@ impl ReplicaManager {
             });
             delayed.is_empty().then_some(())
         };
-        // Nothing announces that another task has stored the offsets of this broker.
+        // Poll as well as wait, because nothing wakes this request when another task stores this broker's log start
+        // offsets.
         while host::task::wait_for_until(deadline.min(monotonic().plus(STORE_POLL)), &watcher, &mut check)
             .await
             .is_none()

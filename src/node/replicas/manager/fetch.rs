@@ -109,7 +109,8 @@ pub struct PartitionRead {
     pub last_stable_offset: Offset,
     /// The log start offset.
     pub log_start: Offset,
-    /// True if a follower's log ends in a gap of this one, before a later leader epoch.
+    /// True if the follower's log ends in a gap that compaction has left in this log, and a later leader epoch follows
+    /// the gap.
     pub is_tail_compacted: bool,
     /// What the reader gets.
     pub found: Found,
@@ -122,7 +123,7 @@ pub enum Found {
     Nothing,
     /// At least one batch.
     Batches(Records),
-    /// There are records, but not yet.
+    /// There are records, but they cannot be returned yet.
     Pending(Pending),
     /// The consumer should read from this replica, which is closer to it (KIP-392).
     CloserReplica(NodeId),

@@ -1,4 +1,5 @@
-//! Validates a producer's records before they take a turn at the disk. A long validation holds no worker thread either.
+//! Validates a producer's records before the append takes a turn at the disk. A long validation runs in the background,
+//! so it does not block a worker thread either.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +14,8 @@ use tokio::sync::Semaphore;
 use super::append::ProduceError;
 use crate::partition::Partition;
 
-/// Bounds the threads and the memory of long validations. There are more than processors, so that a few very long ones
-/// do not stop the others.
+/// Bounds the threads and the memory of long validations. There are more permits than processors, so that a few very
+/// long validations do not block all others.
 static LONG_VALIDATIONS: PerProcess<Semaphore> = PerProcess::new(|| Semaphore::new(host::task::processors() + 6));
 
 /// A producer's records for one partition, after their validation.
@@ -74,7 +75,7 @@ async fn validate_in_background(records: Bytes, rules: Rules) -> Result<Validate
     let permits: Arc<Semaphore> = LONG_VALIDATIONS.get().into_owned();
     let permit = permits.acquire_owned().await;
     let validating = host::task::background(move || {
-        // The thread goes on if the client leaves, so it holds the permit.
+        // The thread keeps running even if the client disconnects, so the thread must be the one that holds the permit.
         let _permit = permit;
         validate(&records, &rules, host::clock::now())
     });

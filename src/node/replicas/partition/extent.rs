@@ -5,9 +5,9 @@ use wire::own_fields::{EpochStart, LogExtent, PartitionId};
 
 use super::Partition;
 
-/// The number of leader epochs in a report.
+/// The most leader epochs in a report. The latest ones are kept.
 const MAX_EPOCHS: usize = 16;
-/// How the names of the files of a segment at offset 0 begin.
+/// The prefix of the file names of a segment at offset 0.
 const FIRST_SEGMENT: &str = "00000000000000000000.";
 
 impl Partition {
@@ -18,7 +18,7 @@ impl Partition {
         let head = log.head();
         let mut epochs = Vec::new();
         for (epoch, start) in log.leader_epochs().entries() {
-            // An epoch that no leader has had yet is a damaged one.
+            // An epoch above the current leader epoch can only come from damage, so leave it out.
             if start < end && epoch <= leader_epoch {
                 epochs.push(EpochStart { epoch, start, ..Default::default() });
             }

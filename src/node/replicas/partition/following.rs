@@ -44,7 +44,8 @@ impl Partition {
         self.while_following(epoch, || {
             let log = self.log();
             if !fetched.bytes.is_empty() {
-                // The start first, so that the new records do not go into a segment that could be deleted whole.
+                // When space is short, raise the log start offset first. Otherwise the new records could go into a
+                // segment that could have been deleted as a whole.
                 if log.disk().volume.is_low_on_space() {
                     log.follow(fetched.log_start, log.high_watermark())?;
                 }
@@ -70,7 +71,8 @@ impl Partition {
         self.while_following(epoch, || Ok(self.log().truncate_to(offset, now).map(drop)?))
     }
 
-    /// Deletes all records and starts over, because the leader's disk lacks the next ones.
+    /// Deletes all records and starts the log over at `beginning`, because the leader's disk no longer has the records
+    /// that follow this log's end.
     ///
     /// # Errors
     /// The leader epoch has changed, or the disk failed.
@@ -79,7 +81,8 @@ impl Partition {
         self.while_following(epoch, || Ok(self.log().reset(beginning, now)?))
     }
 
-    /// See [`Log::replace_tail`](storage::log::Log::replace_tail). This replica cannot become the leader halfway.
+    /// See [`Log::replace_tail`](storage::log::Log::replace_tail). The role is held throughout, so this replica cannot
+    /// become the leader between the truncation and the append.
     pub(crate) fn replace_tail(
         &self,
         epoch: LeaderEpoch,

@@ -85,7 +85,8 @@ impl Partition {
         self.abandon_move()
     }
 
-    /// As [`Partition::end_move`], for a replica that is being deleted: waits for nothing, so the move may yet complete.
+    /// Like [`Partition::end_move`], but for a replica that is being deleted. It does not wait for writes, so a move
+    /// that is just completing may still complete.
     pub fn abandon_move(&self) -> Option<Arc<FutureReplica>> {
         let ended = self.future.swap(None);
         if let Some(future) = &ended {
@@ -124,8 +125,9 @@ impl Partition {
         }
         future.log.finish_copy(&current).map_err(ReplaceLogError::Future)?;
         let promoted = swap()?;
-        // Retention has gone on, and may have advanced the log start offset. So have followers' fetches, and the high
-        // watermark. A failure takes the promoted log offline, and it replaces the current one all the same.
+        // Meanwhile, retention may have advanced the log start offset, and followers' fetches the high watermark. Copy
+        // both to the promoted log. If that fails, the promoted log goes offline, but it still replaces the current
+        // log.
         let role = loop {
             let start = current.start_offset();
             let has_failed = promoted.follow(start, current.high_watermark()).is_err();

@@ -24,7 +24,8 @@ impl Partition {
         log.repair().has_suspects() || log.repair().holes().iter().any(|hole| hole.search == Search::New)
     }
 
-    /// Returns true if another copy, or a later read of this one, may have what a read has found damaged.
+    /// Returns true if records that a read has found damaged may still be repaired, from another copy or by a later
+    /// read of this one.
     pub(crate) fn expects_repair(&self) -> bool {
         let log = self.log();
         let holes = log.repair().holes();
@@ -33,7 +34,8 @@ impl Partition {
         (log.config().is_replicated || log.is_tiered() || log.repair().has_had_read_errors()) && !is_hopeless
     }
 
-    /// Returns true if, as the leader, the replica could commit nothing more or take no idempotent write.
+    /// Returns true if a hole prevents this replica from working as the leader: it could commit no further records, or
+    /// accept no idempotent write.
     pub(crate) fn is_blocked_by_damage(&self) -> bool {
         let log = self.log();
         let needed_from =

@@ -3,7 +3,7 @@
 use super::{Partition, Role, Standing};
 
 impl Partition {
-    /// Checks a new role, while it keeps all writes out.
+    /// Checks a role that was just changed. The caller still holds the lock that keeps all writes out.
     pub(super) fn assert_role(&self, role: &Role) {
         debug_assert!(!self.is_suspended(), "a replica that has taken its role should not be suspended");
         let (Role::Leader { leader, .. }, true) = (role, cfg!(debug_assertions)) else { return };

@@ -1,7 +1,7 @@
 //! Changes to the log of a leader that copies another cluster.
 //!
-//! The batches keep the source's leader epochs, which are all below this partition's. So the first batch of this
-//! cluster's own begins an epoch that no replica has copied.
+//! The copied batches keep the source's leader epochs, which are all below this partition's leader epoch. So the first
+//! batch that this cluster writes itself begins an epoch that no replica has copied from the source.
 
 use model::batch::{Batch, BatchError, EndTransactionMarker, LEADER_EPOCH_AT};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
@@ -15,7 +15,7 @@ use super::{Acks, LeaderAppend, LeaderAppendError, Partition, Role};
 pub struct Copied<'a> {
     /// The end of this log when the fetch was sent.
     pub end: Offset,
-    /// The offset that was fetched. If it is higher, the source's log begins there, and this one starts over.
+    /// The offset that was fetched. If it is above `end`, the source's log begins there, and this log starts over.
     pub from: Offset,
     /// Record batches; the last one may be incomplete.
     pub bytes: &'a [u8],
@@ -49,10 +49,11 @@ impl Partition {
         })
     }
 
-    /// Ends the copy: aborts its open transactions, and has all replicas forget its producers. Returns also the number
-    /// of those transactions. A log that never had a record stays empty.
+    /// Ends the copy: aborts its open transactions, and makes all replicas forget its producers. Returns the append and
+    /// the number of aborted transactions. A log that never had a record stays empty.
     ///
-    /// Some replica may have started over at `skipped_to`, and would never fetch a record below that offset.
+    /// Some replica may have started over at `skipped_to`, and would never fetch a record below that offset. So if this
+    /// log ends below `skipped_to`, it starts over there first.
     ///
     /// # Errors
     /// The leader, the log or the topic's state has changed, the producers are not known yet, or the disk has failed.
@@ -89,13 +90,14 @@ impl Partition {
         log.repair().has_mirrored_tail() || self.is_compacted_copy(&log)
     }
 
-    /// Returns false from the stop on: all that was copied is committed then.
+    /// Returns true if a mirror is copying this partition, and its batches may have the gaps of a compacted source.
+    /// Returns false once the mirror has stopped, because everything that it copied is committed by then.
     pub(super) fn is_compacted_copy(&self, log: &Log) -> bool {
         self.writers() != Writers::Clients && (log.repair().has_mirrored_tail() || log.config().compact)
     }
 
-    /// Returns the offset that all in-sync replicas have reached, if this broker leads. The log's high watermark is
-    /// ahead of it while followers have not moved to the source's log start offset.
+    /// Returns the offset that all in-sync replicas have reached, or `None` if this broker does not lead. The log's own
+    /// high watermark can be higher: it is so while the followers have not yet moved to the source's log start offset.
     pub fn replicated_end(&self) -> Option<Offset> {
         match &*self.role.read() {
             Role::Leader { leader, .. } if !self.is_suspended() => Some(leader.lock().high_watermark()),
@@ -103,7 +105,8 @@ impl Partition {
         }
     }
 
-    /// As [`Log::end_offset_for_epoch`]. The log of a mirror lacks its leader's epoch, which begins at its end.
+    /// Like [`Log::end_offset_for_epoch`], but also works for a mirror. A mirror's log has only the source's epochs.
+    /// The current leader epoch is missing from it, and counts as beginning at the end of the log.
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
         let log = self.log();
         let found = log.end_offset_for_epoch(epoch);

@@ -1,4 +1,5 @@
-//! Lets the fetches of a follower or a consumer leave out a partition in which it has nothing to learn.
+//! Lets an idle partition *rest*: the fetches of a follower or a consumer leave the partition out as long as it has
+//! nothing new for them.
 
 use std::sync::Arc;
 
@@ -10,8 +11,9 @@ use super::Partition;
 use crate::purgatory::Alarm;
 
 impl Partition {
-    /// Returns true if the follower is in sync, has all records, and knows that they are committed. It then counts as
-    /// having fetched, and `alarm` rings at the next append or change of the metadata.
+    /// Returns true if the partition may rest for a follower. That requires that the follower is in sync, has all
+    /// records, and knows that they are committed. The follower then counts as having fetched, and `alarm` rings at the
+    /// next append or change of the metadata.
     pub fn begin_follower_rest(
         &self,
         follower: NodeId,
@@ -34,7 +36,8 @@ impl Partition {
             is_spared: false,
         };
         let repeated = self.decide(|leader, now| {
-            // Only a read may report progress, because it compares the logs first.
+            // Only repeat what the leader already knows. New progress must come from a real read, because a read
+            // compares the two logs first.
             let is_repetition = quiet.fetch.leader_epoch == Some(leader.leader_epoch())
                 && leader.end_of(follower) == Some(fetch_offset)
                 && leader.isr().contains(&follower);
@@ -46,8 +49,9 @@ impl Partition {
         matches!(repeated, Some(Ok(_)))
     }
 
-    /// Returns true if a consumer has all committed records of this leader, and knows that. `alarm` then rings when more
-    /// are committed, or the metadata changes.
+    /// Returns true if the partition may rest for a consumer. That requires that the consumer has all committed records
+    /// of this leader, and knows the high watermark. `alarm` then rings when more records are committed, or the
+    /// metadata changes.
     pub fn begin_consumer_rest(&self, quiet: &Quiet, alarm: &Arc<Alarm>) -> bool {
         self.consumer_alarms.set(alarm);
         let log = self.log();
@@ -60,13 +64,13 @@ impl Partition {
             && self.check_leads(claimed_epoch).is_ok()
     }
 
-    /// Has all fetches read this partition again.
+    /// Makes all fetch sessions read this partition again.
     pub(crate) fn end_rests(&self) {
         self.follower_alarms.ring(self.key());
         self.consumer_alarms.ring(self.key());
     }
 
-    /// Wakes the parked fetches of all followers, also those in which this partition rests.
+    /// Wakes the parked fetches of all followers, including the fetches in which this partition rests.
     pub fn wake_followers(&self) {
         self.follower_fetches.wake();
         self.follower_alarms.ring(self.key());

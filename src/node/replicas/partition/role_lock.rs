@@ -1,5 +1,6 @@
-//! The lock of a replica's role. A change of the role waits for the writes to the log that are in progress, and so
-//! perhaps for a stalled disk. Those who only look at the role must not queue behind it.
+//! The lock that protects a replica's role. A change of the role must wait for the writes to the log that are in
+//! progress, and so perhaps for a stalled disk. Threads that only read the role must not queue behind that change, so
+//! there are two locks.
 
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
@@ -9,12 +10,12 @@ use host::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use super::Role;
 
 pub(super) struct RoleLock {
-    /// Locked before `role`, so that a change asks for `role` only once it is free.
+    /// Locked before `role`. So a change waits for the writes here, and asks for `role` only when no write holds it.
     writes: RwLock<()>,
     role: RwLock<Role>,
 }
 
-/// A guard of the role, and one of the writes.
+/// A guard of `role`, and a guard of `writes`.
 pub(super) struct Guard<R, W>(R, W);
 
 /// Keeps writes to the log out.
@@ -52,7 +53,7 @@ impl RoleLock {
 }
 
 impl NoWrites<'_> {
-    /// Keeps out those who read the role, too. Must not be held during a call to a disk.
+    /// Also keeps out the threads that only read the role. The guard must not be held during disk I/O.
     pub(super) fn exclude_readers(&self) -> RwLockWriteGuard<'_, Role> {
         self.lock.role.write()
     }

@@ -4,7 +4,7 @@ use storage::space::Writer;
 
 use super::Partition;
 
-/// The place of this broker's replica in the partition's metadata.
+/// How the partition's metadata lists this broker's replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Membership {
     /// It is in the ISR.

@@ -1,8 +1,8 @@
 //! The syncs that `flush.messages` demands of a leader.
 //!
-//! An append does not wait for its sync. One task syncs all that has been appended, and only then tells the leader's
-//! state of these records, so the high watermark never passes one that needs a sync. All that is appended during one sync
-//! shares the next. Followers fetch meanwhile.
+//! An append does not wait for its sync. Instead, one task syncs everything that has been appended, and only then
+//! reports these records to the leader state. So the high watermark never passes a record that still needs a sync. All
+//! records that are appended during one sync share the next sync. Followers keep fetching meanwhile.
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock};
@@ -15,9 +15,10 @@ use super::{Partition, Role};
 /// The state of a partition's syncs.
 #[derive(Default)]
 pub(super) struct Syncs {
-    /// True while the task runs. The replica stays a leader for that long, although it may be suspended.
+    /// True while the sync task runs. The replica keeps the leader's role for that long, although it may be suspended.
     are_pending: AtomicBool,
-    /// The error for those who wait. A log whose sync has failed is offline or closed for good.
+    /// The error for the appends that wait for a sync. It is never cleared, because a log whose sync has failed is
+    /// offline or closed for good.
     failure: OnceLock<ErrorCode>,
 }
 
@@ -30,12 +31,13 @@ impl Syncs {
         self.failure.get().copied()
     }
 
-    /// Returns true if no task runs, so that the caller must sync.
+    /// Marks the syncs as pending. Returns true if no task was running, so the caller must do the sync.
     fn begin(&self) -> bool {
         !self.are_pending.swap(true, SeqCst)
     }
 
-    /// From now on, an append starts another task. The caller sees the records of each append that has not.
+    /// Marks the syncs as finished, so the next append starts a new task. After this call, the caller sees the records
+    /// of every earlier append, which has relied on the running task.
     fn end(&self) {
         self.are_pending.swap(false, SeqCst);
     }
@@ -48,7 +50,7 @@ enum Next {
 }
 
 impl Partition {
-    /// Has the log synced up to its present end. The caller holds the role.
+    /// Makes sure that a task syncs the log up to its current end. The caller must hold the role.
     pub(super) fn request_sync(self: &Arc<Self>) {
         if self.syncs.begin() {
             drop(host::task::spawn(self.clone().sync_while_needed()));

@@ -32,7 +32,8 @@ impl Alarm {
 pub(crate) struct Alarms(Mutex<Vec<Weak<Alarm>>>);
 
 impl Alarms {
-    /// Has the next change ring `alarm`. Look at the partition afterwards, so that no change is missed.
+    /// Makes the next change of the partition ring `alarm`. Check the partition after this call, so that no change is
+    /// missed.
     pub(crate) fn set(&self, alarm: &Arc<Alarm>) {
         let mut alarms = self.0.lock();
         alarms.retain(|other| other.strong_count() > 0 && other.as_ptr() != Arc::as_ptr(alarm));

@@ -2,8 +2,8 @@
 //! once on each of its partitions. It does not poll the partitions while it waits.
 //!
 //! An append to a partition counts the new bytes towards each fetch that is parked there. It wakes only the fetches
-//! that now have enough bytes, or no room for these. The cost of an append therefore does not depend on the number of
-//! partitions in a fetch.
+//! that now have enough bytes, or that have no room left for the new bytes. The cost of an append therefore does not
+//! depend on the number of partitions in a fetch.
 
 #[cfg(test)]
 mod tests;
@@ -63,7 +63,8 @@ pub struct DelayedFetch {
 struct DelayedPartition {
     /// Records below this offset have already been counted towards `min_bytes`.
     counted: AtomicI64,
-    /// True if the read has reached the partition's end. New records do not help one that was held back, as by a throttle.
+    /// True if the read has reached the partition's end. New records do not help a read that has stopped earlier, for
+    /// example because of a throttle.
     awaits_records: AtomicBool,
     /// Number of bytes that the partition may still add to the response.
     room: AtomicU32,
@@ -96,8 +97,8 @@ impl DelayedFetch {
         fence(Ordering::SeqCst);
     }
 
-    /// Stores the result of reading the partition at index `at`: the read ended at offset `end`, and `room` more
-    /// bytes of the partition fit into the response. It is `None` if the read has not reached the partition's end.
+    /// Stores the result of reading the partition at index `at`: the read ended at offset `end`, and `room` more bytes
+    /// of the partition fit into the response. `room` is `None` if the read has not reached the partition's end.
     pub fn record_read(&self, at: usize, end: Offset, has_records: bool, room: Option<usize>) {
         if let Some(partition) = self.partitions.get(at) {
             partition.has_records.store(has_records, Ordering::Relaxed);

@@ -25,7 +25,8 @@ impl Batches {
         }
     }
 
-    /// Returns the batches in `bytes`, a range between two boundaries. A file's part keeps the offsets of the whole.
+    /// Returns the batches in `bytes`, which must begin and end at batch boundaries. The part of a file range keeps the
+    /// offsets of the whole range.
     pub fn part(&self, bytes: Range<usize>) -> Self {
         match self {
             Self::File(slice) => Self::File(Slice {
@@ -37,8 +38,8 @@ impl Batches {
         }
     }
 
-    /// Returns the offsets and the place of each batch, up to the first that reaches `upto` (exclusive). For a file,
-    /// reads only the headers, and blocks on the disk.
+    /// Returns the offsets and the byte range of each batch, up to the first batch that reaches `upto` (exclusive). For
+    /// a file, reads only the headers, and blocks on the disk.
     ///
     /// # Errors
     /// The disk has failed, or a header is damaged.

@@ -1,4 +1,5 @@
-//! Reads from the disk. Only this file decides about turns, cached reads and checks on the way out.
+//! Reads from the local disk. Only this file decides whether a read takes a turn at the disk, whether it is limited to
+//! the page cache, and whether its batches are checked for damage before they are sent.
 
 use model::Offset;
 use storage::log::{Boundary, Log, ReadError, Slice};
@@ -6,8 +7,8 @@ use storage::log::{Boundary, Log, ReadError, Slice};
 use super::{Batches, Purpose, Records, Wanted};
 use crate::throttles::ReadChecks;
 
-/// Calls `read` in a turn at the log's disk. If none is free, it gets only what is in the page cache, so readers of the
-/// newest records never wait for readers of old ones.
+/// Calls `read` with a turn at the log's disk. If no turn is free, `read` runs anyway, but gets only what is in the
+/// page cache. So readers of the newest records never wait for readers of old ones.
 pub fn in_turn<T>(log: &Log, read: impl FnOnce() -> T) -> T {
     match log.disk().reads.try_take() {
         Some(_turn) => read(),
@@ -31,8 +32,9 @@ pub(super) fn read(log: &Log, wanted: &Wanted, checks: &ReadChecks) -> Result<Op
         }
         let aborted = if wanted.with_aborted { log.aborted_in(&slice)? } else { Vec::new() };
         let next_offset = (!slice.ends_at_roll).then_some(slice.next_offset);
-        // A response holds its files until it is sent, and may have more partitions than the process may open. If the
-        // copy fails, as after a truncation, the response fails when it is sent.
+        // A response keeps its files open until it is sent, and it may have more partitions than the process may open
+        // files. So copy the batches to memory when file descriptors are scarce. If the copy fails, for example after a
+        // truncation, keep the file range: the response then fails when it is sent.
         let copy = storage::log::are_files_scarce().then(|| slice.read_all().ok()).flatten();
         let is_known_ordinary = slice.is_known_ordinary;
         let batches = copy.map_or(Batches::File(slice), Batches::Memory);
@@ -43,7 +45,7 @@ pub(super) fn read(log: &Log, wanted: &Wanted, checks: &ReadChecks) -> Result<Op
 
 pub(super) fn boundaries(log: &Log, batches: &Batches, upto: Offset) -> Result<Vec<Boundary>, ReadError> {
     batches.boundaries(upto).or_else(|error| {
-        // Have the log find the damaged batch, so that it is repaired.
+        // Read the batches again with checks, so that the log finds the damaged one and has it repaired.
         if let Batches::File(slice) = batches {
             let good = log.read_checked(slice.from..slice.next_offset, slice.len as usize)?;
             log.read_checked(good.next_offset..slice.next_offset, 0)?;

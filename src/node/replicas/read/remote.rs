@@ -1,8 +1,8 @@
 //! Reads below the local log start offset (`RemoteLogManager.read`, `DelayedRemoteFetch`).
 //!
 //! A fetch never waits for the store itself. It calls [`RemoteReads::poll`], which starts a task and returns at once.
-//! The task keeps its outcome and wakes the partition's parked fetches. So a read that outlasts its fetch serves the
-//! next one, and the other partitions of a fetch are not delayed.
+//! When the task is done, it stores its outcome and wakes the partition's parked fetches. So a read that takes longer
+//! than its fetch serves the next fetch, and the other partitions of a fetch are not delayed.
 
 mod aux_state;
 mod outcomes;
@@ -33,7 +33,7 @@ pub use search::copy_of;
 
 /// The most bytes of one read. Its first batch may be larger.
 const MAX_READ_BYTES: usize = 4 << 20;
-/// For how long records wait for their fetch.
+/// How long the records of a finished read are kept for a fetch to pick them up.
 const RECORDS_KEPT: Duration = Duration::from_secs(60);
 /// For how long a failed read is reported instead of being tried again.
 const FAILURE_KEPT: Duration = Duration::from_secs(1);
@@ -65,7 +65,8 @@ pub struct RemoteFetch {
     pub max_bytes: usize,
     /// True if the aborted transactions are needed.
     pub with_aborted: bool,
-    /// True if the reader may come back for the records before `from`. A search does, after it has waited for the store.
+    /// True if the reader may come back for the records before `from`, so they must be kept. A read with
+    /// `Purpose::Search` does that after it has waited for the store.
     pub may_read_again: bool,
 }
 
@@ -96,7 +97,7 @@ pub enum RemoteReadError {
     Metadata(#[from] MetadataError),
     #[error(transparent)]
     Task(#[from] host::task::JoinError),
-    /// Local retention has overtaken the search.
+    /// Local retention has deleted the local records while the search was running.
     #[error(transparent)]
     Overtaken(ReadError),
     #[error(
@@ -160,7 +161,7 @@ impl RemoteReads {
             reads.outcomes.lock().finish(key, outcome);
             partition.consumer_fetches.wake();
             partition.share_fetches.wake();
-            // A broker that stops must not be kept alive by this wait.
+            // Hold only a weak reference during the wait, so that it does not keep a stopping broker alive.
             let weak = Arc::downgrade(&reads);
             drop((reads, partition));
             if host::task::timeout(kept, &mut removed).await.is_err()
@@ -181,7 +182,7 @@ impl RemoteReads {
         metrics.fetch_requests.increment();
         let fetch = RemoteFetch { max_bytes: fetch.max_bytes.min(MAX_READ_BYTES), ..fetch };
         let (reads, read_partition) = (self.clone(), partition.clone());
-        // In a task of its own, so that even a panic ends the read.
+        // Read in a separate task, so that even a panic gives the read an outcome.
         let read =
             host::task::spawn(async move { Search::new(&reads.remote, &read_partition).await?.records(fetch).await });
         let read = read.await.unwrap_or_else(|error| Err(error.into()));
@@ -214,8 +215,9 @@ impl RemoteReads {
         self.report(partition, found.await)
     }
 
-    /// Downloads what a follower needs in order to leave the leader's remote segments in remote storage. It starts at
-    /// the leader's local log start offset, or with `from_last_tiered` as late as it can (KIP-1023).
+    /// Downloads the state that a follower needs in order to start its log after the leader's remote segments, without
+    /// fetching them. The follower starts at the leader's local log start offset. With `from_last_tiered`, it starts as
+    /// late as it can (KIP-1023).
     pub async fn aux_state(
         &self,
         partition: &Partition,
@@ -239,7 +241,8 @@ impl RemoteReads {
         }
     }
 
-    /// Tells the log and the broker's health about an outcome, and turns a failure into the error for the client.
+    /// Logs a failure, and records the outcome for the broker's health. Converts a failure into the error for the
+    /// client.
     fn report<T>(&self, partition: &Partition, outcome: Result<T, RemoteReadError>) -> Result<T, ErrorCode> {
         let error = match outcome {
             Ok(found) => {

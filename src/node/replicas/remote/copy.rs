@@ -25,9 +25,10 @@ pub(super) struct Copier {
 }
 
 enum Unfinished {
-    /// No broker can take the segment for finished, so its objects may be replaced or deleted.
+    /// The upload is not recorded as finished, so its objects may still be replaced or deleted.
     Uploading(SegmentMetadata),
-    /// The record that finishes it may arrive at any time, so its objects must stay as they are.
+    /// The upload is complete, and the record that says so may be committed at any time. So its objects must not
+    /// change.
     Finishing(SegmentMetadata),
 }
 
@@ -51,7 +52,8 @@ impl Copier {
                 return Err(TierError::PrivateStore);
             }
             let Some(current) = segments.take() else {
-                // An earlier leader may have copied it.
+                // Get the current metadata before the first copy, because an earlier leader may have copied this
+                // segment already.
                 segments = Some(leadership.current_segments().await?);
                 continue;
             };
@@ -119,7 +121,7 @@ impl Copier {
         segment.custom_metadata =
             upload(leadership, &segment, data.clone()).await.inspect_err(|_| metrics.copy_errors.add(1))?;
         self.verify(leadership, data).await.inspect_err(|_| metrics.copy_errors.add(1))?;
-        // A share may have been unmounted meanwhile.
+        // Check the store again: if it is a network share, it may have been unmounted during the upload.
         identity::check(tier).await.inspect_err(|_| metrics.copy_errors.add(1))?;
         if leadership.holds() {
             tier.topic.set_sighting(&segment.id, Sighting::Present);
@@ -129,14 +131,15 @@ impl Copier {
         self.finish(leadership).await
     }
 
-    /// Checks an uploaded segment before the other replicas may delete theirs. After the upload its pages are cached,
-    /// and the retries during an outage of the store read nothing.
+    /// Checks the local segment for damage, before the other replicas may delete their copies of it. The check comes
+    /// after the upload for two reasons: the segment is then in the page cache, and retries during an outage of the
+    /// store do not read it each time.
     async fn verify(&mut self, leadership: &Leadership, data: SegmentData) -> Result<(), TierError> {
         let (Leadership { tier, partition, .. }, base) = (leadership, data.segment.base);
         let log = partition.log();
         let checked = host::task::blocking(move || log.verify_copied(&data)).await?;
         let Err(error) = checked else { return Ok(()) };
-        // A follower may have truncated the segment.
+        // If this replica has become a follower, the error may only mean that it has truncated the segment.
         if leadership.holds() {
             tier.partitions.storage_failed(&partition.id, &error);
             self.give_up(leadership).await;
@@ -156,7 +159,8 @@ impl Copier {
             trim::advance(partition, &segments);
             self.unfinished = None;
         } else {
-            // Another broker has begun to delete it, perhaps before the last object was written.
+            // The record had no effect, because another broker has begun to delete the segment. That broker may have
+            // finished before the last object was written, so delete the objects from here too.
             self.unfinished = Some(Unfinished::Uploading(segment.clone()));
             self.give_up(leadership).await;
         }
@@ -164,7 +168,7 @@ impl Copier {
     }
 }
 
-/// Counts an upload against the quota, unless that is exceeded (KIP-956).
+/// Counts an upload against the quota (KIP-956). If the quota is already exceeded, counts nothing and returns false.
 fn take_quota(Leadership { tier, .. }: &Leadership, bytes: u64) -> bool {
     let mut quota = tier.copy_quota.lock();
     quota.set_bound(tier.metadata.config().remote.copy_max_bytes_per_second);
@@ -185,7 +189,8 @@ fn describe(Leadership { tier, partition, .. }: &Leadership, data: &SegmentData)
     let (start_offset, end_offset) = (data.segment.base, data.segment.next_base.plus(-1));
     let lineage = Lineage::new(&data.leader_epochs, data.segment.next_base);
     let leader_epochs = lineage.epochs_between(start_offset, end_offset);
-    // Without its epochs the copy could never be found, and would be made again and again.
+    // A copy is looked up by its leader epochs. Without them it could never be found, and would be made again and
+    // again.
     let log = partition.log();
     let needed_from = start_offset.max(log.start_offset());
     if leader_epochs.first().is_none_or(|(_, first)| *first > needed_from) {

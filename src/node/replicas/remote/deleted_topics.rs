@@ -1,11 +1,12 @@
 //! Deletes the remote segments of topics that no longer exist.
 //!
-//! The metadata says which they are, so nothing is left over if the partition's leader was down at the time. The leader
-//! of the metadata partition goes first. It may be an Apache Kafka broker, which does not do this, so the other brokers
-//! step in when they see no progress. It does no harm if several delete the same segment.
+//! `__remote_log_metadata` lists those segments, so none is left behind even if the partition's leader was down when
+//! the topic was deleted. The leader of the metadata partition deletes them first. That leader may be an Apache Kafka
+//! broker, which does not do this, so the other brokers step in when they see no progress. It does no harm if several
+//! brokers delete the same segment.
 //!
-//! A topic is also missing from metadata that was restored from an older copy. So a broker that has not seen the topic
-//! go only warns at first.
+//! A topic may also be missing because the cluster's metadata was restored from an older copy. So a broker that has
+//! never seen the topic only warns at first, and waits for a day.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,12 +27,12 @@ const PATIENCE: u32 = 3;
 /// For how long a broker keeps the segments of a topic that it has never known.
 const UNKNOWN_KEPT: Duration = Duration::from_secs(24 * 3_600);
 
-/// From when on each topic's segments may be deleted, should it be gone.
+/// For each topic, the time from which its segments may be deleted if the topic is gone.
 #[derive(Default)]
 pub(super) struct Deadlines(Mutex<BTreeMap<TopicId, Instant>>);
 
 impl Deadlines {
-    /// Notes the topics that exist.
+    /// Records that these topics exist now. If one of them disappears, its segments may be deleted at once.
     pub fn witness(&self, topics: impl Iterator<Item = TopicId>) {
         let now = monotonic();
         self.0.lock().extend(topics.map(|topic| (topic, now)));
@@ -51,7 +52,8 @@ impl Deadlines {
 }
 
 pub(super) async fn run(tier: &Tier, deadlines: &Deadlines) {
-    // For each partition, the segments that were left in the last round, and for how many rounds that has been so.
+    // For each partition: how many segments were left in the last round, and for how many rounds that number has not
+    // changed.
     let mut seen: BTreeMap<(TopicId, PartitionIndex), (usize, u32)> = BTreeMap::new();
     loop {
         host::task::sleep(tier.interval()).await;
@@ -86,7 +88,8 @@ pub(super) async fn run(tier: &Tier, deadlines: &Deadlines) {
 
 async fn delete_all(tier: &Tier, topic: TopicId, index: PartitionIndex) -> Result<(), TierError> {
     let segments = tier.topic.current_segments(topic, index).await?;
-    // The topic existed before its segments did. So if current metadata lacks it, it is deleted, and not just new.
+    // A topic is created before its segments. So if the cluster's current metadata lacks the topic, the topic has been
+    // deleted, and is not just too new for this broker to know.
     tier.link.catch_up().await?;
     if is_gone(tier, topic) {
         let all = deletion::due(tier, &segments, segments.all().cloned());

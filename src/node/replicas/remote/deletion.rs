@@ -1,4 +1,5 @@
-//! Deletes remote segments. Objects go only after the metadata says so, and the metadata only after the objects.
+//! Deletes remote segments. The deletion is first recorded as started, then the objects are deleted, and only then is
+//! the deletion recorded as finished.
 
 use std::sync::Arc;
 
@@ -14,7 +15,8 @@ use crate::slots::Slot;
 
 /// The most segments whose deletion is recorded in one batch.
 pub(super) const BATCH: usize = 100;
-/// For how many of its timeouts the store may still carry out a request that got no response.
+/// The store may still carry out a request that got no response. This is how long that is assumed to be possible, as a
+/// multiple of the store's timeout.
 const LATE_TIMEOUTS: u64 = 6;
 
 /// Returns those of `wanted` that can be deleted now.
@@ -28,7 +30,8 @@ pub(super) fn due(
     wanted.into_iter().filter(|it| !segments.is_settling(it, wait_ms, now)).collect()
 }
 
-/// Waits for the turn of a batch. An abandoned upload needs none, or the next copy would wait for other deletions.
+/// Waits until a batch of deletions may run. The deletion of an abandoned upload takes no slot, because the next copy
+/// would then have to wait for unrelated deletions.
 pub(super) async fn slot(tier: &Tier) -> Slot<'_> {
     tier.deleters.take(|| tier.metadata.config().remote.expiration_threads).await
 }
@@ -42,7 +45,8 @@ pub(super) async fn delete(
 ) -> Result<(), TierError> {
     let fresh = segments.iter().filter(|it| it.state != SegmentState::DeleteStarted);
     write(tier, fresh.map(|it| update(tier, it, SegmentState::DeleteStarted)).collect()).await?;
-    // Any other store would confirm the deletions too, and the objects would stay for ever.
+    // Make sure that this is the cluster's store. A wrong store would confirm the deletions too, and the real objects
+    // would stay for ever.
     identity::check(tier).await?;
     let (mut finished, mut result) = (Vec::new(), Ok(()));
     for segment in segments {
@@ -67,7 +71,8 @@ pub(super) async fn abandon(tier: &Tier, segment: SegmentMetadata, metrics: &Rem
     if known.as_ref().is_ok_and(|known| known.get(segment.id.id).is_some()) {
         return delete(tier, &[Arc::new(segment)], metrics).await;
     }
-    // Another broker may have deleted it while this one still wrote objects, and then nobody else knows of them.
+    // The metadata does not list the segment. Another broker may have deleted it while this broker was still writing
+    // objects, and then no other broker knows of those objects.
     if tier.store.delete(&stored(&segment)).await.is_ok() {
         return Ok(());
     }

@@ -21,7 +21,8 @@ pub enum MetadataError {
     /// The topic cannot be created.
     #[error("the topic {METADATA_TOPIC} cannot be used: it cannot be created: {0}")]
     Uncreated(LinkError),
-    /// It has the first number of partitions, and the configuration has the second.
+    /// The topic has the wrong number of partitions. The first value is the actual number, the second the configured
+    /// one.
     #[error(
         "the topic {METADATA_TOPIC} cannot be used: it has {0} partitions, but \
          rlmm.config.remote.log.metadata.topic.num.partitions is {1}"
@@ -89,7 +90,8 @@ impl From<ErrorCode> for PartitionError {
     }
 }
 
-/// Why copies or deletions have failed, or why local segments must stay. A single offset is that of a segment.
+/// Why copies or deletions have failed, or why local segments must stay. Where a variant has a single offset, that is
+/// usually the base offset of a segment.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TierError {
     #[error(transparent)]

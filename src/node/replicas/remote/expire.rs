@@ -29,11 +29,11 @@ impl Expirer {
     pub async fn expire_due(&mut self, leadership: &Leadership) -> Result<(), TierError> {
         let Leadership { tier, partition, .. } = leadership;
         'plan: while self.has_work(leadership).await? {
-            // This finds the current leader of the metadata.
+            // Catch up with the cluster's metadata first, to find the current leader in `__remote_log_metadata`.
             tier.link.catch_up().await?;
             let (config, log) = (partition.log().config(), leader_log(leadership));
             let Plan { new_start, deletable } = plan(leadership, &log, &*leadership.current_segments().await?);
-            // Once it has caught up again, this shows that the broker still led when it made the plan.
+            // Call this after catching up once more. It then proves that this broker still led when it made the plan.
             let is_valid = || leadership.holds() && partition.log().config() == config;
             if let Some(start) = new_start {
                 tier.link.catch_up().await?;
@@ -42,7 +42,7 @@ impl Expirer {
                 }
                 continue;
             }
-            // A plan looks at all segments, so one serves all batches.
+            // Making a plan looks at all segments, so use the same plan for all batches.
             for batch in deletable.chunks(deletion::BATCH) {
                 let _slot = deletion::slot(tier).await;
                 tier.link.catch_up().await?;
@@ -56,7 +56,8 @@ impl Expirer {
         Ok(())
     }
 
-    /// Needs no request, because most rounds find nothing.
+    /// Returns true if retention probably has something to do. It uses the metadata that is already known and normally
+    /// sends no request, because most rounds find nothing.
     async fn has_work(&mut self, leadership: &Leadership) -> Result<bool, TierError> {
         let log = leader_log(leadership);
         let known = leadership.known_segments().await?;
@@ -120,7 +121,8 @@ fn leader_log(Leadership { tier, partition, epoch }: &Leadership) -> LeaderLog {
     LeaderLog { lineage, leader_epoch: *epoch, start, local_start, is_fully_replicated }
 }
 
-/// Returns true if the topic's own configuration says so. A log can lack its tier for other reasons.
+/// Returns true if the topic's own configuration switches the tier off, and asks for the remote segments to be deleted.
+/// The log's configuration is not enough, because a log can lack its tier for other reasons.
 fn is_deleted_on_disable(Leadership { tier, partition, .. }: &Leadership) -> bool {
     tier.metadata.with_image(|image| {
         let configs = image.config(&ConfigResource::topic(&partition.id.topic));
@@ -135,7 +137,7 @@ async fn raise_start(Leadership { tier, partition, .. }: &Leadership, start: Off
     let (failed, raising) = (|error| TierError::Start(start, error), partition.clone());
     let raised = host::task::blocking(move || raising.delete_records(start)).await?.map_err(failed)?;
     raised.map_err(|error| failed(tier.partitions.read_failed(partition, &error)))?;
-    // A move between log directories has replaced the log.
+    // If the start has not moved, a move between log directories has replaced the log meanwhile.
     if partition.log().start_offset() < start {
         return Err(failed(ErrorCode::ReplicaNotAvailable));
     }

@@ -1,7 +1,9 @@
-//! Makes sure that the store which this broker sees is the cluster's, and not a mount point or a wrong bucket.
+//! Makes sure that the store which this broker sees is the cluster's store, and not an empty mount point or a wrong
+//! bucket.
 //!
-//! Before the first copy, a broker puts a mark with a random id into its store, and records a [`StoreClaim`]. The first
-//! claim counts. If the cluster has copies already, only a store that has most of a sample of them can be claimed.
+//! Before the first copy, a broker writes a *mark*, which is an object with a random id, into its store. It then
+//! records that id in a [`StoreClaim`]. Only the first claim counts. If the cluster already has copies, a store can
+//! only be claimed if it has most of a sample of them.
 
 use host::troubles::Trouble;
 use remote_storage::{ErrorKind, StoreError};
@@ -12,7 +14,7 @@ use super::error::{MetadataError, TierError};
 use super::stored;
 use super::tier::Tier;
 
-/// About so many segments are looked for in a store without the mark.
+/// About this many segments are looked for in a store that lacks the mark.
 const SAMPLE: usize = 9;
 
 /// Succeeds if the store has the cluster's mark at this moment. Claims the store if the cluster has none.
@@ -25,7 +27,7 @@ pub(super) async fn check(tier: &Tier) -> Result<(), TierError> {
     if tier.store.has_mark(&id).await? { Ok(()) } else { Err(TierError::OtherStore(tier.store.mark_location(&id))) }
 }
 
-/// Checks the store once it is in use, so that a wrong one shows before the next copy is due.
+/// Checks the store regularly once it is in use, so that a wrong store is noticed before the next copy is due.
 pub(super) async fn watch(tier: &Tier) {
     let (mut failures, mut trouble) = (0_u32, None);
     let mut has_asked_for_right = false;
@@ -53,14 +55,16 @@ pub(super) async fn watch(tier: &Tier) {
     }
 }
 
-/// Writes the mark again if the store has the whole sample. A bucket's lifecycle rule may have removed it.
+/// Checks the store. If the mark is missing but the store has all sampled segments, writes the mark again. A bucket's
+/// lifecycle rule may have removed it.
 async fn check_or_restore(tier: &Tier) -> Result<(), TierError> {
     let checked = check(tier).await;
     // S3 denies access to a missing object unless the broker may list the bucket.
     let Err(TierError::OtherStore(_) | TierError::Store(StoreError { kind: ErrorKind::Denied, .. })) = checked else {
         return checked;
     };
-    // The copies may be gone with the mark, and then the segments on the disks are the last ones.
+    // The copies may have disappeared along with the mark, and then the segments on the disks are the only ones left.
+    // So forget which copies were seen, which stops local retention from relying on them.
     tier.topic.forget_sightings();
     if let Some(StoreClaim(id)) = tier.topic.claim()
         && let Ok((found @ 1.., sampled)) = sample(tier).await
@@ -91,7 +95,8 @@ async fn claim(tier: &Tier) -> Result<StoreClaim, TierError> {
     Ok(claim)
 }
 
-/// An operator vouches for a store that has lost its segments by a mark with the cluster's id.
+/// Checks that the store may be claimed: it must have most of the sampled segments. If a store has lost its segments,
+/// an operator can vouch for it by writing a mark with the cluster's id.
 async fn check_adoptable(tier: &Tier) -> Result<(), TierError> {
     let cluster = tier.metadata.cluster_id();
     match sample(tier).await {
@@ -102,7 +107,8 @@ async fn check_adoptable(tier: &Tier) -> Result<(), TierError> {
     }
 }
 
-/// Looks for segments from all over the cluster's history. Returns how many the store has, and of how many.
+/// Looks in the store for a sample of segments from all over the cluster's history. Returns how many were found, and
+/// the size of the sample.
 async fn sample(tier: &Tier) -> Result<(usize, usize), TierError> {
     tier.topic.read_all().await?;
     let (histories, mut sample) = (tier.topic.histories(), Vec::new());
@@ -119,7 +125,8 @@ async fn sample(tier: &Tier) -> Result<(usize, usize), TierError> {
             answer => found += usize::from(answer?),
         }
     }
-    // A store that denies missing objects can tell them apart once it has found another.
+    // Some stores answer "access denied" for a missing object. That can be told from a real denial only after another
+    // object has been found, so ask for the denied segments again.
     for segment in denied {
         found += usize::from(tier.store.has_manifest(segment).await?);
     }

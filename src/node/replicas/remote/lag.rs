@@ -15,7 +15,7 @@ use super::tier::first_uncopied;
 /// For how many task intervals a segment may wait for its copy.
 const PATIENCE: u32 = 10;
 
-/// The ends of the segments that are due for a copy, each with the time when that was first seen.
+/// The end offsets of the segments that are due for a copy, each with the time when the segment was first seen as due.
 #[derive(Default)]
 struct Backlog(VecDeque<(Offset, Instant)>);
 
@@ -30,7 +30,7 @@ impl Backlog {
     }
 }
 
-/// Never returns.
+/// Reports a trouble while the leader's copies are behind. Never returns.
 pub(super) async fn watch(leadership: &Leadership) {
     let Leadership { tier, partition, .. } = leadership;
     let (mut backlog, mut trouble) = (Backlog::default(), None);
@@ -47,7 +47,7 @@ pub(super) async fn watch(leadership: &Leadership) {
     }
 }
 
-/// Returns `None` if the copies keep up, or if a failure explains why they do not.
+/// Describes why the copies are behind. Returns `None` if they keep up, or if a failure already explains the delay.
 fn describe(leadership: &Leadership, backlog: &mut Backlog) -> Option<String> {
     let Leadership { tier, partition, .. } = leadership;
     let Some(lag) = leadership.copy_lag().filter(|_| leadership.holds()) else {
@@ -56,7 +56,7 @@ fn describe(leadership: &Leadership, backlog: &mut Backlog) -> Option<String> {
     };
     let (log, segments) = (partition.log(), tier.topic.segments(partition.topic_id, partition.id.partition).ok()?);
     let copied_end = first_uncopied(&log, &segments);
-    // Segments behind an open transaction fill the disk too.
+    // Also count the segments that an open transaction keeps from being copied, because they fill the disk too.
     let local = LocalSegments { last_stable_offset: log.high_watermark(), ..leadership.local_segments() };
     let due = local.due(copied_end, lag, now());
     let waited = backlog.update(copied_end, due.last().map_or(copied_end, |last| last.next_offset), monotonic());

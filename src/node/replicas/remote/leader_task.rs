@@ -1,5 +1,5 @@
 //! The task of one tiered partition during one leader epoch. Copies and expiry run side by side, so that neither waits
-//! for the other. To expiry, an upload of this leader is like one of any other.
+//! for the other. Expiry treats an upload by this leader just like an upload by any other broker.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -28,7 +28,7 @@ impl Leadership {
         self.partition.is_leader() && self.partition.leader_epoch() == self.epoch
     }
 
-    /// Sleeps, but returns false as soon as the leadership has ended.
+    /// Sleeps for `time` and returns true. Returns false early if the leadership ends.
     pub async fn sleep(&self, time: Duration) -> bool {
         let start = monotonic();
         while self.holds() {
@@ -55,7 +55,8 @@ impl Leadership {
         }
     }
 
-    /// Returns how long copies are put off; `None` if none are made.
+    /// Returns by how much copies are deliberately delayed; `None` if no copies are made. There is no delay while the
+    /// disk is short of space.
     pub fn copy_lag(&self) -> Option<CopyLag> {
         let config = self.partition.log().config().tier.filter(|tier| !tier.is_copy_disabled)?;
         if self.partition.log().disk().volume.is_low_on_space() {
@@ -67,7 +68,8 @@ impl Leadership {
     /// Returns the segments on the disk.
     pub fn local_segments(&self) -> LocalSegments {
         let log = self.partition.log();
-        // If segments come or go meanwhile, the active one counts as empty: too large a size would expire too much.
+        // The size of the active segment is the log's size minus that of the sealed ones. If the sealed segments change
+        // during this calculation, count the active one as empty, because too large a size would expire too much.
         let all = log.sealed_segments(Offset(0));
         let (size, last_stable_offset) = (log.size(), log.last_stable_offset());
         let sealed_size = |segments: &[storage::log::SealedSegment]| segments.iter().map(|it| it.size).sum::<u64>();

@@ -6,8 +6,8 @@ use model::{NodeId, PartitionIndex};
 
 use super::error::LinkError;
 
-/// The way to the active controller and to the leaders of `__remote_log_metadata`. Each call tries once. An error is a
-/// sentence for the operator; the call may still have had its effect.
+/// Sends requests to the active controller and to the leaders of `__remote_log_metadata`. Each call makes one attempt.
+/// An error is worded for the operator. A call that returns an error may still have had its effect.
 pub trait ClusterLink: Send + Sync {
     /// Creates the topic, unless it exists.
     fn create_topic(&self) -> BoxFuture<'_, Result<(), LinkError>>;

@@ -10,10 +10,10 @@ use tracing::warn;
 
 use super::error::PartitionError;
 
-/// A batch of metadata is far smaller.
+/// The limit on the decompressed size of a batch. A real batch of metadata is far smaller.
 const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
 
-/// Where a read of a metadata partition goes on.
+/// Where the next read of a metadata partition continues.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     /// The next offset.
@@ -27,9 +27,10 @@ pub(super) struct MetadataPartition {
     pub position: Position,
     /// True once the partition has been read to its end.
     pub is_ready: bool,
-    /// A partition stays when its last segment is gone, because it says how far segments were deleted.
+    /// The segments of each tiered partition. An entry stays even when its last segment is gone, because it still
+    /// records how far segments were deleted.
     pub segments: BTreeMap<(TopicId, PartitionIndex), Arc<RemoteSegments>>,
-    /// The first claim.
+    /// The first claim of a store, which is the one that counts (`identity.rs`).
     pub claim: Option<StoreClaim>,
 }
 

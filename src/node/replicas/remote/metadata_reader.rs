@@ -21,7 +21,7 @@ use crate::partition::Partition;
 use crate::partitions::Partitions;
 
 const READ_BYTES: usize = 1 << 20;
-/// Short, because a leader that does not answer is soon replaced.
+/// The timeout of a request. It is short, because a leader that does not answer is soon replaced.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A partition of the topic, as the cluster's metadata has it.
@@ -50,7 +50,7 @@ pub enum Bound {
 pub enum Read {
     /// The next batches. The last may be incomplete.
     Batches(Bytes),
-    /// The log no longer has the position, or has other records before it.
+    /// The log no longer contains the position, or the records before the position have been replaced.
     Diverged,
     /// Nothing was read.
     Failed(PartitionError),
@@ -77,7 +77,8 @@ impl MetadataReader {
         Self { topic, metadata, partitions, pool }
     }
 
-    /// Returns an offset of the partition. The end is above every write that was acknowledged before (KIP-207).
+    /// Returns the start or the end offset of the partition. The end offset is above every write that was acknowledged
+    /// before this call (KIP-207).
     pub async fn offset(&self, source: Source, bound: Bound) -> Result<Offset, PartitionError> {
         if source.leader == self.metadata.id() {
             let partition = self.led(source)?;

@@ -1,6 +1,7 @@
 //! The remote segments of all partitions, kept in `__remote_log_metadata` (`TopicBasedRemoteLogMetadataManager`).
 //!
-//! A change takes effect only by being read back, so all brokers see the same changes in the same order.
+//! A broker applies a change only when it reads the change back from the topic, even if it has written it itself. So
+//! all brokers see the same changes in the same order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +34,8 @@ pub(super) struct MetadataTopic {
     metadata: Arc<MetadataCache>,
     link: Arc<dyn ClusterLink>,
     reader: MetadataReader,
-    /// By the id of the metadata topic, which changes if it is deleted and created again.
+    /// What has been read of each partition. The key includes the id of the metadata topic, which changes if the topic
+    /// is deleted and created again.
     read: Mutex<BTreeMap<(TopicId, PartitionIndex), MetadataPartition>>,
     creation_failure: Mutex<Option<LinkError>>,
 }
@@ -90,7 +92,7 @@ impl MetadataTopic {
         keys.into_iter().filter_map(with_leader).collect()
     }
 
-    /// Returns the segments of each partition that has finished ones.
+    /// Returns the remote segments of each partition that has at least one finished copy.
     pub fn histories(&self) -> Vec<Arc<RemoteSegments>> {
         let read = self.read.lock();
         let all = read.values().flat_map(|partition| partition.segments.values());
@@ -122,13 +124,13 @@ impl MetadataTopic {
         }
     }
 
-    /// Returns the claim that counts, if this broker has read it.
+    /// Returns the first claim of a store, if this broker has read it.
     pub fn claim(&self) -> Option<StoreClaim> {
         let source = self.source(StoreClaim::PARTITION).ok()?;
         self.read.lock().get(&(source.topic_id, source.index))?.claim
     }
 
-    /// Returns the claim that counts, if one was recorded before this call.
+    /// Returns the first claim of a store, if any claim was recorded before this call.
     pub async fn current_claim(&self) -> Result<Option<StoreClaim>, MetadataError> {
         if self.claim().is_none() {
             let source = self.source(StoreClaim::PARTITION)?;
@@ -224,12 +226,14 @@ impl MetadataTopic {
             Read::Batches(bytes) => {
                 let mut all = self.read.lock();
                 let partition = all.entry(key).or_default();
-                // The position is lower only if another task has started over meanwhile.
+                // The position can only be below `from` if another task has restarted the replay meanwhile. Discard the
+                // batches in that case.
                 if partition.position.offset >= from.offset { partition.replay(&bytes) } else { Ok(()) }
             }
             Read::Diverged => {
                 let start = self.reader.offset(source, Bound::Start).await?;
-                // A former leader lacks what has been read from its successor.
+                // If the leader has changed, the divergence may be false: a former leader lacks the records that were
+                // already read from its successor.
                 if !self.source(source.index).is_ok_and(|current| current.leader_epoch == source.leader_epoch) {
                     return Err(PartitionError::NewLeader);
                 }
@@ -262,7 +266,8 @@ impl MetadataTopic {
         let Some(topic) = published.image.topic(METADATA_TOPIC) else {
             return Err(self.creation_failure.lock().clone().map_or(MetadataError::NotReady, MetadataError::Uncreated));
         };
-        // With another number, the records of a partition would be looked for in the wrong place.
+        // The metadata partition of a record depends on the number of partitions. With a wrong number, records would be
+        // looked for in the wrong place, so refuse to use the topic.
         let count = topic.partitions.size();
         let partition = topic
             .partitions

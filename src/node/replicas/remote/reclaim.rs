@@ -1,4 +1,5 @@
-//! Frees a disk that is short of space of the oldest segments that the store has, before their local retention ends.
+//! Frees space on a disk that is short of it, by deleting the oldest local segments that the store also has. It does
+//! not wait for their local retention to end.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,7 +15,8 @@ use super::tier::Tier;
 use super::{identity, stored};
 use crate::partition::Partition;
 
-/// Longer than the time between two measurements of a disk, so that no shortage is made up for twice.
+/// The time between two rounds. It is longer than the time between two measurements of a disk, so that the same
+/// shortage does not cause deletions twice.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(tier: &Tier) {
@@ -55,7 +57,8 @@ async fn reclaim(tier: &Tier, volume: &Arc<Volume>) {
     }
 }
 
-/// Asks the store again, since it may have lost a segment since its upload. Returns true if the local one was deleted.
+/// Deletes a local segment if the store has all its records. Asks the store again, because it may have lost a segment
+/// since the upload. Returns true if the local segment was deleted.
 async fn delete_if_stored(tier: &Tier, partition: &Partition, segment: SealedSegment) -> Result<bool, TierError> {
     let log = partition.log();
     let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());

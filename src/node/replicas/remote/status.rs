@@ -58,12 +58,13 @@ struct Failure {
     trouble: Option<Held>,
 }
 
-/// The failures that no success has followed yet.
+/// The current failures. A failure is removed when the same activity next succeeds.
 #[derive(Default)]
 pub(super) struct Statuses(Mutex<BTreeMap<(TopicId, PartitionIndex, Activity), Failure>>);
 
 impl Statuses {
-    /// Records an outcome. Logs when copies or deletions begin to fail and when they work again; readers log their own.
+    /// Records an outcome. Logs when copies or deletions begin to fail, and when they work again. Failed reads are not
+    /// logged here, because the readers log them.
     pub fn record(&self, partition: &Partition, activity: Activity, result: Result<(), impl std::error::Error>) {
         let (key, now) = ((partition.topic_id, partition.id.partition, activity), monotonic());
         let kind = if partition.is_leader() { Trouble::Tier } else { Trouble::TierRead };
@@ -94,7 +95,7 @@ impl Statuses {
         self.0.lock().contains_key(&(partition.topic_id, partition.id.partition, Activity::Copy))
     }
 
-    /// Forgets old failures of reads, and all of partitions for which `is_led` is false.
+    /// Forgets old failures of reads, and all failures of the partitions for which `is_led` returns false.
     pub fn prune(&self, is_led: impl Fn(TopicId, PartitionIndex) -> bool) {
         self.0.lock().retain(|(topic, index, activity), failure| {
             is_led(*topic, *index) && (*activity != Activity::Read || failure.last.elapsed_ms() < READ_FAILURE_MS)

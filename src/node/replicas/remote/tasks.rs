@@ -52,7 +52,8 @@ async fn follow_metadata(tier: &Arc<Tier>) {
     }
 }
 
-/// Keeps one task for each led partition, and one for each replica that has copies to look for.
+/// Keeps one task running for each tiered partition that this broker leads. Keeps another for each replica whose
+/// recorded copies have not yet been seen in the store.
 async fn follow_partitions(tier: &Arc<Tier>, deadlines: &Deadlines) {
     let (mut leading, mut trimming) = (PartitionTasks::new(), PartitionTasks::new());
     loop {

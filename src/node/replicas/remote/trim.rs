@@ -1,6 +1,7 @@
 //! Lets local retention delete the segments whose copies this broker has seen in the cluster's store (`RLMFollowerTask`).
 //!
-//! The record of a copy is not enough: Apache Kafka and earlier releases record one whichever store they write to.
+//! The metadata record of a copy is not enough. Apache Kafka and earlier releases of Ottla record a copy whichever
+//! store they have written it to, so the copy may not be in the cluster's store.
 
 use std::sync::Arc;
 
@@ -17,18 +18,20 @@ use crate::partition::Partition;
 
 /// The number of partitions whose copies are looked for at once.
 const AT_ONCE: i32 = 8;
-/// Fewer failures in a row are not logged: a follower learns of a deletion a little after the store.
+/// Failures are logged only after this many in a row. A few are normal, because a follower learns of a deletion a
+/// little after the segment has left the store.
 const QUIET_FAILURES: u32 = 4;
 
-/// What keeps copied segments on the disk.
+/// What prevents local retention from deleting segments that are recorded as copied.
 pub(super) enum Obstacle {
-    /// This broker has not seen these copies.
+    /// This broker has not yet seen these copies in the store.
     Unseen(Vec<Arc<SegmentMetadata>>),
-    /// No copy has the first offset, and the leader has gone on at the second.
+    /// No copy contains the first offset, and the copies continue at the second.
     Gap(Offset, Offset),
 }
 
-/// Tells a log how far local retention may go. Returns what keeps it from going as far as the copies do.
+/// Tells a log up to which offset local retention may delete. If that is less than what is recorded as copied, returns
+/// the reason.
 pub(super) fn advance(partition: &Partition, segments: &RemoteSegments) -> Option<Obstacle> {
     let log = partition.log();
     if !log.is_tiered() {
@@ -43,12 +46,13 @@ pub(super) fn advance(partition: &Partition, segments: &RemoteSegments) -> Optio
     if !unseen.is_empty() {
         return Some(Obstacle::Unseen(unseen));
     }
-    // A leader fills its gaps. For a follower, a gap shows only once a whole copy follows it.
+    // A gap is no obstacle for a leader, which copies the missing offsets itself. A follower reports a gap only once it
+    // has seen a complete copy after the gap.
     let next = segments.next_start(&lineage, end).filter(|_| !partition.is_leader())?;
     (segments.seen_end(&lineage, next) > next).then_some(Obstacle::Gap(end, next))
 }
 
-/// Runs until a replica has no obstacle, or is gone.
+/// Keeps trying to remove a replica's obstacle. Ends when there is no obstacle, or the replica is gone.
 pub(super) async fn run(tier: Arc<Tier>, (topic, index): TopicIdPartition) {
     let (mut failures, mut trouble) = (0_u32, None);
     while let Some(partition) = tier.partitions.get(topic, index) {
@@ -79,7 +83,8 @@ async fn clear(tier: &Tier, partition: &Partition) -> Result<(), TierError> {
     identity::check(tier).await?;
     let mut first_absent = None;
     for segment in unseen {
-        // While one copy stays absent, it is not worth asking for the other absent ones again.
+        // Once one copy is absent, retention cannot pass it. So do not ask again for later copies that are known to be
+        // absent.
         if first_absent.is_some() && known()?.absent_at(&segment).is_some() {
             continue;
         }

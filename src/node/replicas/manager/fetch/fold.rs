@@ -14,7 +14,8 @@ use crate::read::{Hidden, Pending, Read, ReadFailure, Records, Wanted, local};
 use crate::replica_selector::ReplicaSelector;
 use crate::room::Treatment;
 
-/// The size of a response whose records are copied to memory. Its first batch may be larger.
+/// The size limit of a response whose records are copied to memory because file descriptors are scarce. The first batch
+/// may exceed the limit.
 const COPIED_BYTES: usize = 4 << 20;
 
 impl ReplicaManager {
@@ -99,7 +100,8 @@ impl ReplicaManager {
             Reader::Repairer => partition.check_epoch(requested.leader_epoch)?,
         }
         let log = partition.log();
-        // Before the log start offset is read, from which a follower learns how much could be compared.
+        // Compare the epochs before reading the log start offset. The follower learns from that offset how much of its
+        // log could be compared.
         let divergence = diverging(partition, requested);
         let high_watermark = log.high_watermark();
         let last_stable_offset = log.last_stable_offset();
@@ -130,7 +132,7 @@ impl ReplicaManager {
             Reader::Follower(follower, _) => self.partitions.room.treatment(partition, follower),
             Reader::Consumer { .. } | Reader::Repairer => Treatment::default(),
         };
-        // A follower at the high watermark may join the ISR with this very fetch.
+        // Do not throttle a follower that has reached the high watermark: it may join the ISR with this very fetch.
         let is_throttled = from < high_watermark && self.is_throttled(partition, params.reader);
         let is_withheld = treatment.is_paused || is_throttled || response.is_full;
         let bytes_left = response.limit.saturating_sub(response.bytes);
@@ -166,7 +168,8 @@ impl ReplicaManager {
             Found::Nothing => from < wanted.offsets.end,
             _ => false,
         };
-        // A response without records must wait, or its reader would ask again at once and get no further.
+        // Records that did not fit make the response urgent only if it already has some records. An empty response must
+        // wait, or its reader would ask again at once and get no further.
         if has_left_records && response.bytes > 0 {
             response.has_left_records = true;
             response.is_full |= bytes_left < own_max;
@@ -184,7 +187,8 @@ impl ReplicaManager {
                 log_start: requested.log_start,
                 is_spared: treatment.is_spared && from < end,
             };
-            // No epoch vouches for records below the log start. Such a follower joins the ISR when it has dropped them.
+            // If all of a follower's records are below the log start offset, no leader epoch shows that they match this
+            // log. Such a follower may join the ISR only after it has dropped them.
             let has_only_deleted = fetch.fetch_offset == log_start && (0..log_start.0).contains(&fetch.log_start.0);
             if !has_only_deleted || partition.is_in_sync(follower) {
                 self.isr.record_follower_fetch(partition, fetch, requested.leader_epoch)?;
@@ -205,11 +209,12 @@ impl ReplicaManager {
 struct ResponseSize {
     limit: usize,
     bytes: usize,
-    /// True if records did not fit, within this limit or their partition's. Whole batches may never add up to
-    /// `min_bytes` then, so the response is sent at once. Kafka reaches the limit with a part of a batch.
+    /// True if some records did not fit within this limit or their partition's limit. Whole batches may then never add
+    /// up to `min_bytes`, so the response is sent at once. Kafka needs no such rule, because it fills a response up to
+    /// the limit with a part of a batch.
     has_left_records: bool,
-    /// True once the limit has cut a partition's records short. Kafka fills the rest with a part of a batch, so it sends
-    /// nothing of later partitions either.
+    /// True once this limit has cut a partition's records short. Later partitions then get no records. That matches
+    /// Kafka, which fills the remaining space with a part of a batch.
     is_full: bool,
 }
 

@@ -10,9 +10,10 @@ use crate::manager::ReplicaManager;
 use crate::purgatory::DelayedFetch;
 use crate::read::{Pending, ReadFailure};
 
-/// Time after which a read is tried again that found its disk busy.
+/// The time after which a read is retried if its disk was busy.
 const DISK_RETRY: Duration = Duration::from_millis(10);
-/// The longest wait of a fetch with unavailable records. A failure of remote storage is forgotten after a second.
+/// The longest wait of a fetch for records that are unavailable. It is short, because a failure of remote storage is
+/// remembered for only a second, and the read can then be tried again.
 const UNAVAILABLE_WAIT_MS: u64 = 500;
 
 /// A fetch that has been parked on its partitions since before it read them, so any later change wakes it.
@@ -95,7 +96,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns the deadline of a fetch that has got `result`, which is not enough.
+    /// Returns the new deadline of a fetch whose read has returned `result`, which is not enough to respond yet.
     fn deadline_after(&self, result: &FetchResult, started: Instant, deadline: Instant) -> Instant {
         let now = monotonic();
         if now >= deadline && result.has_only_pending() {

@@ -1,5 +1,5 @@
-//! Chooses the remote segment behind which a follower starts, and downloads its leader epochs and producer snapshot
-//! (`TierStateMachine.buildRemoteLogAuxState`).
+//! Chooses the remote segment after which a follower starts its log, and downloads the leader epochs and the producer
+//! snapshot for that point (`TierStateMachine.buildRemoteLogAuxState`).
 
 use remote_storage::IndexKind;
 use replication::epochs::EpochCache;
@@ -19,15 +19,16 @@ pub async fn download(
     from_last_tiered: bool,
 ) -> Result<Beginning, RemoteReadError> {
     let (store, segments) = (store_of(remote)?, current_segments(remote, partition).await?);
-    // Any segment with the leader's last tiered record has the leader's epochs up to that record.
+    // Any segment that contains the leader's last tiered record also has the leader's epochs up to that record.
     let last = segments.holding(last_epoch, last_offset).min_by_key(|it| segments.absent_at(it));
     let last = last.ok_or(RemoteReadError::NoSegment(last_offset))?;
     let reader = SegmentReader::new(&store, last);
     let checkpoint = reader.index(IndexKind::LeaderEpoch).await?;
     let epochs = EpochCache::from_checkpoint(&String::from_utf8_lossy(&checkpoint));
     let epochs = epochs.map_err(|error| reader.damaged(error))?;
-    // A snapshot describes the end of its segment, so that end must be in the leader's log, and the leader must have
-    // what follows it. After an unclean election, the store also has segments of another history.
+    // A producer snapshot describes the end of its segment. So a segment is usable only if its end is part of the
+    // leader's log, and if the leader's disk has the records after it. The first is not a given: after an unclean
+    // election, the store also has segments of a log that has diverged.
     let usable = segments.all().filter(|it| {
         it.state == SegmentState::CopyFinished
             && (local_start.plus(-1)..=last_offset).contains(&it.end_offset)

@@ -12,7 +12,8 @@ use super::RemoteRecords;
 /// Above this size the oldest records are dropped. Their fetch then reads them again, most likely from the store's cache.
 const MAX_BYTES: usize = 64 << 20;
 
-/// Names a read. The epoch and the truncations keep the records of one history from a reader of another.
+/// Identifies a read. The leader epoch and the number of truncations are part of the key, so that records which were
+/// read for an earlier state of the log are never served for a later one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
     pub partition: TopicIdPartition,
@@ -42,7 +43,7 @@ impl Outcomes {
         self.reads.len() - self.finished.len()
     }
 
-    /// Returns the state of a read that serves `key`; `None` if there is none.
+    /// Returns the state of an existing read that can serve `key`; `None` if there is none.
     pub fn find(&self, key: Key) -> Option<Poll<Result<RemoteRecords, ErrorCode>>> {
         let (found, outcome) = self.last_at_or_before(key)?;
         match outcome {
@@ -55,7 +56,7 @@ impl Outcomes {
         }
     }
 
-    /// Drops the records that end where `key` begins, because the reader has had them.
+    /// Drops the records that end where `key` begins, because the reader has already received them.
     pub fn expire_passed(&mut self, key: Key) {
         if let Some((found, Some(Ok(records)))) = self.last_at_or_before(key)
             && records.next_offset == key.from
@@ -101,7 +102,8 @@ impl Outcomes {
     }
 }
 
-/// Counts a little for the entry itself, so that small outcomes are bounded too.
+/// Returns the memory that an outcome takes. It includes a fixed amount for the entry itself, so that the number of
+/// small outcomes is bounded too.
 fn size_of_outcome(outcome: &Result<RemoteRecords, ErrorCode>) -> usize {
     1024 + outcome.as_ref().map_or(0, |records| records.bytes.len())
 }

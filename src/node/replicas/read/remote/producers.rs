@@ -15,8 +15,8 @@ use crate::remote::RemoteLogManager;
 
 const READ_BYTES: usize = 4 << 20;
 
-/// Replays the remote batches below `end`, from the last intact snapshot or else from `at_start`. Offsets that the tier
-/// lacks count as empty.
+/// Returns the producer state at `end`, by replaying the remote batches below that offset. The replay starts from the
+/// last intact snapshot in the tier, or else from `at_start`. Offsets that the tier lacks count as empty.
 pub async fn producers_in_tier(
     remote: &RemoteLogManager,
     partition: &Partition,
@@ -27,7 +27,8 @@ pub async fn producers_in_tier(
     let (start, lineage) = (log.start_offset(), Lineage::new(&log.leader_epochs(), log.end_offset()));
     let below = Vec::from_iter(segments.live_from(&lineage, start).take_while(|it| it.first_offset < end));
     let mut producers = at_start.below(start.min(end));
-    // A snapshot describes the end of its segment, which may belong to another history.
+    // A snapshot describes the end of its segment. Use it only if that end is part of this log, and not of a log that
+    // has diverged.
     for live in below.iter().rev().filter(|it| it.last_offset == it.metadata.end_offset && it.last_offset < end) {
         let snapshot = SegmentReader::new(&store, &live.metadata).index(IndexKind::ProducerSnapshot).await?;
         if let Ok(stored) = Producers::from_snapshot(&snapshot, live.last_offset.plus(1), host::clock::now(), i64::MAX)

@@ -1,4 +1,5 @@
-//! Searches a tiered log: first the remote segments of its own lineage, then its local ones.
+//! Searches a tiered log: first the remote segments that match its leader epochs (its *lineage*), then its local
+//! segments.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use super::{RemoteFetch, RemoteReadError, RemoteRecords};
 use crate::partition::Partition;
 use crate::remote::{MetadataError, RemoteLogManager};
 
-/// A reader that is this close to the end of a segment has the beginning of the next one downloaded.
+/// When a reader is this close to the end of a segment, the beginning of the next segment is downloaded in advance.
 const PREFETCH_WITHIN_BYTES: u64 = 8 << 20;
 
 /// Both tiers of a log at one moment.
@@ -33,7 +34,7 @@ pub fn store_of(remote: &RemoteLogManager) -> Result<RemoteStore, RemoteReadErro
     Ok(remote.store().cloned().ok_or(MetadataError::Off)?)
 }
 
-/// Returns a partition's remote segments, with all that were recorded before the call.
+/// Returns a partition's remote segments, including all that were recorded before this call.
 pub async fn current_segments(
     remote: &RemoteLogManager,
     partition: &Partition,
@@ -121,7 +122,7 @@ impl<'a> Search<'a> {
         let mut found = Vec::new();
         loop {
             while from < self.local_start {
-                // Without every segment, aborted records could pass for committed ones.
+                // Fail if a segment is missing. Otherwise aborted records could pass for committed ones.
                 let live = self.segments.find(&self.lineage, from).ok_or(RemoteReadError::NoSegment(from))?;
                 let aborted = SegmentReader::new(&self.store, &live.metadata).aborted().await?;
                 for txn in aborted.into_iter().filter(|txn| (from..=live.last_offset).contains(&txn.last_offset)) {
@@ -170,7 +171,8 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Returns batches from `offsets.start` on, even if the disk should have them too; none if no copy has that offset.
+/// Returns batches from the tier, starting at `offsets.start`, even for offsets that should also be on the disk. The
+/// result is empty if no remote segment has that offset.
 pub async fn copy_of(
     remote: &RemoteLogManager,
     partition: &Partition,

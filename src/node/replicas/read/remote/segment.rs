@@ -1,4 +1,5 @@
-//! Reads one remote segment. Nothing that the store returns is trusted: what is damaged is dropped from its cache.
+//! Reads one remote segment. Nothing that the store returns is trusted. If a segment turns out to be damaged, it is
+//! dropped from the store's cache.
 
 use std::fmt::Display;
 
@@ -58,8 +59,9 @@ impl<'a> SegmentReader<'a> {
         remote_index::aborted(&self.index(IndexKind::Transaction).await?).map_err(|error| self.damaged(error))
     }
 
-    /// Returns the batches from the one that contains `from` and below `upto`, up to `max_bytes` but at least one; the
-    /// offset after them; and how many bytes of the segment follow. `None` if there is no such batch.
+    /// Reads batches below `upto`, starting with the one that contains `from`. Reads up to `max_bytes`, but at least
+    /// one batch. Returns the batches, the offset after them, and the number of bytes that follow in the segment.
+    /// Returns `None` if there is no such batch.
     pub async fn batches(
         &self,
         from: Offset,
