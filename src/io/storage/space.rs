@@ -9,7 +9,8 @@
 //! For example, broker 1 has a disk of 100 GiB, so `ottla.disk.min.free.bytes` is 1 GiB by default. The levels are half
 //! of that apart. The topic `clicks` grows fast, and `orders` grows slowly.
 //!
-//! 1. At 2.5 GiB free, the level is `Low`. Repairs, moves and mirrors wait, and retention runs every five seconds.
+//! 1. At 2.5 GiB free, the level is `Low`. Mirrors wait, as do repairs and moves of more than 128 MiB. Retention runs
+//!    every five seconds.
 //! 2. At 2 GiB, the level is `Tight`. The producers of `clicks` are refused, and those of `orders` continue.
 //! 3. If the free space still falls to 1 GiB, the level is `Full`, and the producers of `orders` are refused too.
 //!    Offset commits and the metadata log are still written.
@@ -92,7 +93,7 @@ pub struct Volume {
 pub struct Status {
     /// The level and the fastest-growing topics, which together decide who may write.
     pub shortage: Shortage,
-    /// The time until producers are refused; `None` if that is too far off to predict.
+    /// The time until producers are refused; `None` if the free space is not shrinking, or that time is too far off.
     pub full_in: Option<Duration>,
     /// The topics that have grown most, the fastest first.
     pub growing: Vec<GrowingTopic>,

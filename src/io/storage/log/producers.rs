@@ -46,8 +46,8 @@ impl ProducerState {
         }
     }
 
-    /// Locks the state for a query or a minor change. The change must not open or end a transaction, and must not add
-    /// or remove a producer.
+    /// Locks the state for a query or a minor change. The change must not open or end a transaction. If it may change
+    /// the number of producers, the caller must call `recount` before it releases the lock.
     pub(super) fn lock(&self) -> MutexGuard<'_, Producers> {
         self.state.lock()
     }

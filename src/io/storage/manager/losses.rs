@@ -30,8 +30,8 @@ impl LogManager {
         self.losses.lock().vanished.keys().copied().collect()
     }
 
-    /// For a log that has lost records up to `lost_end`, returns the offset up to which those records may have been
-    /// committed.
+    /// For a log that has lost records up to `lost_end`, returns the end of the lost records that count as committed.
+    /// Records that were synced, but were above the stored high watermark, do not count.
     pub fn committed_below(&self, at: &TopicPartition, lost_end: Offset) -> Offset {
         match self.losses.lock().uncommitted.get(at) {
             Some(uncommitted) if uncommitted.end == lost_end => uncommitted.start,

@@ -46,8 +46,9 @@ impl Thresholds {
         }
     }
 
-    /// Returns the balance above which a level ends. That is halfway to the next better level's threshold, so that
-    /// writers are not stopped and restarted by small changes, such as the write of a checkpoint.
+    /// Returns the balance above which a level ends. That is half a step above the level's threshold, or an eighth of
+    /// the reserve for the levels that use up the reserve. The margin keeps writers from being stopped and restarted by
+    /// small changes, such as the write of a checkpoint.
     pub fn end_of(self, level: Level) -> i64 {
         let margin = if level >= Level::Depleted { self.reserve / 8 } else { self.step / 2 };
         self.of(level).saturating_add(margin)
@@ -103,7 +104,8 @@ pub(crate) const BYTES_PER_LOG: u64 = 16 << 10;
 pub(crate) const MIN_ROLLED_BYTES: u64 = 4 * BYTES_PER_LOG;
 
 /// If the active segments together hold more than a quarter of the `space` that the logs have, returns the size from
-/// which they should be rolled. That size is half their mean size, so rolling seals at least half of their bytes.
+/// which they should be rolled. That size is half their mean size, so that rolling seals at least half of their bytes,
+/// but it is never below `MIN_ROLLED_BYTES`.
 pub(super) fn roll_from_bytes(space: u64, logs: u64, active_bytes: u64) -> Option<u64> {
     let mean = active_bytes.checked_div(logs)?;
     (active_bytes > space / 4).then_some((mean / 2).max(MIN_ROLLED_BYTES))

@@ -90,8 +90,8 @@ impl Log {
         }
     }
 
-    /// Returns true if a batch confirms the largest timestamp in the time index. Retention deletes by that timestamp,
-    /// so it must not be damaged. Otherwise marks the segment as suspect.
+    /// Returns true if a batch confirms the largest timestamp in the time index, by which retention deletes. If no
+    /// batch confirms that timestamp, marks the segment as suspect.
     pub(in crate::log) fn confirms_age(&self, segment: &Segment) -> io::Result<bool> {
         let newest = segment.max_timestamp_so_far();
         if newest.timestamp.0 < 0 {
