@@ -34,8 +34,8 @@ pub(super) async fn sign_of_company(config: &NodeConfig) -> Option<String> {
         return None;
     }
     // If only `listeners` is overridden, the bootstrap servers keep the default of a single node, and that is no sign
-    // of other nodes. Several nodes could also name that address, but they would not keep the default node id and the
-    // default replication factor of the offsets topic.
+    // of other nodes. Several nodes could also name that address, but they would change both the node id and the
+    // replication factor of the offsets topic.
     let preset = preset::single_node();
     let is_preset = |key: &str| config.settings().get(key) == preset.get(key);
     if is_preset(BOOTSTRAP) && (is_preset("node.id") || is_preset("offsets.topic.replication.factor")) {

@@ -97,8 +97,8 @@ impl ShareFetch {
             return true;
         }
         let has_lost_leadership = self.find_share_partitions();
-        // As in Kafka, only a lost leadership ends the wait of a parked fetch. After any other error, the client would
-        // fetch again and get the same error at once.
+        // As in Kafka, the only error that ends the wait of a parked fetch is a lost leadership. After any other error,
+        // the client would fetch again and get the same error at once.
         let is_hopeless = self.woken.is_none() && self.targets.iter().all(Target::has_failed);
         let is_due = is_last || has_lost_leadership || is_hopeless;
         if is_due || self.has_enough() {
