@@ -202,7 +202,7 @@ fn registration(replicas: &ReplicaManager, partition: &Arc<Partition>) -> Option
     published.image.topic_by_id(topic)?.partitions.get(&index).cloned()
 }
 
-/// Returns true if this broker leads the partition and has enough successors. A follower never gives up its place. So
+/// Returns true if this broker leads the partition and has enough successors. A follower never begins a handover. So
 /// even if several disks stall together, a partition keeps a leader, and as many in-sync replicas as its writes need.
 fn can_hand_over_to(replicas: &ReplicaManager, partition: &Arc<Partition>, successors: Successors) -> bool {
     let Some(registered) = registration(replicas, partition) else { return false };

@@ -36,7 +36,7 @@ pub(super) struct Removals {
 /// The result of a comparison so far.
 #[derive(Default)]
 pub(super) struct Found {
-    /// In these ranges, none of the other replicas has any of this log's expired tombstones and markers.
+    /// In these ranges, none of the compared replicas has any of this log's expired tombstones and markers.
     pub(super) removed: Vec<Range<Offset>>,
     /// The first expired tombstone or marker that another replica still has, and the broker of that replica.
     pub(super) first_kept: Option<CompactedReplica>,
