@@ -23,6 +23,7 @@ use sorting::Order as _;
 use super::changes::Change;
 use super::{CreateError, Hosted, LogManager, LogSpec, Unopened, names};
 use crate::log::Log;
+use crate::meta_properties::MetaProperties;
 
 /// The file in a stray log with committed records that the kept log lacked. It has the offset and the leader epoch of the
 /// last of them.
@@ -47,8 +48,8 @@ impl LogManager {
         mut copies: Vec<Hosted>,
         assigned: Option<DirectoryId>,
     ) -> Option<Hosted> {
-        let may_be_outdated =
-            assigned.is_some_and(|id| self.is_missing(id)) && copies.iter().all(|copy| self.is_left_over(at, copy));
+        let lacks_assigned = assigned.is_some_and(|id| self.is_missing(id) && !self.has_id_moved_away(at, id));
+        let may_be_outdated = lacks_assigned && copies.iter().all(|copy| self.is_left_over(at, copy));
         if copies.len() == 1 && !may_be_outdated {
             return copies.pop();
         }
@@ -135,6 +136,14 @@ impl LogManager {
             all.extend(unopened.undecided.iter().map(|copy| (at.clone(), copy.clone())));
         }
         all
+    }
+
+    /// Returns true if `metadata.log.dir` has this directory id, but no log of the partition. A voter's id moves with its
+    /// metadata log. The partitions stay behind under a new id, so no disk is missing.
+    fn has_id_moved_away(&self, at: &TopicPartition, id: DirectoryId) -> bool {
+        let Some(dir) = &self.config.metadata_dir else { return false };
+        let Ok(Some(meta)) = MetaProperties::read(dir) else { return false };
+        meta.directory_id == Some(id) && !host::fs::exists(dir.join(at.to_string()))
     }
 
     /// Returns true if a copy of a replicated log was in use in this directory before. A folder that an operator has

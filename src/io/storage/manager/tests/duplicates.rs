@@ -128,3 +128,24 @@ fn a_log_does_not_stand_in_for_one_in_a_missing_directory_unless_it_was_moved_by
         assert!(ask(&logs, id, true).is_ok(), "{name}");
     }
 }
+
+#[test]
+fn a_log_is_used_if_its_directory_id_has_moved_with_the_metadata_log() {
+    // If the metadata directory has a log of the partition, it was only left out of `log.dirs`.
+    for (folder, is_used) in [("metadata", true), ("metadata/t-0", false)] {
+        let (root, id) = (tempfile::tempdir().unwrap(), host::random::uuid());
+        open(root.path(), 1).shutdown(BrokerEpoch(1));
+        write(root.path(), 0, id, (&[0], 1));
+        let (old_dir, metadata_dir) = (root.path().join("0"), root.path().join("metadata"));
+        host::fs::create_dir_all(root.path().join(folder)).unwrap();
+        let meta = MetaProperties::read(&old_dir).unwrap().unwrap();
+        let assigned = meta.directory_id;
+        meta.write(&metadata_dir, now()).unwrap();
+        MetaProperties { directory_id: None, ..meta }.write(&old_dir, now()).unwrap();
+
+        let settings = LogManagerConfig { metadata_dir: Some(metadata_dir), ..config(root.path(), 1) };
+        let logs = LogManager::open(settings, now()).unwrap();
+        logs.load(|_| replicated(), |_, _| false, |_| assigned, now());
+        assert_eq!(logs.get(&at("t", 0)).is_some(), is_used, "{folder}");
+    }
+}
