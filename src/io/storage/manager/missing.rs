@@ -92,12 +92,15 @@ impl LogManager {
         let mut missing = self.missing.lock();
         let waiting = missing.without_log.difference(&partitions).next().cloned();
         missing.led_elsewhere = partitions;
+        let ids = Vec::from_iter(missing.ids.iter().map(DirectoryId::to_string)).join(",");
         drop(missing);
         let Some(example) = waiting else { return };
+        // A node without another directory exits, so health cannot name the ids.
+        let or_setting = if ids.is_empty() { String::new() } else { format!(", or set ottla.lost.log.dir.ids={ids}") };
         for directory in self.dirs.iter().filter(|directory| !directory.is_formatted.load(Relaxed)) {
             directory.dir.fail(format_args!(
-                "{} is not formatted, and the log of {example} is missing: mount the disk and restart the node, or run \
-                 `ottla format --ignore-formatted` if the disk is new",
+                "{} is not formatted, and the log of {example} is missing: mount the disk and restart the node. Only \
+                 if the disk is new, run `ottla format --ignore-formatted`{or_setting}",
                 directory.dir.path().display()
             ));
         }

@@ -149,3 +149,11 @@ fn a_log_is_used_if_its_directory_id_has_moved_with_the_metadata_log() {
         assert_eq!(logs.get(&at("t", 0)).is_some(), is_used, "{folder}");
     }
 }
+
+#[test]
+fn a_bare_mount_point_fails_with_the_id_of_the_missing_directory() {
+    let (root, missing): (_, DirectoryId) = (tempfile::tempdir().unwrap(), host::random::uuid());
+    let logs = start(root.path(), Some(missing), false);
+    let reason = logs.dirs().find_map(|dir| dir.failure()).unwrap();
+    assert!(reason.ends_with(&format!("ottla.lost.log.dir.ids={missing}")), "{reason}");
+}
