@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use host::clock::monotonic;
 use host::sync::Mutex;
 use host::task::{Worker, compiled_once};
 use host::troubles::{Held, Trouble};
@@ -27,6 +28,9 @@ use crate::partitions::Partitions;
 
 /// How often the leaders are asked while a replica waits.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// How long a start with an unformatted directory waits for the leaders. If one of them has just failed, this is enough
+/// for its session to expire and for another broker to take over.
+const NEW_DISK_PATIENCE: Duration = Duration::from_secs(15);
 
 /// The replicas of this broker that wait for another broker to lead.
 pub struct WaitingReplicas {
@@ -61,9 +65,28 @@ impl WaitingReplicas {
     pub async fn check_dirs(&self) -> Result<(), host::task::JoinError> {
         let (logs, assigned) = (self.logs.clone(), self.assigned_dirs());
         let in_doubt = host::task::blocking(move || logs.survey_dirs(&assigned)).await?;
-        let confirmed = self.ask_leaders(&in_doubt).await;
+        let deadline = monotonic().plus(NEW_DISK_PATIENCE);
+        let mut confirmed = self.ask_leaders(&in_doubt).await;
+        while monotonic() < deadline && self.is_new_disk_at_stake(&in_doubt, &confirmed) {
+            host::task::sleep(INTERVAL).await;
+            confirmed = self.ask_leaders(&in_doubt).await;
+        }
         self.logs.set_led_elsewhere(confirmed.into_keys().collect_set());
         Ok(())
+    }
+
+    /// Returns true if an unformatted directory would go offline only because leaders have not answered yet. A partition
+    /// without another replica gets no other leader, so waiting would not help then.
+    fn is_new_disk_at_stake(&self, in_doubt: &BTreeSet<TopicPartition>, confirmed: &Confirmed) -> bool {
+        if self.logs.unformatted_dirs().is_empty() {
+            return false;
+        }
+        let published = self.metadata.published();
+        let has_other_replica = |at: &&TopicPartition| {
+            published.image.partition(&at.topic, at.partition).is_some_and(|it| it.replicas.len() > 1)
+        };
+        let unconfirmed = Vec::from_iter(in_doubt.iter().filter(|at| !confirmed.contains_key(at)));
+        !unconfirmed.is_empty() && unconfirmed.iter().all(has_other_replica)
     }
 
     /// Starts the task that ends the waits.

@@ -32,6 +32,19 @@ fn a_running_cluster_takes_a_new_a_replaced_and_a_removed_disk_without_a_command
 }
 
 #[test]
+fn a_replaced_disk_is_used_although_a_leader_answers_late() {
+    let mut site = Site::start(3, "", &[]);
+    site.stop(&site.nodes[..1]);
+    site.nodes[0].machine.wipe_second_disk();
+    site.nodes[1..].iter().for_each(|leader| site.nodes[0].machine.cut_to_port(&leader.machine, 9092));
+    site.nodes[0].start();
+    site.lab.world.run_for(13 * SECOND);
+    site.lab.world.heal();
+    site.await_whole("the replaced disk is filled");
+    assert!(has_logs(&site, B));
+}
+
+#[test]
 fn replicas_wait_until_another_broker_leads_and_the_mount_point_stays_bare() {
     let mut site = Site::start(3, "", &[]);
     site.nodes.iter().for_each(|node| node.machine.power_off());

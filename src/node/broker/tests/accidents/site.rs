@@ -187,7 +187,7 @@ impl Site {
     pub fn start_all(&mut self) {
         for group in [&mut self.nodes, &mut self.strangers] {
             group.iter_mut().filter(|node| !node.machine.is_running()).for_each(Node::start);
-            self.lab.world.run_until(20 * SECOND, || group.iter().all(|node| node.state() != State::Starting));
+            self.lab.world.run_until(40 * SECOND, || group.iter().all(|node| node.state() != State::Starting));
         }
         self.lab.world.run_for(2 * SECOND);
         assert_eq!(self.lab.world.panics(), [""; 0]);
