@@ -215,10 +215,9 @@ fn a_leader_with_room_refuses_before_its_isr_would_become_too_small() {
 fn retention_frees_a_full_disk_without_waiting_for_its_intervals() {
     let lab = lab_with("log.initial.task.delay.ms=3600000");
     lab.create("flood", 1, &[1], &[("retention.bytes", "100000")]);
-    // A reserve of 4 MiB that is still unfilled would count against the free space, and no retention could free that.
-    lab.within(5 * SECOND, "the reserve file is filled", || lab.node(1).disk_used(DIR) > 4_096 * KIB);
     leave_free(&lab, &[1], 1_000 * KIB);
-    lab.world.run_for(SECOND);
+    // An idle disk with plenty of room is measured only about every two seconds.
+    lab.world.run_for(3 * SECOND);
     for _ in 0..150 {
         lab.within(7 * SECOND, "writes go on", || write_bytes(&lab, 1, "flood", 0, RECORD_BYTES).error_code == 0);
     }

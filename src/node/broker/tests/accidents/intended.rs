@@ -40,6 +40,7 @@ fn a_replaced_disk_is_used_although_a_leader_answers_late() {
     site.nodes[0].start();
     site.lab.world.run_for(13 * SECOND);
     site.lab.world.heal();
+    site.start_all();
     site.await_whole("the replaced disk is filled");
     assert!(has_logs(&site, B));
 }
