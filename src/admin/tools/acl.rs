@@ -186,7 +186,7 @@ async fn add(cluster: &mut Cluster, args: &AddArgs, is_dry_run: bool) -> Result<
     Ok(changes.report("added"))
 }
 
-/// Returns the filter that matches no other ACL.
+/// Returns the filter that matches exactly this ACL.
 fn only(acl: &Acl) -> AclFilter {
     AclFilter {
         resource_type: acl.resource_type,

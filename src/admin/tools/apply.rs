@@ -1,7 +1,7 @@
 //! `ottla apply`: makes a cluster match a file. [`export`] writes such a file.
 //!
-//! The [`File`] is compared with the cluster, which gives a [`plan`] of steps. All are checked before the first is made.
-//! [`fit`] and [`state`] take entries out of the file before that.
+//! The [`File`] is compared with the cluster, which gives a [`plan`] of steps. All steps are checked before the first
+//! step is carried out. Before the comparison, [`fit`] and [`state`] take entries out of the file.
 
 mod batches;
 mod current;
@@ -105,7 +105,8 @@ async fn check_cluster_id(cluster: &mut Cluster, file: &File) -> Result<(), Tool
 }
 
 impl ApplyArgs {
-    /// Plans again if another client is quicker, as when each node of a cluster applies the file at its start.
+    /// Plans the steps and carries them out. Plans again if another client has made a change first, which happens when
+    /// each node of a cluster applies the file at its start.
     async fn apply(
         &self,
         cluster: &mut Cluster,
@@ -127,7 +128,8 @@ impl ApplyArgs {
             steps.retain(|(step, _)| !outcomes.iter().any(|done| done.step == *step));
             let done = outcomes.len();
             outcomes.extend(steps.into_iter().map(|(step, place)| Outcome::new(step, place)));
-            // Once a step is made, what it has removed cannot be counted again.
+            // Make the preview only while no step is done. Once a step has removed something, that can no longer be
+            // counted.
             if done == 0 {
                 summary.preview = Preview::of(cluster, file, &outcomes).await;
             }

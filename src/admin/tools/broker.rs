@@ -193,7 +193,7 @@ async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &Exec
         return Err(ToolError::Usage(format!("there is no broker {id}")));
     }
     if cordon {
-        // A drain that cannot be planned must leave nothing cordoned.
+        // Plan once before cordoning, so that a drain that cannot be planned leaves nothing cordoned.
         plan_drain(cluster, &hosts, &drained).await?;
         // Cordon first, so that no new topic places a replica on these brokers during the drain.
         for id in &drained {
@@ -203,7 +203,7 @@ async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &Exec
             }
             let changes = [(CORDONED.to_owned(), Some("*".to_owned()))];
             configs::alter(cluster, &Resource::broker(*id), &changes, args.dry_run).await?;
-            // Say so at once: it stays cordoned if a later step fails.
+            // Report the cordon at once, because the broker stays cordoned if a later step fails.
             note(format!("broker {id} {} cordoned", if args.dry_run { "would be" } else { "is" }));
         }
     }

@@ -1,7 +1,10 @@
 //! `ottla apply --state`: applies the edits of a file, and leaves alone what was changed by other means.
 //!
-//! A node's [`State`] has its last file, and the [`history`] has what all files have said. From both, [`start`] decides
-//! what is applied, and [`filter`] takes the other values out of the file. A missing topic is always created.
+//! A node's [`State`] records its last file, and the [`history`] records the values that the files of all nodes have
+//! contained. From both, [`start`] decides which values are applied, and [`filter`] takes the other values out of the
+//! file. A missing topic is always created.
+//!
+//! The head of `state/start.rs` has the rules, and a worked example with three nodes.
 
 pub mod commands;
 mod filter;
@@ -31,11 +34,11 @@ use history::{History, hash};
 /// The key for the text of a rule.
 const RULE: &str = "rule";
 
-/// What a file said when it was applied to a cluster.
+/// The values that a file contained when it was applied to a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Hash, Serialize, Deserialize)]
 pub struct State {
     cluster_id: String,
-    /// The values of each entry, by the name that the output has for it.
+    /// The values of each entry, keyed by the name under which the command's output shows the entry.
     entries: BTreeMap<String, Configs>,
     /// The ids of the file's topics, by the names of their entries.
     #[serde(default)]
@@ -43,7 +46,7 @@ pub struct State {
     /// The revision of the history after the run.
     #[serde(default)]
     revision: u64,
-    /// Only if the cluster does not keep it.
+    /// The history, if it is kept in this file. `None` if the cluster keeps it.
     #[serde(skip_serializing_if = "Option::is_none")]
     history: Option<History>,
 }
@@ -77,7 +80,7 @@ impl State {
         Ok(())
     }
 
-    /// Takes a topic whose id was not noted for the one that exists.
+    /// Fills in the topic ids that were not recorded, by assuming that each such topic is the topic that exists now.
     fn add_missing_topic_ids(&mut self, present: &Self) {
         for (entry, id) in &present.topic_ids {
             self.topic_ids.entry(entry.clone()).or_insert_with(|| id.clone());
@@ -101,7 +104,7 @@ impl State {
         }
     }
 
-    /// A failure is only a warning: a node must start on a full disk.
+    /// Writes the state to `path`. A failure is only a warning, because a node must be able to start on a full disk.
     pub fn write(&self, path: &Path) {
         if let Err(error) = host::fs::write_atomically(path, &serde_json::to_vec_pretty(self).unwrap_or_default()) {
             note(format!(
@@ -131,7 +134,8 @@ impl State {
         hash(self.triples().flatten())
     }
 
-    /// A topic that was created again has other keys.
+    /// Returns the hash that identifies a key of an entry. The hash includes the topic id, so a topic that was deleted
+    /// and created again has different hashes.
     fn hash_of_key(&self, entry: &str, key: &str) -> u64 {
         hash([entry, self.topic_ids.get(entry).map_or("", String::as_str), key])
     }

@@ -1,4 +1,5 @@
-//! `ottla broker can-stop`: whether nodes may stop without an outage. What cannot be checked counts as a reason not to.
+//! `ottla broker can-stop`: checks whether nodes may stop without an outage. Anything that cannot be checked counts as
+//! a reason not to stop.
 
 mod partitions;
 mod troubles;
@@ -79,7 +80,8 @@ pub async fn run(cluster: &mut Cluster, args: &CanStopArgs) -> Result<Report, To
         return Err(ToolError::Usage(format!("there is no node {id}")));
     }
     obstacles.extend(partitions::obstacles(cluster, &states, &brokers, &stopping, &args.ignore_topic).await?);
-    // Whatever is missing either is an obstacle, or only leaves the names of groups out.
+    // Discard the list of missing results. Anything that is missing either is already an obstacle, or only leaves out
+    // the names of groups.
     cluster.missing().take();
 
     let can_stop = obstacles.is_empty();

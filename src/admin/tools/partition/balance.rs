@@ -56,9 +56,10 @@ struct BalancePlan {
     moves: Vec<Move>,
     /// The number of bytes that the new replicas have to copy.
     bytes_to_copy: i64,
-    /// The partitions, with their preferred leaders, that another broker leads. They get an election.
+    /// The partitions that are not led by their planned preferred leader, each with that preferred leader. They need an
+    /// election.
     elections: BTreeMap<Key, i32>,
-    /// Those of `elections` that wait for no copy.
+    /// The entries of `elections` whose partition gets no new replica, so that the election need not wait for a copy.
     early_elections: BTreeMap<Key, i32>,
     too_young: Option<usize>,
     too_hot: Vec<String>,
@@ -212,7 +213,7 @@ async fn read_plan(cluster: &mut Cluster, args: &BalanceArgs) -> Result<BalanceP
     let sizes = Vec::from_iter(states.iter().map(size));
     let traffic = match args.traffic {
         true => rates::read(cluster, &racks).await?,
-        // Only a warning depends on it.
+        // Ignore an error: without `--traffic`, only a warning depends on the traffic.
         false => traffic::read(cluster, TrafficScope::All).await.unwrap_or_default(),
     };
     let traffic = traffic.settled();
@@ -265,7 +266,7 @@ impl BalancePlan {
         plan
     }
 
-    /// Adds a partition with its new replicas. Without any, it also keeps its leader.
+    /// Adds a partition with its new replicas `to`. If `to` is `None`, the partition keeps its replicas and its leader.
     fn add(&mut self, state: &PartitionState, bytes: i64, to: Option<Vec<i32>>) {
         let leader = to.as_ref().map_or(state.leader, |to| to.first().copied());
         let to = to.unwrap_or_else(|| state.replicas.clone());

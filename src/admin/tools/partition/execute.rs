@@ -91,7 +91,7 @@ pub async fn execute_with(
         }
         return Ok(report(&plan, &dir_moves, state, &errors, true).with_warnings(errors.warnings));
     }
-    // The report comes only when the moves have ended.
+    // Print the warnings now, because the report comes only when the moves have ended.
     for warning in &errors.warnings {
         note(format!("warning: {warning}"));
     }
@@ -99,7 +99,7 @@ pub async fn execute_with(
     let mut outcome = async {
         if let Some(rate) = args.throttle {
             throttle::set(cluster, &feasible, rate, &mut previous).await?;
-            // Only this process knows the rates, and it may be interrupted.
+            // Print the previous rates now. Only this process knows them, and it may be interrupted.
             previous.note(cluster, args.no_wait);
         }
         errors.moves.extend(alter(cluster, &feasible, false).await?);
@@ -118,7 +118,7 @@ pub async fn execute_with(
             *cluster = *successor;
         }
         if !extras.early_elections.is_empty() {
-            // The election after the moves repeats this one, and reports what fails.
+            // Ignore any error. The election after the moves repeats this election, and reports what fails.
             let _ = handover::elect(cluster, extras.early_elections).await;
         }
     }
@@ -135,7 +135,8 @@ pub async fn execute_with(
     }
     match failure {
         Some(error) if state == MoveState::Planned => Err(error),
-        // The moves go on, and only the report has the assignment to which they can be rolled back.
+        // Return the report despite the failure. The moves continue, and only the report has the assignment to which
+        // they can be rolled back.
         failure => Ok(report(&plan, &dir_moves, state, &errors, false).ended_by(failure)),
     }
 }

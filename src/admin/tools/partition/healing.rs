@@ -1,7 +1,8 @@
-//! Finds the moves that the controller would undo, and words the advice for them.
+//! Finds the moves that the controller would undo, and writes the advice for them.
 //!
-//! The controller adds replicas to an internal topic until it has as many as the brokers' settings ask for. So when a
-//! cluster shrinks from three brokers to two, `__consumer_offsets` would get its replicas back on the third.
+//! The controller adds replicas to an internal topic until the topic has as many as the brokers' settings ask for. For
+//! example, when a cluster shrinks from three brokers to two, the controller would put replicas of `__consumer_offsets`
+//! back on the third broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,14 +23,15 @@ use crate::error::ToolError;
 /// The replicas that the controller adds. The default is that it adds none.
 #[derive(Debug, Default)]
 struct Healing {
-    /// The number of replicas that it aims for.
+    /// The number of replicas that the controller aims for, by topic.
     wanted: BTreeMap<InternalTopic, usize>,
     /// The brokers that can take a replica.
     brokers: BTreeSet<i32>,
 }
 
 impl Healing {
-    /// Asks the controller. If it does not tell, as Apache Kafka and earlier releases do not, no move is held back.
+    /// Asks the controller which replicas it adds. Apache Kafka and earlier releases do not answer that question, and
+    /// no move is then held back.
     async fn read(cluster: &mut Cluster, hosts: &Hosts) -> Self {
         let request = ListPartitionReassignmentsRequest::default()
             .with_timeout_ms(cluster.timeout_ms())
@@ -48,8 +50,9 @@ impl Healing {
         Self { wanted, brokers }
     }
 
-    /// Returns the number of replicas that a partition would be brought to after a move to `replicas`, or `None` if the
-    /// move would last. The controller adds replicas only if it finds brokers for all that are missing.
+    /// Returns the number of replicas to which the controller would grow a partition after a move to `replicas`, or
+    /// `None` if the controller would leave the move alone. The controller adds replicas only if it finds brokers for
+    /// all that are missing.
     fn grows_to(&self, topic: InternalTopic, replicas: &[i32]) -> Option<usize> {
         let wanted = *self.wanted.get(&topic)?;
         let spare = self.brokers.iter().filter(|id| !replicas.contains(id)).count();
@@ -58,7 +61,7 @@ impl Healing {
     }
 }
 
-/// Returns the topic of a move if it is an internal one, and the move takes a replica away from a broker.
+/// Returns the topic of a move if that is an internal topic, and the move takes a replica away from a broker.
 fn internal_topic_losing_a_replica(planned: &Move) -> Option<InternalTopic> {
     let removes_replica = planned.from.iter().any(|id| !planned.to.contains(id));
     InternalTopic::named_or_schemas(&planned.topic).filter(|_| removes_replica)
@@ -91,7 +94,7 @@ pub async fn refuse_undone_moves(cluster: &mut Cluster, hosts: &Hosts, plan: &[M
     extras
 }
 
-/// Says how to lower the replication factor of the internal topics that keep brokers from being drained, if any do.
+/// If internal topics keep brokers from being drained, returns advice on how to lower their replication factor.
 pub async fn advice_for_drain(
     cluster: &mut Cluster,
     hosts: &Hosts,
@@ -117,7 +120,8 @@ pub async fn advice_for_drain(
     Some(format!("to give the internal topics fewer replicas, {ways_out}; then run `{lower}`"))
 }
 
-/// Names the two ways to keep `topics` at `count` replicas. `leaving` is empty if the plan does not show who leaves.
+/// Names the two ways to keep `topics` at `count` replicas. `leaving` is empty if the plan does not show which brokers
+/// leave.
 fn ways_out(cluster: &Cluster, topics: &BTreeSet<InternalTopic>, count: usize, leaving: &BTreeSet<i32>) -> String {
     let mut brokers = String::from_iter(leaving.iter().map(|id| format!("--broker {id} ")));
     if brokers.is_empty() {

@@ -99,7 +99,7 @@ fn succeeded(outcomes: &Outcomes) -> Vec<String> {
     outcomes.iter().filter(|(_, outcome)| outcome.is_ok()).map(|(topic, _)| topic.clone()).collect()
 }
 
-/// Raises the number of partitions to `count`, if there is one.
+/// Raises the number of partitions to `count`. Does nothing if `count` is `None`.
 async fn add_partitions(
     cluster: &mut Cluster,
     count: Option<i32>,
@@ -144,7 +144,7 @@ async fn check_deletion_enabled(cluster: &mut Cluster) -> Result<(), ToolError> 
     }
 }
 
-/// Fails for the topic of the brokers' schema registry.
+/// Fails if `topic` holds the schemas of the brokers' built-in schema registry.
 async fn check_not_of_registry(cluster: &mut Cluster, topic: &str) -> Result<(), ToolError> {
     if topic == InternalTopic::Schemas.name() && has_registry(cluster).await? {
         return Err(ToolError::kafka(ErrorCode::PolicyViolation, "it has the schemas of the brokers' registry"));

@@ -1,4 +1,4 @@
-//! Records what commands other than `apply` replace, on a cluster whose nodes start with `OTTLA_APPLY`.
+//! Records the values that commands other than `apply` replace, on a cluster whose nodes start with `OTTLA_APPLY`.
 //!
 //! `ottla export` copies the cluster's values into the nodes' file. If a command replaces one of them afterwards, the next
 //! start would take the old value for a new edit of the file, and undo the command.
@@ -23,7 +23,7 @@ pub async fn alter_configs(
     if is_dry_run || !has_starts(cluster).await {
         return configs::alter_all(cluster, changes, is_dry_run).await;
     }
-    // One by one, so that a topic that does not exist hides no other.
+    // Read the resources one by one, so that a topic that does not exist does not make the read of the others fail.
     let mut before = Vec::new();
     for (resource, _) in changes {
         before.push(current::configs(cluster, vec![resource.clone()]).await.map(|mut all| all.remove(resource)));
@@ -66,7 +66,8 @@ async fn has_starts(cluster: &mut Cluster) -> bool {
     shared::read(cluster).await.is_ok_and(|history| history.newest_version().is_some())
 }
 
-/// The command has succeeded, so a failure here is only a warning.
+/// Records the replaced values in the cluster's history. The command has already succeeded, so a failure here is only a
+/// warning.
 async fn record(cluster: &mut Cluster, replaced: State) {
     if !replaced.entries.is_empty()
         && let Err(error) = try_to_record(cluster, replaced).await
@@ -89,7 +90,7 @@ async fn try_to_record(cluster: &mut Cluster, mut replaced: State) -> Result<(),
     if !store::may_write(cluster).await? {
         return Err(ToolError::Usage("this login lacks AlterConfigs on the cluster".to_owned()));
     }
-    // The other half is left for the files of the nodes.
+    // Use at most half of the parts. The other half is left for the files of the nodes.
     shared::write(cluster, &history, shared::MAX_PARTS / 2).await
 }
 

@@ -1,6 +1,8 @@
-//! What files have said and set in a cluster, whoever has applied them.
+//! The history of a cluster: the values that files have *said* (contained) and *set* (also given to the cluster),
+//! whichever node or person has applied them.
 //!
-//! It holds only hashes. Release 0.4.0 reads and writes `versions` and `values`, so their meaning must not change.
+//! The history holds only hashes. Release 0.4.0 reads and writes `versions` and `values`, so their meaning must not
+//! change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,31 +22,33 @@ const NEVER: u64 = u64::MAX;
 
 #[derive(Clone, Debug, Default, PartialEq, Hash, Serialize, Deserialize)]
 pub struct History {
-    /// The files that nodes have started with, the oldest first. It must stay the first field: see
+    /// The hashes of the files that nodes have started with, oldest first. This must stay the first field: see
     /// [`config::APPLIED_ONLY_BY_HAND`].
     versions: Vec<u64>,
-    /// What a file has said last for each key.
+    /// For each key, the value that a file has said last.
     values: BTreeMap<u64, u64>,
-    /// Counts the values that were replaced.
+    /// Increases each time a value is replaced.
     #[serde(default)]
     revision: u64,
-    /// Has only the keys whose first value was replaced or held back.
+    /// The earlier values of keys. Has only the keys whose first value was replaced or held back.
     #[serde(default)]
     past: BTreeMap<u64, Past>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Hash, Serialize, Deserialize)]
 struct Past {
-    /// The value that a file has set last, if that is not what a file has said last.
+    /// The value that a file has set last, if it differs from the value that a file has said last.
     #[serde(skip_serializing_if = "Option::is_none")]
     set: Option<u64>,
-    /// What a run by hand has replaced, while the files of the nodes may still have it.
+    /// The value that a manual run of `ottla apply` has replaced. It is remembered while the nodes' files may still
+    /// have it.
     #[serde(skip_serializing_if = "Option::is_none")]
     before_hand: Option<u64>,
-    /// The same for commands such as `ottla config set`. A file may have got any of these values by an export.
+    /// The values that commands such as `ottla config set` have replaced. A file may have received any of these values
+    /// through an export.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     before_commands: BTreeSet<u64>,
-    /// The earlier values, each with the revision that has replaced it.
+    /// The earlier values, each with the revision in which it was replaced.
     replaced: BTreeMap<u64, u64>,
 }
 
@@ -74,7 +78,7 @@ impl History {
         self.revision
     }
 
-    /// Returns `None` until a node has recorded a start.
+    /// Returns the hash of the file that a node has started with last; `None` until a node has recorded a start.
     pub fn newest_version(&self) -> Option<u64> {
         self.versions.last().copied()
     }
@@ -97,7 +101,7 @@ impl History {
         self.past.get(&key).and_then(|past| past.set).or(self.last_said(key))
     }
 
-    /// Returns the revision that has replaced a value, if a file has had that value.
+    /// Returns the revision in which a value was replaced, or `None` if no replacement of that value is recorded.
     pub fn replaced_at(&self, key: u64, value: u64) -> Option<u64> {
         self.past.get(&key)?.replaced.get(&value).copied()
     }
@@ -106,7 +110,7 @@ impl History {
         self.past.get(&key).is_some_and(|past| past.before_hand == Some(value) || past.before_commands.contains(&value))
     }
 
-    /// Records that a file has said a value, and that the cluster has got it.
+    /// Records that a file has said a value, and that the cluster has received it.
     pub fn set(&mut self, key: u64, value: u64) {
         self.say(key, Some(value));
         if let Some(past) = self.past.get_mut(&key) {
@@ -114,7 +118,7 @@ impl History {
         }
     }
 
-    /// Records a run by hand.
+    /// Records a manual run of `ottla apply`, which says and sets all values of `file`.
     pub fn set_all(&mut self, file: &State) {
         for [entry, key, value] in file.triples() {
             let key = file.hash_of_key(entry, key);
@@ -132,7 +136,7 @@ impl History {
         }
     }
 
-    /// Records that a file has another value, or lacks the key, and that the cluster keeps the value that it has.
+    /// Records that a file has another value, or lacks the key, while the cluster keeps its current value.
     pub fn say_without_setting(&mut self, key: u64, value: Option<u64>) {
         let set = self.last_set(key).unwrap_or(UNSET);
         self.say(key, value);
@@ -159,10 +163,10 @@ impl History {
         self.past.entry(key).or_default().set = Some(UNSET);
     }
 
-    /// Records that a command has replaced or removed a value. What the files have said and set stays as it is, so that
-    /// the new value still counts as an operator's choice.
+    /// Records that a command has replaced or removed a value. The record of what files have said and set stays
+    /// unchanged, so that the command's new value still counts as an operator's choice.
     pub fn replace_by_command(&mut self, key: u64, old: u64) {
-        // A file that has this value is known to have no edit.
+        // If the files have said this value last, a file that has it is already known to contain no edit.
         if self.last_said(key) == Some(old) {
             return;
         }

@@ -20,7 +20,7 @@ pub struct Store<'a> {
     path: &'a Path,
     start: Start,
     own: Option<State>,
-    /// `None` without `--shared-state`, or if it cannot be read.
+    /// The history in the cluster; `None` without `--shared-state`, or if that history cannot be read.
     shared: Option<History>,
 }
 
@@ -67,14 +67,14 @@ impl<'a> Store<'a> {
     }
 }
 
-/// Records what a run has applied, also if it has failed half way. No failure of this is one of the run.
+/// Records what a run has applied, even if the run has failed halfway. A failure to record does not fail the run.
 pub async fn record(cluster: &mut Cluster, store: Option<Store<'_>>, file: &File, outcomes: &[Outcome]) {
     let is_complete = outcomes.iter().all(Outcome::is_done);
     if !is_complete && !outcomes.iter().any(Outcome::is_done) {
         return;
     }
     let mut applied = State::of(file);
-    // Without the ids of new topics, a later start still sees that no file has set their values.
+    // Ignore a failure. Even without the ids of new topics, a later start sees that no file has set their values.
     let _ = applied.read_topic_ids(cluster).await;
     for undone in outcomes.iter().filter(|outcome| !outcome.is_done()) {
         applied.entries.remove(&outcome::describe(&undone.step).1);
@@ -83,7 +83,7 @@ pub async fn record(cluster: &mut Cluster, store: Option<Store<'_>>, file: &File
         if is_complete && store.shared.is_some() {
             return store.write(cluster, applied).await;
         }
-        // The other values may be those of an outdated file.
+        // Record only the edited values. The other values may come from an outdated file.
         for (entry, values) in &mut applied.entries {
             values.retain(|key, _| store.start.is_edited(entry, key));
         }
@@ -92,13 +92,14 @@ pub async fn record(cluster: &mut Cluster, store: Option<Store<'_>>, file: &File
         }
     }
     match record_values(cluster, &applied, outcomes).await {
-        // The owner of a few topics need not have rights on the cluster.
+        // Do not warn about missing rights: the owner of a few topics need not have rights on the cluster.
         Err(error) if !error.is(ErrorCode::ClusterAuthorizationFailed) => warn_unshared(&error),
         _ => {}
     }
 }
 
-/// Adds values to the cluster's history, but no version: the file need not be that of the nodes.
+/// Adds values to the cluster's history. Adds no file version, because this file need not be the file that the nodes
+/// start with.
 async fn record_values(cluster: &mut Cluster, applied: &State, outcomes: &[Outcome]) -> Result<(), ToolError> {
     let before = shared::read(cluster).await?;
     let mut history = before.clone();
@@ -123,18 +124,20 @@ async fn record_values(cluster: &mut Cluster, applied: &State, outcomes: &[Outco
     if before == History::default() && !crate::rule::is_enforced(cluster, "any").await? {
         return Ok(());
     }
-    // The other half is left for the files of the nodes.
+    // Use at most half of the parts. The other half is left for the files of the nodes.
     shared::write(cluster, &history, shared::MAX_PARTS / 2).await
 }
 
-/// Returns false if this login is known to lack the right to write the history. A denied change would enter the audit log.
+/// Returns false if this login is known to lack the right to write the history. The check comes first because a denied
+/// write would appear in the audit log.
 pub(super) async fn may_write(cluster: &mut Cluster) -> Result<bool, ToolError> {
-    // Brokers tell its rights only to a login with Describe.
+    // Brokers report a login's rights only if the login has Describe. Without Describe, assume that it may write.
     let rights = crate::inventory::cluster_rights(cluster).await?;
     Ok(!rights.allow(AclOperation::Describe) || rights.allow(AclOperation::AlterConfigs))
 }
 
-/// A login that could apply a file without rights on the cluster must go on working.
+/// Warns that the history cannot be kept in the cluster. This is no error, because a login that could apply a file
+/// without rights on the cluster must keep working.
 fn warn_unshared(error: &ToolError) {
     note(format!("warning: the cluster cannot keep the state, so another node may repeat these edits: {error}"));
 }

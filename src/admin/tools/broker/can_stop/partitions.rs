@@ -24,15 +24,15 @@ const MIN_ISR: &str = "min.insync.replicas";
 /// What a stop does to a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Harm {
-    /// It has no leader, and may be waiting for this replica.
+    /// The partition has no leader, and its election may be waiting for this replica.
     StaysOffline,
-    /// All its replicas stop, so waiting does not help.
+    /// All of the partition's replicas would stop, so waiting does not help.
     NoOtherReplica,
     NoLeader,
-    /// Too few of its replicas would run, even if all were in sync.
+    /// Too few of the partition's replicas would run, even if all were in sync.
     TooFewReplicas(usize),
     BelowMinIsr(usize),
-    /// It would need this broker, which is in sync but takes no records.
+    /// The partition would depend on this broker, which is in sync but takes no records because its disk is full.
     FullDisk(i32),
     UnknownMinIsr,
 }
@@ -40,11 +40,12 @@ enum Harm {
 /// The brokers, as the check sees them.
 struct Brokers<'a> {
     stopping: &'a BTreeSet<i32>,
-    /// Those that have just responded. The ISR still lists a broker for some seconds after its death.
+    /// The brokers that have just responded. The ISR is not enough, because it still lists a broker for some seconds
+    /// after its death.
     responding: BTreeSet<i32>,
     /// The replicas without room for records: broker, topic and partition.
     full: BTreeSet<(i32, String, i32)>,
-    /// For each broker with an offline log directory, the replicas in its other ones: topic and partition.
+    /// For each broker with an offline log directory, the replicas in its online directories: topic and partition.
     online: BTreeMap<i32, BTreeSet<(String, i32)>>,
 }
 
@@ -77,7 +78,8 @@ impl Brokers<'_> {
         }
     }
 
-    /// A partition that refuses producers already is no obstacle: a stop may be needed to enlarge the disk.
+    /// Checks whether the stop would leave a partition dependent on a replica whose disk is full. A partition that
+    /// already refuses producers is no obstacle, because a stop may be needed to enlarge the disk.
     fn harm_by_full_disk(&self, partition: &PartitionState, min_isr: usize) -> Option<Harm> {
         let in_sync = partition.isr.iter().copied().filter(|id| self.serves(*id, partition));
         let is_full = |id: &i32| self.full.contains(&(*id, partition.topic.clone(), partition.partition));
@@ -102,7 +104,7 @@ pub async fn obstacles(
     for (id, dirs) in crate::broker::log_dirs(cluster, registered).await {
         let dirs = match dirs {
             Ok(dirs) => dirs,
-            // Without its response, a broker that runs would count as down.
+            // Give up the check. Without its response, a running broker would count as down.
             Err(error) if error.is(ErrorCode::ClusterAuthorizationFailed) => {
                 let message = "cannot be checked: reading its log directories needs Describe on the cluster";
                 return Ok(vec![Obstacle::new(format!("broker {id}"), message)]);
@@ -197,7 +199,8 @@ fn partition_of(group: &str, count: usize) -> i32 {
     hash.checked_abs().unwrap_or(0) % i32::try_from(count).unwrap_or(i32::MAX)
 }
 
-/// Metadata silently leaves out the topics that the client may not describe, but a broker's log directories show them.
+/// Returns an obstacle if a broker has topics that the client may not describe. Metadata responses silently leave out
+/// such topics, but the broker's log directories show them.
 async fn hidden_topics(
     cluster: &mut Cluster,
     id: i32,

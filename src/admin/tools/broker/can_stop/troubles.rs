@@ -1,4 +1,4 @@
-//! The reasons not to stop that the brokers report themselves, whatever their partitions are.
+//! The reasons not to stop that the brokers report themselves, and that do not depend on their partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,8 +18,9 @@ pub fn obstacles(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32
     obstacles
 }
 
-/// Halts a rolling restart at the first broker that has come back without OAuth keys: the next would probably lose its
-/// keys too. A broker without keys may itself stop, because a restart may be needed to correct its settings.
+/// Halts a rolling restart at the first broker that has come back without OAuth keys, because the next broker would
+/// probably lose its keys too. A broker without keys may itself stop, because a restart may be needed to correct its
+/// settings.
 fn missing_keys(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
     let stops_broker_with_keys = troubles.iter().any(|(id, it)| stopping.contains(id) && !it.lacks_oauth_keys);
     if !stops_broker_with_keys {
@@ -30,7 +31,8 @@ fn missing_keys(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>
     Some(Obstacle::new(format!("broker {id}"), message))
 }
 
-/// Keeps one of the brokers running whose memory has the only copy of the schemas.
+/// If the only copies of the schemas are in the memory of some brokers, requires at least one of these brokers to keep
+/// running.
 fn lost_schemas(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
     let keepers = Vec::from_iter(troubles.iter().filter(|(_, it)| keeps_lost_schemas(it)).map(|(id, _)| *id));
     if keepers.is_empty() || keepers.iter().any(|id| !stopping.contains(id)) {

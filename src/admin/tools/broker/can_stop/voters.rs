@@ -13,7 +13,7 @@ use super::Obstacle;
 use crate::cluster::quorum::{self, Role};
 use crate::error::ToolError;
 
-/// How long a voter gets to show that it follows. An idle one does so about twice a second.
+/// How long to wait for a voter to show that it follows the leader. An idle voter does so about twice a second.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(3);
 
 /// The nodes of the quorum.
@@ -21,13 +21,14 @@ pub struct Voters {
     /// The voters and the observers.
     pub nodes: Vec<i32>,
     voters: BTreeSet<i32>,
-    /// The voters that have been caught up since the check began. One that died a moment ago has hardly any lag yet.
+    /// The voters that have been caught up at some time since the check began. A small lag is not enough, because a
+    /// voter that died a moment ago has hardly any lag yet.
     following: BTreeSet<i32>,
     /// The voters of a static quorum that run without `controller.quorum.voters`.
     unelectable: BTreeSet<i32>,
 }
 
-/// Polls the quorum until a majority without `stopping` has been heard of, or the time is up.
+/// Polls the quorum until a majority outside `stopping` is known to follow the leader, or the time is up.
 pub async fn read(cluster: &mut Cluster, stopping: &BTreeSet<i32>) -> Result<Voters, ToolError> {
     let started = monotonic();
     let deadline = started.plus(SIGN_OF_LIFE.min(cluster.patience.timeout() / 4));
@@ -60,7 +61,8 @@ impl Voters {
         self.lost_majority(stopping).or_else(|| self.lost_candidate(stopping))
     }
 
-    /// Keeps a rolling restart from leaving only voters that cannot be elected. Those may stop, to be corrected.
+    /// Keeps a rolling restart from leaving only voters that cannot be elected. The unelectable voters themselves may
+    /// stop, so that they can be corrected.
     fn lost_candidate(&self, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
         let stops_candidate = stopping.iter().any(|id| self.voters.contains(id) && !self.unelectable.contains(id));
         if self.unelectable.is_empty() || !stops_candidate {

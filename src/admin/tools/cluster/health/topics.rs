@@ -11,7 +11,7 @@ use crate::partition::state::PartitionState;
 /// The topic configuration keys that the checks need.
 pub const CONFIGS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
 
-/// The words that tell the two problems of lagging replicas apart.
+/// The phrases that distinguish the two problems of lagging replicas.
 pub const BELOW_MIN_ISR: &str = "below min.insync.replicas";
 pub const UNDER_REPLICATED: &str = "under-replicated";
 
@@ -25,11 +25,12 @@ pub struct Context<'a> {
     pub command: &'a dyn Fn(&str) -> String,
 }
 
-/// Some controllers elect a replica that returns empty.
+/// A caution for the advice to start brokers, because some controllers elect a replica that returns with an empty disk.
 const IF_DISK_IS_LOST: &str = "but first see \"A lost disk\" in docs/operations.md if one has lost a disk";
 
 impl Context<'_> {
-    /// Returns the remedy for partitions that, like `first`, lack their replicas on the brokers `absent`.
+    /// Returns the remedy for partitions that lack their replicas on the brokers `absent`. `first` is the first of
+    /// these partitions.
     fn advice(&self, first: &PartitionState, absent: &[i32]) -> String {
         let among = |ids: &[i32]| joined(absent.iter().filter(|id| ids.contains(id)));
         let (down, running, mut steps) = (among(self.down), among(self.running), Vec::new());
@@ -71,7 +72,8 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
             let caused_by: Vec<i32> = absent.iter().copied().filter(|id| context.down.contains(id)).collect();
             let advice = context.advice(affected[0], &absent);
             let found = problem(severity, &subject, format!("{noun} {ids}: {message}"), advice);
-            // A replica that lags on a running broker is a problem of its own, which no summary may hide.
+            // A replica that lags on a running broker is a separate problem. Do not attribute it to the brokers that
+            // are down, or their summary would hide it.
             let is_explained = severity == Outage || caused_by == absent;
             problems.push(if is_explained { Problem { caused_by, ..found } } else { found });
         }
