@@ -264,7 +264,7 @@ fn broker_config_type(name: &str) -> Option<ConfigType> {
     direct.or_else(|| broker_synonyms(name, true).iter().find_map(|n| key(Scope::Broker, n)).map(|key| key.kind))
 }
 
-/// Returns true if the value of a broker config is not to be shown: a password, or that of an unknown key.
+/// Returns true if the value of a broker config must be hidden, because it is a password or its key is unknown.
 pub fn is_secret_broker_config(name: &str) -> bool {
     !name.starts_with(RULE_PREFIX)
         && !name.starts_with(crate::APPLIED_PREFIX)

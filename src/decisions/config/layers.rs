@@ -24,7 +24,7 @@ pub struct Layers {
     pub cluster: Arc<Settings>,
     /// Dynamic configs of this broker.
     pub broker: Arc<Settings>,
-    /// A warning for each value of `file` that replaces the one that was given.
+    /// A warning for each value in `file` that was out of range, and was replaced by a valid value.
     pub corrections: Vec<String>,
     /// The default of `num.replica.fetchers` on this host; `None` for Kafka's default.
     pub default_fetchers: Option<i32>,
@@ -70,11 +70,12 @@ impl Layers {
     }
 }
 
-/// Returns the nearest valid value for a setting of the file that is out of range, but must not stop a node.
+/// Returns the nearest valid value for a setting in the file that is out of range, but that must not keep a node from
+/// starting.
 pub(crate) fn corrected(name: &str, value: &str) -> Option<i32> {
     let size =
         value.trim().parse::<i32>().ok().filter(|size| name == "max.decompressed.message.bytes" && *size >= 0)?;
-    // The maximum is that of Java's arrays.
+    // The maximum is the size limit of Java's arrays.
     Some(size.clamp(1, i32::MAX - 8)).filter(|used| *used != size)
 }
 
@@ -211,7 +212,7 @@ impl Resolved {
         Ok(Self { values, of_listeners, raw })
     }
 
-    /// Gives a key this value, unless it is set.
+    /// Gives a key this value, unless the key is set explicitly.
     pub(crate) fn set_default(&mut self, name: &'static str, value: Value) {
         if !self.raw.contains_key(name) {
             self.values.insert(name, value);

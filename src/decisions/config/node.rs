@@ -26,7 +26,8 @@ const DEFAULT_METRICS_PORT: &str = "9404";
 /// The key that selects the metric naming scheme.
 pub const METRICS_NAMING: &str = "ottla.metrics.naming";
 
-/// The key for the address of the web console. Without it, the console is served on that of [`METRICS_LISTENER`].
+/// The key for the address of the web console. Without it, the console is served on the address of
+/// [`METRICS_LISTENER`].
 pub const CONSOLE_LISTENER: &str = "ottla.console.listener";
 
 /// The key that enables the web console.
@@ -54,7 +55,8 @@ pub struct NodeConfig {
     pub cordoned_log_dirs: Vec<String>,
     /// `ottla.lost.log.dir.ids`: the directories whose records the operator has given up.
     pub lost_log_dir_ids: Vec<DirectoryId>,
-    /// True if the node may start although only `metadata.log.dir` is formatted. No key sets this, only `ottla container`.
+    /// True if the node may start although only `metadata.log.dir` is formatted. No configuration key sets this field;
+    /// only `ottla container` does.
     pub may_format_all_log_dirs: bool,
     /// `controller.quorum.voters`; empty if the controllers are found through `bootstrap_servers`.
     pub voters: Vec<Voter>,
@@ -91,7 +93,7 @@ pub struct NodeConfig {
     pub remote_metadata: RemoteMetadataConfig,
     /// How the cluster heals itself.
     pub healing: crate::sections::HealingConfig,
-    /// The bounds on what clients create, and the watch over groups.
+    /// The limits on what clients may create, and the settings of the watch for stuck groups.
     pub guards: crate::sections::GuardsConfig,
     /// Fetch requests and sessions.
     pub fetch: FetchConfig,
@@ -172,7 +174,7 @@ impl NodeConfig {
     /// Returns a copy of this configuration in which `num.replica.fetchers` defaults to `count`.
     ///
     /// # Errors
-    /// None that the original has not had.
+    /// None in practice: the copy is valid if the original is.
     pub fn with_default_fetchers(&self, count: i32) -> Result<Self, ConfigError> {
         Self::from_layers(Layers { default_fetchers: Some(count), ..self.layers.clone() }, true)
     }
@@ -273,7 +275,8 @@ impl NodeConfig {
         &self.resolved.raw
     }
 
-    /// Returns `ottla.broker.silence.timeout.ms`, unless the operator has set only the session timeout.
+    /// Returns `ottla.broker.silence.timeout.ms`. Returns `None` if the operator has set `broker.session.timeout.ms`
+    /// without also setting the silence timeout.
     pub fn broker_silence_timeout_ms(&self) -> Option<i64> {
         let is_set = |key: &str| self.settings().contains_key(key);
         if is_set("broker.session.timeout.ms") && !is_set("ottla.broker.silence.timeout.ms") {

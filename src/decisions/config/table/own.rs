@@ -1,4 +1,5 @@
-//! The keys that Ottla has in addition to those of Apache Kafka 4.4. DescribeConfigs lists only those that are set.
+//! The keys that Ottla has in addition to those of Apache Kafka 4.4. DescribeConfigs lists such a key only if it is
+//! set.
 
 use crate::key::keys;
 use crate::validator::{Validator, any, at_least};
