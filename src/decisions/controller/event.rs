@@ -35,24 +35,27 @@ pub enum Event {
     UnregisterController {
         /// The controller to unregister.
         id: NodeId,
-        /// True if it is among the quorum's latest voters.
+        /// True if the controller is in the quorum's latest voter set.
         is_voter: bool,
     },
     /// BrokerRegistration (KIP-631).
     RegisterBroker(RegisterBroker),
     /// BrokerHeartbeat (KIP-631).
     BrokerHeartbeat(BrokerHeartbeat),
-    /// What a broker of Ottla adds to its heartbeat.
+    /// The report that an Ottla broker adds to its heartbeat, for example on its disk space and on its logs of
+    /// leaderless partitions.
     BrokerReport(BrokerReport),
-    /// The replicas that a broker of Ottla does not trust. It precedes the heartbeat that it came with.
+    /// A broker's *doubts*: its report of replicas that may lack committed records. Submit this event before the
+    /// heartbeat that carried the doubts.
     Doubts(Doubts),
-    /// Asks which replicas the controller adds to internal topics. It changes nothing.
+    /// Asks which replicas the controller adds to internal topics. This event changes nothing.
     DescribeReplicaHealing,
     /// Changes a mirror or its topics.
     ChangeMirror(crate::ChangeMirror),
     /// Evidence that a broker's process has ended, though its session has not expired.
     BrokerUnreachable(BrokerUnreachable),
-    /// All active brokers whose pings this controller misses. The reply is [`crate::Reply::Healed`].
+    /// Lists all active brokers whose pings have stopped arriving at this controller. The reply is
+    /// [`crate::Reply::Healed`].
     SilentBrokers(Vec<SilentBroker>),
     /// Fences a broker, whatever the state of its session.
     FenceBroker(NodeId),
@@ -84,7 +87,7 @@ pub enum Event {
     AlterClientQuotas(AlterClientQuotas),
     /// CreateTopics, DeleteTopics or CreatePartitions, subject to the client's controller mutation quota (KIP-599).
     Limited(LimitedClient, Box<Event>),
-    /// A client's request, whose reply says what it has changed.
+    /// A client's request that is audited: the reply also lists the changes that the request has made.
     Audited(Box<Event>),
     /// AllocateProducerIds: a broker needs a block of producer ids (KIP-730).
     AllocateProducerIds(AllocateProducerIds),
@@ -255,7 +258,8 @@ pub struct BrokerHeartbeat {
     pub offline_log_dirs: Vec<Uuid>,
     /// Cordoned log directories; `None` from brokers that do not report them.
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
-    /// The epochs of the restarted brokers that this one has yet to reach; `None` from brokers that do not try.
+    /// The epochs of the restarted brokers that the sender has not reached yet; `None` if the sender does not try to
+    /// reach them.
     pub unreached: Option<Vec<BrokerEpoch>>,
     /// True if a listener has no keys to verify OAuth tokens with, so that its clients cannot log in.
     pub lacks_oauth_keys: bool,

@@ -1,5 +1,5 @@
-//! Begins reassignments that nobody has to ask for: more replicas for internal topics, and new ones in place of those
-//! on a broker that stays down. Brokers throttle the replicas that are added in these two ways.
+//! Starts reassignments automatically, for two purposes: to add replicas to internal topics that have too few, and to
+//! replace the replicas of a broker that stays down. Brokers throttle the replicas that are added in either way.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,8 @@ use crate::sessions::Elapsed;
 use crate::{Controller, ReassignedPartition, Reply, WantedReplicas};
 
 const CHECK_MS: i64 = 2_000;
-/// No reassignment begins while a broker copies this many replicas, so that its free space is known for the next ones.
+/// A broker gets no further replica while it is copying this many. The limit ensures that the broker's free space is
+/// known when the next replicas are placed.
 const MAX_ADDING: usize = 10;
 /// A broker with less usable space gets no replica.
 const MIN_USABLE_BYTES: u64 = 1 << 30;
@@ -22,14 +23,14 @@ const MIN_USABLE_BYTES: u64 = 1 << 30;
 #[derive(Default)]
 pub(crate) struct MissingReplicas {
     next_check: Elapsed,
-    /// Since when this controller has seen each incarnation fenced.
+    /// The time at which this controller first saw each broker incarnation as fenced or unregistered.
     down_since: BTreeMap<(NodeId, BrokerEpoch), Elapsed>,
 }
 
 /// A broker that can take replicas.
 struct Target {
     id: NodeId,
-    /// `None` if it does not report that.
+    /// `None` if the broker does not report its usable space.
     usable_bytes: Option<u64>,
     adding: usize,
 }
@@ -51,7 +52,8 @@ impl Controller {
             let wanted = self.wanted_replicas(image, topic);
             let (min_isr, _) = self.effective_config.election_defaults(image).for_topic(image, topic);
             for (index, partition) in topic.partitions.iter().filter(|(_, it)| it.leader != NodeId::NONE) {
-                // An earlier release, as the leader, would refuse writes until the new replicas are in sync.
+                // Add no replicas if that could stop writes. A leader that runs an earlier release would refuse writes
+                // until the new replicas are in sync.
                 let would_stop_writes = !wanted.commits_meanwhile && partition.replicas.len() < min_isr;
                 let wanted = if would_stop_writes { 0 } else { wanted.count };
                 // A reassignment is left alone, unless it waits for a dead broker.
@@ -81,8 +83,8 @@ impl Controller {
         changes
     }
 
-    /// Tells a tool what [`Self::add_missing_replicas`] would do after a move to fewer replicas. A topic is left out if
-    /// that depends on more than the number of replicas.
+    /// Tells a tool which replicas [`Self::add_missing_replicas`] would add back if the tool reduced the replicas of an
+    /// internal topic. A topic is left out if the answer depends on more than its number of replicas.
     pub(crate) fn describe_replica_healing(&self, image: &Image) -> Reply {
         let mut topics = Vec::new();
         for internal in InternalTopic::with_schemas() {
@@ -96,7 +98,8 @@ impl Controller {
         Reply::ReplicaHealing { topics, brokers }
     }
 
-    /// Returns what all running brokers ask for at least; no replicas if one has not said, as Apache Kafka never does.
+    /// Returns the lowest replica count that any active broker wants for an internal topic. The count is 0 if some
+    /// active broker has not reported a count, and Apache Kafka's brokers never report one.
     fn wanted_replicas(&self, image: &Image, topic: &Topic) -> WantedReplicas {
         const NONE: WantedReplicas = WantedReplicas { count: 0, commits_meanwhile: false };
         let Some(topic) = InternalTopic::named_or_schemas(&topic.name) else { return NONE };
@@ -114,7 +117,8 @@ impl Controller {
         }
     }
 
-    /// Returns the brokers to replace; none while so many are down that the cause is likely not in them.
+    /// Returns the brokers whose replicas are due to be replaced. Returns no broker if more than a third of the brokers
+    /// are down, or if brokers in several racks are down: the cause then probably lies outside these brokers.
     fn dead_brokers(&mut self, image: &Image, now: Elapsed) -> BTreeSet<NodeId> {
         let after_ms = self.config.node.healing.broker_replace_after_ms;
         let fenced = image.brokers.values().filter(|broker| broker.fenced && after_ms > 0);
@@ -124,7 +128,8 @@ impl Controller {
         let down = fenced.map(|it| (it.broker_id, it.broker_epoch)).chain(unregistered);
         let since = down.map(|key| (key, *before.get(&key).unwrap_or(&now)));
         self.missing_replicas.down_since = since.collect_map();
-        // One that has been replaced already counts neither as down nor as a broker.
+        // A broker that is down and has no replicas left has already been replaced. It counts neither among the brokers
+        // that are down, nor in the total.
         let has_replicas = |id: &NodeId| partitions(image).any(|partition| partition.replicas.contains(id));
         let down = Vec::from_iter(self.missing_replicas.down_since.iter().filter(|((id, _), _)| has_replicas(id)));
         let racks = down.iter().map(|((id, _), _)| rack(image, *id)).collect_set();
@@ -145,7 +150,8 @@ impl Controller {
     }
 }
 
-/// Returns the replicas without those on `dead` brokers, and with new ones; `None` if too few brokers can take one now.
+/// Returns the partition's new replica list: the replicas on `dead` brokers are removed, and new replicas are added.
+/// Returns `None` if too few brokers can take a replica now.
 fn plan(
     image: &Image,
     partition: &Partition,
@@ -154,7 +160,8 @@ fn plan(
     targets: &mut [Target],
 ) -> Option<Vec<NodeId>> {
     let mut replicas = Vec::from_iter(partition.replicas.iter().copied().filter(|id| !dead.contains(id)));
-    // Such a reassignment would be refused, and must not use up the turns of other partitions.
+    // A reassignment that keeps an unregistered broker would be refused. Do not plan it, or it would count towards
+    // `MAX_ADDING` and hold up other partitions.
     if replicas.iter().any(|id| !image.brokers.contains_key(id)) {
         return None;
     }

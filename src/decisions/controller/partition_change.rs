@@ -80,7 +80,7 @@ pub(crate) struct PartitionChange<'a> {
     /// A follower that has lost committed records, and so is neither in sync nor eligible.
     pub(crate) short: Option<NodeId>,
     /// If set, a broker that [awaits its peers](BrokerSessions::awaits_peers), lacks OAuth keys or has a full disk is
-    /// elected only if no other one can be.
+    /// elected only if no other broker can be elected.
     pub(crate) sessions: Option<&'a BrokerSessions>,
 }
 
@@ -119,7 +119,8 @@ impl<'a> PartitionChange<'a> {
     /// example is an ISR without the leader, although the leader's broker stays active.
     pub(crate) fn build(mut self, topic_id: TopicId, partition_id: PartitionIndex) -> Option<PartitionChangeRecord> {
         let old = self.partition;
-        // Such a replica can be the last of the ISR, or eligible after a clean stop. Its log must be compared first.
+        // A recreated replica may be empty, and yet be the last member of the ISR, or be eligible after a clean stop.
+        // Its log must be compared with the other replicas' logs before it may lead.
         let recreated = self.recreated_replica().filter(|id| *id != old.leader && compares_logs(self.image, old));
         let doubted = self.short.or(recreated);
         self.isr.retain(|id| Some(*id) != doubted);
@@ -208,7 +209,8 @@ impl<'a> PartitionChange<'a> {
         let has_room = |id: &NodeId| self.sessions.is_none_or(|it| it.has_room(self.image, topic, old, *id));
         let has_keys = |id: &NodeId| !self.sessions.is_some_and(|it| it.lacks_oauth_keys(*id));
         if self.election == Election::Preferred && !has_keys(&old.leader) {
-            // This leader was elected when no other replica could lead. Any that clients can log in to is better.
+            // The leader lacks OAuth keys: it was elected when no other replica could lead. Prefer any fit replica that
+            // clients can log in to.
             let is_fit = |id: &&NodeId| is_electable(id) && !self.may_be_dead(**id) && is_reached(id) && has_room(id);
             if let Some(leader) = self.replicas.iter().filter(is_fit).find(|id| has_keys(id)) {
                 return clean(*leader);
@@ -250,10 +252,11 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Returns true for a broker that may have died in an outage of the whole cluster. Its first heartbeat elects it.
+    /// Returns true for a broker that may have died in an outage of the whole cluster. Such a broker is not elected
+    /// until its first heartbeat arrives.
     ///
-    /// If it were elected before, it would pass for the last leader, and the partition could not do without it. An
-    /// ordinary failover under a new controller does not wait for that heartbeat.
+    /// If a dead broker were elected, it would count as the partition's last leader, and the partition would then have
+    /// to wait for it. An ordinary failover under a new controller does not wait for the first heartbeat.
     fn may_be_dead(&self, broker: NodeId) -> bool {
         let Some(sessions) = self.sessions.filter(|sessions| sessions.is_unheard(broker)) else { return false };
         let follows_outage = matches!(self.broker_change, BrokerChange::UncleanShutdown(_))
@@ -262,8 +265,8 @@ impl<'a> PartitionChange<'a> {
         follows_outage && self.image.has_elr() && compares_logs(self.image, self.partition)
     }
 
-    /// Returns the broker that reports its replica in a new directory, because the former one is gone. That replica may
-    /// be empty. Kafka elects it all the same, and the others then truncate their logs to nothing.
+    /// Returns the broker that reports its replica in a new directory because the former directory is gone. That
+    /// replica may be empty. Kafka elects it anyway, and the other replicas then truncate their logs to nothing.
     fn recreated_replica(&self) -> Option<NodeId> {
         let (old, (broker, directory)) = (self.partition, self.moved?);
         // A broker also reports a replica as lost while its disk stalls, and then returns with all records.

@@ -85,12 +85,12 @@ pub enum Reply {
     Healed(Vec<String>),
     /// The replicas that the controller adds to internal topics.
     ReplicaHealing {
-        /// The topics to which it adds replicas, each with the number that it aims for.
+        /// The topics to which the controller adds replicas, each with the target number of replicas.
         topics: Vec<(model::InternalTopic, usize)>,
         /// The brokers that can take a replica.
         brokers: Vec<model::NodeId>,
     },
-    /// The reply to a broker's doubts.
+    /// The controller's decisions on the replicas that a broker has reported as possibly lacking committed records.
     Rulings(crate::Rulings),
     /// The topics that could not be changed.
     ChangeMirror(Result<mirroring::Changed, mirroring::Refusal>),
@@ -198,7 +198,7 @@ pub struct BrokerStatus {
     pub in_controlled_shutdown: bool,
     /// True if the broker may shut down now.
     pub should_shut_down: bool,
-    /// True if another broker has yet to reach this one.
+    /// True if another active broker has not reached this broker since it registered.
     pub awaits_peers: bool,
 }
 

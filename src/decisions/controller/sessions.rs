@@ -21,8 +21,8 @@ const MISSED_HEARTBEATS: i64 = 3;
 /// brokers send a heartbeat as soon as they find the new controller. This timeout is needed after a cluster-wide power
 /// failure, when no node saw the broker die.
 const FIRST_HEARTBEAT_MS: i64 = 500;
-/// The longest time for which an unfenced broker awaits its peers. Kubernetes caches names for 30 seconds, in up to two
-/// places. After this time the fault may as well be the peer's.
+/// The longest time for which an unfenced broker waits for the other brokers to reach it. Kubernetes caches host names
+/// for 30 seconds, in up to two places. After this time, the fault is just as likely to lie with the other broker.
 const AWAIT_PEERS_MS: i64 = 120_000;
 
 /// The sessions of brokers.
@@ -54,7 +54,7 @@ pub(crate) struct BrokerSession {
     pub(crate) may_shut_down: bool,
     pub(crate) liveness: Liveness,
     pub(crate) shortages: Shortages,
-    /// See [`crate::BrokerHeartbeat::unreached`]. It covers the registrations up to `metadata_offset`.
+    /// See [`crate::BrokerHeartbeat::unreached`]. The list covers the registrations up to `metadata_offset`.
     pub(crate) unreached: Option<Vec<BrokerEpoch>>,
     /// See [`crate::BrokerHeartbeat::lacks_oauth_keys`].
     pub(crate) lacks_oauth_keys: bool,
@@ -173,8 +173,8 @@ impl BrokerSessions {
         self.brokers.get(&broker).is_some_and(|session| !session.has_sent_heartbeat)
     }
 
-    /// Returns true if an active broker has not reached this one since it registered. As a leader, it would wait in vain
-    /// for that follower.
+    /// Returns true if some active broker has not reached `broker` since `broker` registered. If `broker` became a
+    /// leader now, it would wait in vain for that follower to fetch.
     pub(crate) fn awaits_peers(&self, image: &Image, broker: NodeId) -> bool {
         let Some(session) = self.brokers.get(&broker) else { return false };
         if session.unfenced_at.is_some_and(|at| self.elapsed - at >= AWAIT_PEERS_MS) {
@@ -188,7 +188,7 @@ impl BrokerSessions {
         })
     }
 
-    /// Returns true if the broker's last heartbeat has said that clients with OAuth tokens cannot log in there.
+    /// Returns true if the broker reported in its last heartbeat that clients with OAuth tokens cannot log in to it.
     pub(crate) fn lacks_oauth_keys(&self, broker: NodeId) -> bool {
         self.brokers.get(&broker).is_some_and(|session| session.lacks_oauth_keys)
     }
