@@ -1,16 +1,19 @@
-//! Tells a topic that was emptied, as by the loss of its only disk, from one whose schemas were deleted.
+//! Detects that `_schemas` was emptied, for example by the loss of its only disk, as opposed to its schemas having been
+//! deleted.
 //!
-//! Records keep the ids of their schemas. So a broker that has read schemas from the topic keeps them when it finds it
-//! emptied, and takes no change: an empty registry would give their ids to other schemas. The operator ends that by
-//! setting the registry's mode, which is a record that all brokers see.
+//! The records in other topics still carry the ids of their schemas, and an empty registry would give these ids to
+//! other schemas. So a broker that finds the topic emptied keeps the schemas that it has read from it, and accepts no
+//! change. The operator ends that state by setting the registry's mode, which writes a record that all brokers see.
 
 use crate::settings::IMPORT;
 use crate::{Request, State, Subject, Version};
 
 impl State {
-    /// Returns true if this state, which was read anew from the start of the topic, has no trace of `former`.
+    /// Returns true if this state, which was read again from the start of the topic, has no trace of the `former`
+    /// state.
     pub fn has_lost(&self, former: &Self) -> bool {
-        // A permanent delete of the last schema stores the highest ids.
+        // A permanent delete of the last schema stores the highest ids. So stored ids show that the schemas were
+        // deleted, not lost.
         if former.schema_count() == 0 || self.upkeep.has_stored_ids() || self.has_own_mode() {
             return false;
         }
@@ -23,8 +26,9 @@ impl State {
         self.has_own_mode() || kept.all_versions().all(|version| self.has_same(version))
     }
 
-    /// Returns true between the operator's setting of the mode IMPORT on an emptied topic and the end of the import. A
-    /// schema that is missing then may be about to return. Stored ids show that the topic has had schemas which are gone.
+    /// Returns true from the time that the operator sets the mode IMPORT on an emptied topic until the import ends. A
+    /// schema that is missing during that time may be about to return. Stored ids show that the topic once had schemas
+    /// which are gone.
     pub fn is_being_restored(&self) -> bool {
         let is_importing = self.modes.get(&Subject::default()).is_some_and(|mode| mode == IMPORT);
         is_importing && (self.schema_count() == 0 || self.upkeep.has_stored_ids())
@@ -44,7 +48,8 @@ impl State {
 }
 
 impl Request {
-    /// Returns true if this sets the mode of the default context, which is the one change that an emptied topic takes.
+    /// Returns true if this request sets the mode of the default context. That is the only change that is accepted
+    /// after the topic was emptied.
     pub fn sets_registry_mode(&self) -> bool {
         let path = Vec::from_iter(self.path.iter().map(String::as_str));
         let scope = match (self.method.as_str(), &path[..]) {

@@ -1,4 +1,5 @@
-//! Decides whether a record names a schema that is registered for its topic. The bytes behind the id are not read.
+//! Decides whether a record names a schema that is registered for its topic. The bytes after the schema id are not
+//! read.
 
 use model::batch::Record;
 use model::{SchemaDemand, SubjectStrategy};
@@ -36,7 +37,8 @@ impl SchemaId {
 }
 
 impl SchemaTag {
-    /// Returns what must be checked of a record. A null needs no schema. As in deserializers, a header comes first.
+    /// Returns the tags of a record that must be checked. A null key or value needs no schema. As in deserializers, a
+    /// schema id in a header takes precedence over the id in the key or value.
     pub fn all_of(record: &Record<'_>, demand: SchemaDemand) -> impl Iterator<Item = Self> + use<> {
         let tag = |part, strategy: Option<SubjectStrategy>, bytes: Option<&[u8]>, header: &[u8]| {
             let (strategy, bytes) = (strategy?, bytes?);
@@ -47,13 +49,13 @@ impl SchemaTag {
         key.into_iter().chain(tag(Part::Value, demand.value, record.value, b"__value_schema_id"))
     }
 
-    /// Returns false if no state can admit it.
+    /// Returns false if the key or value has no schema id, so that no state of the registry can admit it.
     pub fn has_id(self) -> bool {
         self.id.is_some()
     }
 
-    /// Encodes tags for a question to another broker. A tag has a byte each for its part, its strategy and the length of
-    /// its id, and then the id as a record has it.
+    /// Encodes tags for a request to another broker. Each tag has one byte for its part, one for its strategy and one
+    /// for the length of its id. The id follows, in the same format as in a record.
     pub fn encode_all(tags: impl IntoIterator<Item = Self>) -> Vec<u8> {
         let mut bytes = Vec::new();
         for tag in tags {
@@ -113,7 +115,8 @@ impl SchemaTag {
 }
 
 impl State {
-    /// Returns true if a version that is not deleted bears out the tag, in any context. May parse its schema.
+    /// Returns true if the tag matches a version of a schema that is not deleted, in any context. May parse that
+    /// version's schema.
     pub fn admits(&self, topic: &str, tag: SchemaTag) -> bool {
         let mut versions = match tag.id {
             Some(SchemaId::Number(id)) => Vec::from_iter(self.with_id_anywhere(id)),
