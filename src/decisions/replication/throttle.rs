@@ -59,8 +59,8 @@ impl Throttle {
         self.bound = bytes_per_second;
     }
 
-    /// As [`Throttle::record`], for the bytes of one fetch response. What they exceed the quota by is [carried over](debt)
-    /// when their sample expires.
+    /// As [`Throttle::record`], for the bytes of one fetch response. Bytes in excess of the quota are [carried
+    /// over](debt) when their sample expires.
     pub fn record_response(&mut self, fetcher: FetcherId, bytes: usize, now: Timestamp) {
         self.record(bytes, now);
         // A quota of 0 would never pay a debt off.
@@ -70,7 +70,7 @@ impl Throttle {
         }
     }
 
-    /// Returns the time that the quota allows for so many bytes.
+    /// Returns the milliseconds that it takes to send `bytes` at the rate of the quota.
     fn ms_for(&self, bytes: usize) -> f64 {
         bytes as f64 * 1_000.0 / self.bound as f64
     }

@@ -1,11 +1,12 @@
-//! The excess that a throttle carries over from one window to the next.
+//! The *debt* of a throttle: the bytes in excess of the quota, which are carried over from one window to the next.
 //!
-//! When a throttle becomes free, all fetchers get a response at once. With 1 MiB/s and a window of 11 seconds, four
-//! responses of 6 MiB are 13 MiB more than the window allows. If they were forgotten with their sample, the rate would be
-//! 2.2 MiB/s for good. So the fetchers also wait until the excess is paid off.
+//! When a throttle becomes free, all fetchers get a response at once. For example, with a quota of 1 MiB/s and a window
+//! of 11 seconds, four responses of 6 MiB are 13 MiB more than the window allows. If that excess were forgotten when
+//! its sample expires, the rate would stay at 2.2 MiB/s. So the fetchers also wait until the excess is paid off.
 //!
-//! In-sync replicas count against a throttle, but it never stops them. Their excess has no bound, and would shut out a
-//! lagging replica long after they have gone quiet. So the excess is at most one response for each fetcher.
+//! In-sync replicas count against a throttle, but the throttle never stops them. Their excess could therefore grow
+//! without bound, and would block a lagging replica long after their traffic has ended. So the excess is capped at one
+//! response for each fetcher.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +15,12 @@ use model::{NodeId, Timestamp};
 /// The broker at the other end of a fetcher's connection, and a number that tells its connections apart.
 pub type FetcherId = (NodeId, u32);
 
-/// Bytes are measured as the milliseconds that the quota allows for them.
+/// A throttle's debt. Bytes are measured in time: the milliseconds that it takes to send them at the rate of the quota.
 #[derive(Debug, Default)]
 pub(super) struct Debt {
     /// The time by which the quota has paid for all responses.
     paid_at_ms: f64,
-    /// The largest response of each fetcher within the last window, and its time.
+    /// The cost and the time of each fetcher's largest response within the last window.
     largest: BTreeMap<FetcherId, (f64, Timestamp)>,
 }
 
@@ -36,7 +37,7 @@ impl Debt {
         self.paid_at_ms = self.paid_at_ms.max(with_response_ms.min(limit_ms));
     }
 
-    /// Returns the time from which the debt is no more than one window allows.
+    /// Returns the time at which the debt has shrunk to what the quota allows in one window.
     pub(super) fn free_at(&self, window_ms: i64) -> Timestamp {
         Timestamp(self.paid_at_ms as i64 - window_ms)
     }
