@@ -16,14 +16,16 @@ use crate::{SaslListener, SettingsError};
 pub struct UserListener {
     /// The listener's advertised address, as `HOST:PORT`.
     pub address: String,
-    /// The way to the listener from this node: a mapped port is reachable only from outside its container.
+    /// The address at which this node itself reaches the listener. The advertised address may not work, because a
+    /// mapped port is reachable only from outside its container.
     shortcut: Shortcut,
     tls: Option<ClientTls>,
-    /// The mechanisms of the users; empty if the listener needs no login.
+    /// The SASL mechanisms with which users can log in; empty if the listener needs no login.
     mechanisms: Vec<Mechanism>,
-    /// Set if users bring an access token in place of a password.
+    /// Set if users log in with an access token instead of a password.
     pub token_rules: Option<SignedTokenRules>,
-    /// Set then too: how the node reaches the cluster with its own login.
+    /// The address and the channel with which the node reaches the cluster under its own login. Set only together with
+    /// `token_rules`.
     pub of_node: Option<(String, ChannelBuilder)>,
 }
 
@@ -31,7 +33,7 @@ impl UserListener {
     /// Returns the listener of `ottla.console.token.listener` with its rules, if that is set.
     ///
     /// # Errors
-    /// That listener would take tokens that are unsigned, or meant for any other service.
+    /// That listener would accept tokens that are unsigned, or that are meant for another service.
     pub fn for_tokens(config: &NodeConfig) -> Result<Option<(String, SignedTokenRules)>, SettingsError> {
         let wanted = config.layers().file.get("ottla.console.token.listener").map(|name| name.trim());
         let Some(wanted) = wanted.filter(|name| !name.is_empty()) else { return Ok(None) };
@@ -44,10 +46,11 @@ impl UserListener {
         }
     }
 
-    /// Unless there is a listener [for tokens](Self::for_tokens),
-    /// chooses the first listener that accepts passwords (SASL PLAIN or SCRAM). If no listener authenticates its
-    /// clients, chooses the inter-broker listener, on which this node can reach the others. `address` maps a listener's
-    /// name to its advertised host and port, and to the address that it is bound to.
+    /// Chooses the listener for the console's users. If there is a listener [for tokens](Self::for_tokens), chooses
+    /// that listener. Otherwise chooses the first listener that accepts passwords (SASL PLAIN or SCRAM). If no listener
+    /// authenticates its clients, chooses the inter-broker listener, on which this node can reach the other nodes.
+    ///
+    /// `address` maps a listener's name to its advertised host and port, and to the address that it is bound to.
     ///
     /// # Errors
     /// Fails if at least one listener authenticates its clients, but no listener accepts passwords. Also fails if the
