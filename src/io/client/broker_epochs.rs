@@ -1,7 +1,8 @@
 //! Ties a connection to one registration of a broker.
 //!
-//! A node id can go to another process while the old process still runs, or hangs. Its connections stay open, and it
-//! confirms the id when asked. Only the broker epoch in the metadata shows that they lead to the wrong process.
+//! A node id can pass to a new process while the old process still runs, or hangs. The connections to the old process
+//! stay open, and it still confirms the node id when asked. Only the broker epoch in the metadata shows that these
+//! connections lead to the wrong process.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -43,7 +44,7 @@ impl Registration {
         self.epochs.0.borrow().get(&self.node) != self.epoch.as_ref()
     }
 
-    /// Waits until the broker's epoch changes, and returns the error for the requests that are given up.
+    /// Waits until the broker's epoch changes, and returns the error with which the pending requests should fail.
     pub async fn ended(&self) -> io::Error {
         let mut epochs = self.epochs.0.subscribe();
         // The wait cannot fail, because `self` holds a sender.

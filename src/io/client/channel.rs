@@ -25,7 +25,7 @@ pub struct ChannelBuilder {
     pub shortcut: Option<Shortcut>,
     /// The cluster that the peers must belong to, for [`crate::Connection::expect_node`].
     pub cluster_id: Option<String>,
-    /// The epochs of the peers, if they are the brokers of this node's cluster. Otherwise it stays empty.
+    /// The epochs of the peers, if they are the brokers of this node's cluster. Empty for any other peers.
     pub broker_epochs: BrokerEpochs,
 }
 

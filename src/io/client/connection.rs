@@ -14,7 +14,7 @@ use wire::client::{self, AnyRequest, AnyResponse, ClientRequest, Identity, PeerV
 use crate::frames::{RequestSender, ResponseReceiver, open};
 use crate::{ChannelBuilder, Login, ResponseBuffers};
 
-/// The least time for which a connection is kept although its peer may be the wrong one.
+/// The minimum time for which a connection is kept even though its peer has not confirmed that it is the expected node.
 const UNCONFIRMED_MS: u64 = 10_000;
 
 /// A connection to another node. The connection must be replaced after an I/O error or an invalid response. If a call
@@ -97,8 +97,9 @@ impl Connection {
         self.peer_versions(Limit::Deadline(deadline)).await.map(drop)
     }
 
-    /// Negotiates, and asks the peer whether it is `node` of the channel's cluster, if the channel names one. Stale DNS
-    /// can lead to another node that has taken over the address. A peer that cannot tell is accepted.
+    /// Negotiates the API versions. If the channel names a cluster, also asks the peer whether it is `node` of that
+    /// cluster, because stale DNS can lead to another node that has taken over the address. A peer that cannot answer
+    /// this question is accepted.
     ///
     /// # Errors
     /// The peer is another node, or as for [`Connection::negotiate`].
@@ -122,8 +123,9 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns true if the connection should be replaced after this response, which looks the peer's name up again. That
-    /// is the case if the peer does not lead what it was asked for, and there is a reason to doubt that it is the leader.
+    /// Returns true if the connection should be replaced after this response, so that the peer's host name is resolved
+    /// again. That is the case if the peer does not lead a partition that it was asked for, and there is reason to
+    /// doubt that the peer is the intended broker.
     pub fn may_be_wrong_node_after(&self, response: &FetchResponse) -> bool {
         use ErrorCode::{NotLeaderOrFollower, UnknownLeaderEpoch, UnknownTopicId, UnknownTopicOrPartition};
         let not_led = [NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition].map(ErrorCode::code);
@@ -136,8 +138,8 @@ impl Connection {
         if denies_leading && is_unconfirmed {
             return true;
         }
-        // Stale DNS can lead to a broker's predecessor. That process confirms the node id until it learns that it was
-        // replaced, which it cannot while it is cut off from the controllers.
+        // Stale DNS can lead to the process that a broker has replaced. That process confirms the node id until it
+        // learns that it was replaced, and it cannot learn that while it is cut off from the controllers.
         (denies_leading || lacks_metadata) && self.name_leads_elsewhere()
     }
 
@@ -145,7 +147,7 @@ impl Connection {
         host::net::names::has_moved(&self.host, self.responses.peer.ip())
     }
 
-    /// Returns true if the peer has not said which node it is, and its name has come to lead elsewhere.
+    /// Returns true if the peer has not confirmed which node it is, and its host name now resolves to another address.
     pub(crate) fn has_moved(&self) -> bool {
         self.unconfirmed_since.is_some() && self.name_leads_elsewhere()
     }
@@ -216,7 +218,7 @@ impl Connection {
         request.read_response(response, version, id).map_err(|error| self.invalid_response(error))
     }
 
-    /// Returns the versions that the peer supports, and asks for them once.
+    /// Returns the API versions that the peer supports. The first call asks the peer for them.
     async fn peer_versions(&mut self, limit: Limit) -> io::Result<&PeerVersions> {
         let versions = match self.peer_versions.take() {
             Some(versions) => versions,

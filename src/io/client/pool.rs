@@ -95,7 +95,8 @@ impl Pool {
     /// Opens a new connection, which the pool does not keep.
     ///
     /// # Errors
-    /// The node does not respond before the deadline, or another one does, or its broker epoch changes.
+    /// The node does not respond before the deadline, a different node responds at its address, or its broker epoch
+    /// changes.
     #[compiled_once]
     pub async fn connect(&self, to: &Address, deadline: Instant) -> io::Result<Connection> {
         let registration = self.channel.broker_epochs.registration_of(to.node);
