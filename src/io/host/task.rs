@@ -1,7 +1,12 @@
 //! Tasks, threads and timers. All of them are started here, so that they inherit their node's source of time and random
 //! numbers (its [`System`](system::System)).
 //!
-//! Tokio sees one type of task and one type of call, so that its code is compiled once (`erased.rs`).
+//! Two mechanisms decide which threads run the tasks. Each has a worked example at the head of its file:
+//!
+//! - `task/watchdog.rs` replaces a worker thread that waits for a disk.
+//! - `task/load.rs` runs the tasks on as few threads as the load needs.
+//!
+//! Tokio sees only one type of task and one type of call, so that its generic code is compiled once (`erased.rs`).
 
 mod background;
 mod condition;
@@ -51,15 +56,17 @@ pub use worker::{StopSignal, Worker};
 use crate::clock::{Instant, monotonic};
 use crate::system;
 
-/// Makes an `async fn` return a [`BoxFuture`]. The body of a plain one is compiled again in each crate that awaits it,
-/// with all that it awaits in turn. Use this for large functions that other crates call. Each call allocates.
+/// Makes an `async fn` return a [`BoxFuture`]. The body of a plain `async fn` is compiled again in each crate that
+/// awaits it, together with everything that it awaits in turn. Use this for large functions that other crates call.
+/// Each call allocates.
 pub use async_recursion::async_recursion as compiled_once;
 
 /// A boxed future.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A thread that was started for a call ends if it is not needed for this long. It holds about half a MiB in its stack and its
-/// cache in the allocator, and is cheap to start again. With a longer time, bursts that recur keep the threads of the largest.
+/// A thread that was started for a blocking call ends after being idle for this long. Such a thread holds about half a
+/// MiB, in its stack and its allocator cache, and is cheap to start again. With a longer time, recurring bursts would
+/// keep alive as many threads as the largest burst needed.
 const MAX_IDLE: Duration = Duration::from_secs(1);
 
 /// Builds the runtime of a tool: one thread per processor.

@@ -1,6 +1,7 @@
-//! The failures of this process that last, for `ottla cluster health`, the metrics and the alerts.
+//! The lasting failures of this process, for `ottla cluster health`, the metrics and the alerts.
 //!
-//! Code that logs a failure and goes on also reports it here, in the way that fits how it ends:
+//! Code that logs a failure and keeps running also reports the failure here. Which call to use depends on how the
+//! failure ends:
 //!
 //! | the failure ends when | call |
 //! |---|---|
@@ -8,7 +9,8 @@
 //! | the attempts stop failing, or stop | [`Trouble::recurs`] |
 //! | the same code succeeds | [`Trouble::begin`] and [`Trouble::end`] |
 //!
-//! A kind that [is a warning](Trouble::is_warning) tells of a failure to come, and is reported in the same ways.
+//! A kind that [is a warning](Trouble::is_warning) announces a failure that has not happened yet, and is reported in
+//! the same ways.
 
 mod kinds;
 
@@ -23,18 +25,19 @@ use parking_lot::Mutex;
 use crate::clock::{Instant, monotonic};
 use crate::system::PerProcess;
 
-/// A shorter failure is part of any restart or election, and is not reported.
+/// Most kinds of failure are reported only after this time, because shorter failures occur in any restart or election.
 const LASTING_MS: u64 = 10_000;
 /// The time that an attempt may take, besides the pauses around it.
 const ATTEMPT_MS: u64 = 5_000;
-/// The most subjects of a kind that recur at once. Further ones are left out.
+/// The maximum number of subjects of one kind that are tracked as recurring at the same time. Further subjects are left
+/// out.
 const MAX_RECURRING: usize = 100;
-/// A longer cause loses its middle: its end has the root cause.
+/// A longer cause is shortened in the middle, because its end names the root cause.
 const MAX_CAUSE_BYTES: usize = 8 << 10;
 
 static REGISTER: PerProcess<Mutex<Register>> = PerProcess::new(Mutex::default);
 
-/// A subject, and the number of its [`Held`], or 0.
+/// The key of a failure: its subject, and the number of the [`Held`] that owns it, or 0 if there is no owner.
 type Key = (String, u64);
 
 #[derive(Debug, Default)]
@@ -48,7 +51,7 @@ struct Entry {
     cause: String,
     first: Instant,
     last: Instant,
-    /// `None` if it has to be ended.
+    /// When a recurring failure expires unless it is reported again; `None` if the failure must be ended explicitly.
     expires: Option<Instant>,
 }
 
@@ -57,7 +60,7 @@ struct Entry {
 pub struct Lasting {
     /// What fails.
     pub kind: Trouble,
-    /// What it fails for, such as a partition; empty for the whole node.
+    /// What is affected, such as a partition; empty for the whole node.
     pub subject: String,
     /// The latest cause.
     pub cause: String,
@@ -97,7 +100,7 @@ impl Trouble {
         REGISTER.get().lock().remove(self, &key);
     }
 
-    /// Reports a failure that lasts as long as the result.
+    /// Reports a failure that lasts until the returned value is dropped.
     pub fn hold(self, subject: impl Display, cause: impl Display) -> Held {
         let (register, subject, cause) = (REGISTER.get().into_owned(), subject.to_string(), cause.to_string());
         let mut locked = register.lock();
@@ -113,7 +116,7 @@ impl Trouble {
         REGISTER.get().lock().by_kind.get(&self).is_some_and(|entries| entries.keys().any(|(_, holder)| *holder != 0))
     }
 
-    /// Holds a failure in `slot`. If one is there already, only its cause changes.
+    /// Holds a failure in `slot`. If the slot already holds a failure, only its cause is updated.
     pub fn keep(self, slot: &mut Option<Held>, subject: impl Display, cause: impl Display) {
         let cause = cause.to_string();
         match slot {
@@ -160,7 +163,8 @@ impl Register {
         for (kind, entries) in &self.by_kind {
             for ((subject, _), entry) in entries {
                 let known_until = if entry.expires.is_some() { entry.last } else { now };
-                // These do not pass by themselves, and must stop a rolling restart at the first node.
+                // Report these kinds at once. They do not clear by themselves, and must stop a rolling restart at the
+                // first node.
                 let is_immediate = matches!(
                     kind,
                     Trouble::Config
@@ -174,7 +178,7 @@ impl Register {
                 ) || kind.is_warning();
                 let needed_ms = if is_immediate { 0 } else { LASTING_MS };
                 let has_lasted = entry.is_current(now) && known_until >= entry.first.plus_ms(needed_ms);
-                // The log repeats what other kinds say better.
+                // Leave out a logged error if another kind already reports the same cause, in better words.
                 let is_told = *kind == Trouble::Logged && found.iter().any(|other| entry.cause.contains(&other.cause));
                 if has_lasted && !is_told {
                     let (subject, cause) = (subject.clone(), entry.cause.clone());

@@ -82,8 +82,8 @@ impl Stream {
         real_or!(Whole, &self.inner, socket => Ok(socket.local)).local_addr().map(canonical)
     }
 
-    /// Makes writes wait while about `bytes` are not sent yet, so that they show the progress of a slow link. Unlike a
-    /// small send buffer, this does not limit the rate.
+    /// Makes writes wait while about `bytes` are still unsent, so that completed writes reflect the progress of a slow
+    /// link. Unlike a small send buffer, this does not limit the rate.
     pub fn limit_unsent(&self, bytes: u32) {
         match &self.inner {
             Whole::Real(socket) => os::limit_unsent(socket, bytes),
@@ -92,8 +92,8 @@ impl Stream {
         }
     }
 
-    /// Moves the socket to the lowest free descriptor, and returns what that one is reserved for. Call it after closing
-    /// another connection, so that this one takes its place.
+    /// Moves the socket to the lowest free file descriptor, and returns what that descriptor is reserved for. Call it
+    /// after closing another connection, so that this connection takes over the freed descriptor.
     pub fn renumber(self) -> io::Result<(Self, Reserved)> {
         let peer = self.peer;
         let socket = real_or!(Whole, self.inner, socket => Ok((Self::simulated(socket), Reserved::No)));

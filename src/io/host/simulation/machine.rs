@@ -32,7 +32,7 @@ pub struct Timing {
     pub blocking: Delay,
     /// From one step of a task to the earliest time of its next, as if its thread had lost the processor.
     pub task: Delay,
-    /// The probability that a socket accepts only a part of a write, which then arrives by itself.
+    /// The probability that a socket accepts only a part of a write. That part then arrives separately.
     pub split_writes: f64,
     /// The most bytes that this machine may have sent on a connection, and that the peer has not read.
     pub window_bytes: usize,
@@ -82,7 +82,8 @@ struct State {
     wall_clock_shift_ms: i64,
     timing: Timing,
     dns_faults: DnsFaults,
-    /// Seeds for inspections. They have their own, so that looking at a machine does not change its history.
+    /// The source of seeds for inspections. It is separate, so that looking at a machine does not change the
+    /// simulation's course.
     inspections: Dice,
 }
 
@@ -153,7 +154,8 @@ impl Machine {
         });
     }
 
-    /// Adds a task to the process; `None` if there is none. If the process dies, the handle never gets a result.
+    /// Adds a task to the process. Returns `None` if the machine has no process. If the process dies, the handle never
+    /// gets a result.
     pub fn spawn<T: Send + 'static>(&self, future: impl Future<Output = T> + Send + 'static) -> Option<JoinHandle<T>> {
         let (_, system) = self.running()?;
         let _runtime = self.core().runtime.enter();
@@ -216,8 +218,9 @@ impl Machine {
         self.core().network.lock().power_on(self.index());
     }
 
-    /// Lets the process make `changes` more changes to the disk, syncs included, and crashes it at the next. The rest
-    /// of that step runs, but reaches neither disk nor network. Any earlier end of the process cancels this.
+    /// Lets the process make `changes` more changes to the disk, syncs included, and crashes it at the following
+    /// change. The rest of that step still runs, but affects neither the disk nor the network. If the process ends
+    /// earlier, the crash is cancelled.
     pub fn crash_in(&self, changes: u64, crash: Crash) {
         self.disk().crash_in = Some((changes, crash));
     }
@@ -285,7 +288,8 @@ impl Machine {
         self.0.max_open_files.store(count, Relaxed);
     }
 
-    /// Makes the paths from `path` down those of `server`'s disk, with that disk's faults. Cuts do not affect them.
+    /// Makes `path` and the paths below it lead to the disk of `server`, with that disk's faults. Network cuts do not
+    /// affect these paths.
     ///
     /// # Panics
     /// The machine has a mount already.
@@ -298,8 +302,8 @@ impl Machine {
         self.disks().for_each(|mut disk| disk.faults = faults.clone());
     }
 
-    /// Makes each read of a file fail with EIO that includes the byte at `position`, until that is written again.
-    /// Inspections still read it. Returns a call that ends the fault, whatever the file's name is by then.
+    /// Makes every read that includes the byte at `position` of a file fail with EIO, until that byte is written again.
+    /// Inspections can still read it. Returns a function that ends the fault, even if the file has been renamed.
     pub fn spoil(&self, path: &Path, position: u64) -> std::io::Result<Box<dyn FnOnce() + Send>> {
         let mut disk = self.disk_with(path);
         let inode = disk.files.find_file(path)?;
@@ -346,8 +350,8 @@ impl Machine {
         self.core().network.lock().heal_port(self.index(), other.index(), port);
     }
 
-    /// Holds back what this machine sends on its present connections to a port of `other`, as a router does that has
-    /// lost their flows. New connections work.
+    /// Holds back what this machine sends on its existing connections to a port of `other`, like a router that has lost
+    /// track of these connections. New connections work.
     pub fn hold_connections(&self, other: &Self, port: u16, time: Duration) {
         self.core().network.lock().hold(self.index(), other.index(), port, time.as_millis() as u64);
     }

@@ -1,8 +1,8 @@
-//! The two runtimes of a node. Clients can keep the threads of the *data plane* busy for any time. So what keeps a node in
-//! its cluster runs on the *control plane*, which has threads, timers and a poller of its own.
+//! The two runtimes of a node. Clients can keep the threads of the *data plane* busy indefinitely. So the work that
+//! keeps a node in its cluster runs on the *control plane*, which has its own threads, timers and poller.
 //!
-//! A task, socket or timer belongs to the plane on which it is made. The control plane must not use a connection that was
-//! opened on the data plane.
+//! A task, socket or timer belongs to the plane on which it is created. The control plane must not use a connection
+//! that was opened on the data plane.
 
 use std::future::poll_fn;
 use std::io;
@@ -17,10 +17,11 @@ use super::thread_limit::affordable_workers;
 use super::watchdog::{Plane, Runtime};
 use super::{MAX_WORKERS, Turns, processors};
 
-/// Stand-ins for long computations, and for the few calls that take no turn at a disk.
+/// The number of extra threads that stand in for workers during long computations, and during the few blocking calls
+/// that do not take a turn at a disk.
 const OTHERS: usize = 8;
 const MAX_WAITING: usize = 1024;
-/// With a second one, a TLS handshake or a large message delays no heartbeat.
+/// The control plane has a second worker, so that a TLS handshake or a large message does not delay heartbeats.
 const CONTROL_WORKERS: usize = 2;
 
 /// Not set in tools, tests and simulations, which have one runtime for everything.
@@ -39,8 +40,9 @@ pub struct NodeRuntime {
 }
 
 impl NodeRuntime {
-    /// Starts both. The data plane has one worker per processor, up to `max_workers` and to what the operating system
-    /// allows. It may start enough other threads for all reads and writes of `disks` disks to wait at once.
+    /// Starts both runtimes. The data plane has one worker per processor, limited by `max_workers` and by the threads
+    /// that the operating system allows. It may start enough other threads for all reads and writes of `disks` disks to
+    /// wait at once.
     pub fn new(disks: usize, max_workers: Option<NonZeroUsize>) -> io::Result<Self> {
         let wanted = processors().min(max_workers.map_or(usize::MAX, NonZeroUsize::get));
         if let Some(max) = NonZeroUsize::new(affordable_workers(wanted)?) {
@@ -54,13 +56,14 @@ impl NodeRuntime {
         Ok(Self { data, _control: control })
     }
 
-    /// Runs a future of the data plane on the calling thread, which is not replaced if it waits.
+    /// Runs a future of the data plane on the calling thread. No other thread stands in for that thread if it blocks.
     pub fn block_on<F: Future>(&self, future: F) -> F::Output {
         self.data.handle().block_on(future)
     }
 }
 
-/// Awaits a future that makes its tasks, sockets and timers on the control plane. The caller's thread still polls it.
+/// Awaits a future so that the tasks, sockets and timers that it creates belong to the control plane. The future itself
+/// is still polled by the caller's thread.
 pub async fn on_control_plane<F: Future>(future: F) -> F::Output {
     within(HANDLES.get().map(|handles| &handles.control), future).await
 }

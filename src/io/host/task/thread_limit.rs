@@ -12,7 +12,8 @@ use std::thread;
 const OTHER_THREADS: usize = 12;
 /// A worker also needs a stand-in, and a thread for calls that block.
 const THREADS_PER_WORKER: usize = 3;
-/// Three workers and a watchdog for each plane make five threads, and the start needs one more to read its files.
+/// The fewest threads with which a node can start. One data worker, two control workers and a watchdog for each plane
+/// make five threads, and the startup needs one more to read its files.
 const MIN_THREADS: usize = 6;
 
 /// Returns `wanted`, or fewer workers if the operating system allows too few threads for that many.
@@ -36,7 +37,8 @@ fn workers_with(wanted: usize, new_thread: &mut dyn FnMut() -> thread::Builder) 
     Ok(workers)
 }
 
-/// Starts `count` threads, and ends them again. If one is refused, returns how many were running, and the error.
+/// Starts `count` threads, and ends them again. If the operating system refuses a thread, returns how many were
+/// running, and the error.
 fn start_at_once(count: usize, new_thread: &mut dyn FnMut() -> thread::Builder) -> Result<(), (usize, io::Error)> {
     let may_end = OnceLock::<()>::new();
     thread::scope(|scope| {

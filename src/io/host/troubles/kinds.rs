@@ -1,4 +1,4 @@
-//! The kinds of lasting failures, each with its words and its remedy.
+//! The kinds of lasting failures, each with its description and its remedy.
 
 macro_rules! troubles {
     ($($kind:ident $name:literal $effect:ident $what:literal, $advice:expr;)*) => {
@@ -31,7 +31,8 @@ macro_rules! troubles {
                 match self { $(Self::$kind => $effect,)* }
             }
 
-            /// Returns the words between the node and the subject.
+            /// Returns the description that stands between the node and the subject in a report, such as "cannot
+            /// compact".
             pub fn what(self) -> &'static str {
                 match self { $(Self::$kind => $what,)* }
             }
