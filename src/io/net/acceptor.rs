@@ -27,7 +27,7 @@ use crate::{Callers, ListenerSpec, PeerInfo, Service};
 
 /// The delay after a failed accept, for example when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// The least time between two warnings that descriptors are short.
+/// The minimum time between two warnings that file descriptors are running out.
 const WARNING_INTERVAL_MS: u64 = 10_000;
 /// The most connections of a listener whose close is delayed by a quota. Each holds a file descriptor.
 const MAX_DELAYED_CLOSES: usize = 500;
@@ -61,7 +61,7 @@ impl Acceptor {
             handshakes: JoinSet::new(),
             delayed_closes: JoinSet::new(),
             paused_until: None,
-            // Leave most of the reserve to connections that are known to need it.
+            // Leave most of the reserved file descriptors to connections that are known to need them.
             trials: Trials::new((reserved_for_peers(open_files()) as usize / 4).max(1)),
             warned_at: None,
         }
@@ -80,7 +80,8 @@ impl Acceptor {
     /// Waits for the next connection whose handshake is complete.
     async fn next<S: Service>(&mut self, registry: &Arc<Registry>, service: &Arc<S>) -> Transport {
         loop {
-            // One connection may exceed the limit: only its arrival shows that a stuck handshake has to give way.
+            // Allow one handshake more than the limit. A stuck handshake is closed only when a new connection needs its
+            // place, and that is not known until the connection has been accepted.
             let has_room = self.handshakes.len() <= registry.limits.load().max_handshakes;
             tokio::select! {
                 biased;
@@ -90,7 +91,8 @@ impl Acceptor {
                     }
                 }
                 () = close_stuck_handshake(registry, &self.name), if !has_room => {
-                    // Its task is about to end. Until then, the next round would close a second handshake.
+                    // Wait until a handshake's task has ended; the closed handshake's task is about to. Otherwise the
+                    // next round would close a second handshake.
                     if let Some(Ok(Some(transport))) = self.handshakes.join_next().await {
                         return transport;
                     }
@@ -220,7 +222,7 @@ impl Acceptor {
         self.trials.start(serve).await;
     }
 
-    /// Reports that descriptors are short.
+    /// Reports that file descriptors are running out.
     fn on_shortage(&mut self) {
         let cause = format!("the limit of {} open files is nearly reached", open_files());
         Trouble::Accept.recurs(&self.name, &cause, ACCEPT_PAUSE);
@@ -231,14 +233,15 @@ impl Acceptor {
     }
 }
 
-/// Closes a stuck handshake of a listener, as soon as there is one.
+/// Waits until the listener has a stuck handshake, and closes that handshake.
 async fn close_stuck_handshake(registry: &Registry, listener: &str) {
     while !registry.handshakes.close_stuck(Some(listener)).await {
         host::task::sleep(ACCEPT_PAUSE).await;
     }
 }
 
-/// If a new connection has got a reserved descriptor, gives it the descriptor of a stuck handshake instead.
+/// If a new connection has received a reserved file descriptor, closes a stuck handshake if there is one, and moves the
+/// connection to the freed descriptor.
 async fn replace_stuck_handshake(
     stream: Stream,
     reserved: Reserved,

@@ -1,9 +1,10 @@
-//! The TLS handshakes that are in progress, and which of them gives way when there are too many.
+//! The TLS handshakes that are in progress, and the choice of which to close when there are too many.
 //!
-//! `host::task::CpuQueue` bounds their processor time, so the limit on their number only bounds memory. A client that is
-//! cut off comes back and costs another signature. So a handshake is closed early only if a new connection needs its
-//! memory or its file descriptor, and only if it is stuck: it waits for its client, and has done so for [`STUCK_MS`].
-//! One that waits for a processor is never stuck.
+//! `host::task::CpuQueue` bounds the processor time of handshakes, so the limit on their number only has to bound
+//! memory. Closing a handshake is costly, because its client reconnects and costs another signature. So a handshake is
+//! closed early only if a new connection needs its memory or its file descriptor, and only if it is *stuck*: it is
+//! waiting for its client, and has waited for [`STUCK_MS`] in total. A handshake that is waiting for a processor is
+//! never stuck.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,8 +14,8 @@ use parking_lot::Mutex;
 use tls::PeerWait;
 use tokio::sync::watch;
 
-/// Without this minimum, a storm of healthy clients would never end: each new connection would close a handshake whose
-/// client is just about to answer.
+/// How long a handshake must have waited for its client to count as stuck. Without this minimum, a storm of healthy
+/// clients would never end: each new connection would close a handshake whose client is just about to answer.
 const STUCK_MS: u64 = 2_000;
 
 /// The name of a listener, and the address of a client.
@@ -74,8 +75,8 @@ impl Handshakes {
 }
 
 impl Table {
-    /// Chooses among the stuck handshakes: first by the number of handshakes from the same address, and then by the
-    /// longest wait.
+    /// Chooses the stuck handshake to close. Prefers the client address with the most handshakes in progress, and then
+    /// the longest wait.
     fn choose_stuck(&self, listener: Option<&str>) -> Option<watch::Sender<bool>> {
         let now = host::clock::monotonic();
         let mut chosen = None;
@@ -98,7 +99,7 @@ impl Table {
 }
 
 impl Ticket {
-    /// Completes when this handshake has to give way.
+    /// Completes when this handshake has been chosen to be closed.
     pub(crate) async fn until_chosen(&mut self) {
         let _ = self.must_close.wait_for(|must_close| *must_close).await;
     }

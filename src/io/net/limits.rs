@@ -12,7 +12,8 @@ pub type SharedLimits = Arc<ArcSwap<Limits>>;
 /// A frame (a length-prefixed request) counts as small up to this size, and as large above it. Small frames share read
 /// buffers and have their own memory pool.
 pub(crate) const SMALL_FRAME: usize = 64 << 10;
-/// A large frame of up to this size counts as ordinary: it is twice what clients send by default.
+/// A large frame of up to this size counts as ordinary. The value is twice the largest request that clients send by
+/// default.
 pub(crate) const ORDINARY_FRAME: usize = 2 << 20;
 /// Size of the first read on a connection that was idle.
 pub(crate) const FIRST_READ: usize = 16 << 10;
@@ -31,8 +32,8 @@ pub(crate) const TICK_MS: u64 = 500;
 pub const DEFAULT_POOL_BYTES: u64 = 256 << 20;
 /// The default of [`Limits::max_handshakes`], if the process has enough memory.
 const MAX_HANDSHAKES: u64 = 10_000;
-/// A process with a memory limit allows one handshake for so many bytes of it. A client can make its handshake hold about
-/// a quarter of this.
+/// The share of a process's memory limit, in bytes, for which one handshake is allowed. A client can make its handshake
+/// hold about a quarter of this amount.
 const MEMORY_PER_HANDSHAKE: u64 = 256 << 10;
 
 fn max_handshakes(memory_limit: Option<u64>) -> usize {
@@ -46,9 +47,11 @@ pub struct Limits {
     /// `socket.request.max.bytes`: a connection is closed if a frame's length prefix exceeds this.
     pub socket_request_max_bytes: i32,
     /// `queued.max.request.bytes`: memory for the requests of all connections; -1 means 256 MiB, not unlimited as in
-    /// Kafka. Read once, at startup. A quarter of the memory is the pool for small frames, an eighth is kept for
-    /// ordinary ones, and the rest is the pool for all large ones.
-    /// In each pool, one frame at a time may exceed the limit, so that some frame always makes progress.
+    /// Kafka. Read once, at startup.
+    ///
+    /// A quarter of the memory is the pool for small frames. An eighth is reserved for ordinary frames, which are large
+    /// frames of up to 2 MiB. The rest is the pool for all large frames. In each pool, one frame at a time may exceed
+    /// the limit, so that some frame always makes progress.
     pub queued_max_request_bytes: i64,
     /// `max.connections`: at the limit no connection is accepted, except on the inter-broker listener.
     pub max_connections: u32,
@@ -68,13 +71,15 @@ pub struct Limits {
     pub connection_creation_rate_per_ip: Arc<quotas::Limits>,
     /// The sampling window over which connection creation rates are measured.
     pub connection_rate_window: quotas::Window,
-    /// Limit on the TLS handshakes in progress on a listener. At this limit, a new connection takes the place of a stuck
-    /// handshake. If none is stuck, the listener accepts no further connection until one is, or until one ends.
+    /// Limit on the TLS handshakes in progress on a listener. At this limit, a new connection takes the place of a
+    /// stuck handshake. If no handshake is stuck, the listener accepts no further connection until a handshake gets
+    /// stuck or ends.
     pub max_handshakes: usize,
     /// Time that a client has to begin its handshake.
     pub first_byte_ms: u64,
-    /// Time that a client has to finish the handshake that it has begun. In a storm, all handshakes share the processors, and a
-    /// client that is cut off comes back. Java's client gives up after 30 seconds at most.
+    /// Time that a client has to finish the handshake that it has begun. The limit is generous, because all handshakes
+    /// share the processors during a connection storm, and a client that is disconnected only reconnects. Java's client
+    /// gives up after 30 seconds at most.
     pub handshake_ms: u64,
     /// Time that a client has to authenticate after connecting to a SASL listener.
     pub login_ms: u64,
