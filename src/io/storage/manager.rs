@@ -77,7 +77,8 @@ pub struct LogManagerConfig {
     pub file_delete_delay_ms: i64,
     /// `metadata.log.dir`. Only its space is managed here.
     pub metadata_dir: Option<PathBuf>,
-    /// The cluster id to go by if none of the log directories is formatted. Without it, that is an error.
+    /// The cluster id to use if none of the log directories is formatted. If this is `None` too, opening the manager
+    /// fails.
     pub cluster_id: Option<ClusterId>,
     /// `ottla.lost.log.dir.ids`.
     pub lost_dir_ids: Vec<DirectoryId>,
@@ -128,7 +129,7 @@ pub struct LogManager {
     /// See [`LogManager::set_in_sync_elsewhere`].
     in_sync_elsewhere: Mutex<std::collections::BTreeSet<TopicPartition>>,
     missing: Mutex<missing::MissingDirs>,
-    /// The stray logs with committed records that the current logs lack.
+    /// The stray logs that have committed records which the current logs lack.
     needed_strays: Mutex<Vec<duplicates::NeededStray>>,
     losses: Mutex<losses::Losses>,
     intact: Mutex<intact::IntactLogs>,
@@ -175,13 +176,14 @@ struct Deleted {
     due: Timestamp,
 }
 
-/// A log that could not be opened, because its files are corrupt, its recovery has no room, or it may be the wrong copy.
+/// A log that could not be opened: its files are corrupt, the disk has no room for its recovery, or it may be the wrong
+/// copy of the partition.
 #[derive(Debug)]
 struct Unopened {
     path: PathBuf,
     dir: Arc<LogDir>,
     awaited: Option<space::AwaitedRecovery>,
-    /// The copies of which none could be chosen, the preferred one first.
+    /// The partition's copies, if none of them could be chosen. The preferred copy comes first.
     undecided: Vec<Hosted>,
     _trouble: Option<Held>,
 }
@@ -293,7 +295,7 @@ impl LogManager {
         match error {
             // Nothing to do: the log has been deleted, or the broker is shutting down.
             StorageError::Closed => {}
-            // Nothing has changed, and the watch of the file system reports its state.
+            // Nothing to do: the log is unchanged, and the monitor of the file system reports that the disk is full.
             StorageError::Full(_) => {}
             StorageError::Corrupt(reason) => {
                 // Report the corruption at error level only once: clients keep retrying the read.

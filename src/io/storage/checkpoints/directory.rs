@@ -98,7 +98,7 @@ impl DirCheckpoints {
         Ok(())
     }
 
-    /// Writes the log start offset of one log, unless the file already has one that is as high.
+    /// Writes the log start offset of one log, unless the file already has an offset that is at least as high.
     pub fn raise_log_start(&self, at: &TopicPartition, start: Offset) -> io::Result<()> {
         let mut on_disk = self.on_disk.lock();
         let stored = on_disk.entry(LOG_START).or_default();

@@ -20,8 +20,8 @@ pub enum CreateError {
     /// The directory that contains the log, or may contain it, is offline.
     #[error("the log of {0} may be in a directory that is offline")]
     Offline(TopicPartition),
-    /// The log may be in a directory that is missing, or two logs differ. Ask again with
-    /// [`LogSpec::is_led_elsewhere`] once that is true.
+    /// The log may be in a directory that is missing, or the partition has two logs that differ. Once another broker
+    /// leads the partition, call again with [`LogSpec::is_led_elsewhere`] set.
     #[error("this broker may lack the right log of {0}, and no other broker leads that partition")]
     AwaitsLeader(TopicPartition),
     /// The existing log belongs to a deleted topic of the same name.
@@ -97,8 +97,8 @@ impl LogManager {
         made.pop().unwrap_or_else(|| Err(CreateError::Offline(at.clone())))
     }
 
-    /// Sets the directory of each log: the one that it is in, or else the one for [`LogManager::get_or_create_all`] to
-    /// create it in. Touches no disk.
+    /// Sets `placed` in each spec, without touching a disk. An existing log gets the directory that it is in. A new log
+    /// gets the directory in which [`LogManager::get_or_create_all`] is to create it.
     pub fn place(&self, specs: &mut [LogSpec]) {
         let mut counts = self.counts();
         for spec in specs {
@@ -303,7 +303,8 @@ impl LogManager {
         volume.check_room(work, 0, BYTES_PER_LOG).map_err(OpenError::NoRoom)?;
         volume.charge(BYTES_PER_LOG);
         volume.inodes.charge();
-        // The turn shows a stall to those who place the next logs.
+        // Take a turn on the disk if one is free. If the creation stalls, the turn marks the disk as slow, which is
+        // considered when the next logs are placed.
         let _turn = dir.disk().writes.try_take();
         if let Some(directory) = self.directory(dir) {
             for name in directory.checkpoints.forget(at) {

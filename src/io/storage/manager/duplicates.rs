@@ -1,7 +1,8 @@
 //! Chooses among the copies that a partition has in several log directories.
 //!
-//! A disk that returns brings back logs that were created again elsewhere. Apache Kafka also leaves two behind if it is
-//! killed at the end of a move. The only good copy must never be set aside, so the first case that holds applies:
+//! A disk that returns after a failure brings back logs that were meanwhile created again in another directory. Apache
+//! Kafka also leaves two copies behind if it is killed at the end of a move. The only good copy must never be set
+//! aside, so the broker applies the first case that holds:
 //!
 //! | case | the broker keeps |
 //! |---|---|
@@ -10,8 +11,8 @@
 //! | one copy covers the others | that copy |
 //! | otherwise | none yet |
 //!
-//! The other copies get the suffix `-stray`. If none is kept yet, the replica is offline until another broker leads the
-//! partition, or the operator has acted.
+//! The other copies get the suffix `-stray`. If no copy is kept yet, the replica is offline until another broker leads
+//! the partition, or the operator has acted.
 
 use std::cmp::Reverse;
 use std::path::PathBuf;
@@ -25,8 +26,8 @@ use super::{CreateError, Hosted, LogManager, LogSpec, Unopened, names};
 use crate::log::Log;
 use crate::meta_properties::MetaProperties;
 
-/// The file in a stray log with committed records that the kept log lacked. It has the offset and the leader epoch of the
-/// last of them.
+/// A file that marks a stray log which has committed records that the kept log lacked. The file contains the offset and
+/// the leader epoch of the last such record.
 const LAST_COMMITTED_FILE: &str = "ottla-last-committed";
 
 /// A stray log with committed records that the current log lacks.
@@ -67,15 +68,15 @@ impl LogManager {
         if let Some(chosen) = chosen {
             return Some(self.keep(at, copies, chosen));
         }
-        // A missing directory is reported by itself.
+        // If the cause is a missing directory, report nothing here: that directory has its own report.
         let _trouble = (!may_be_outdated).then(|| report_difference(at, &copies));
         let (path, dir) = copies.first().map(|copy| (copy.log.dir(), copy.dir.clone()))?;
         self.unopened.lock().insert(at.clone(), Unopened { path, dir, awaited: None, undecided: copies, _trouble });
         None
     }
 
-    /// Keeps the preferred copy of a partition for which none was chosen, if another broker leads it by now. Does
-    /// nothing for any other partition.
+    /// Resolves a partition for which no copy was chosen at startup: keeps the preferred copy if another broker leads
+    /// the partition by now. Does nothing for any other partition.
     pub(super) fn decide_among_copies(&self, change: &Change<'_>, spec: &LogSpec) -> Result<(), CreateError> {
         let at = &spec.at;
         let copies = self.unopened.lock().get(at).map(|it| it.undecided.clone()).unwrap_or_default();
@@ -175,12 +176,13 @@ impl LogManager {
 fn summary(log: &Log) -> LogSummary {
     let end = log.end_offset();
     let epochs = log.leader_epochs().entries().filter(|(_, start)| *start < end).collect();
-    // The stored high watermark lags, but an only replica commits each record at once.
+    // The stored high watermark lags. A partition with a single replica commits each record at once, so use its log end
+    // instead.
     let high_watermark = if log.config().is_replicated { log.high_watermark() } else { end };
     LogSummary { start: log.start_offset(), high_watermark, end, epochs, ..LogSummary::default() }
 }
 
-/// Returns true if nothing is lost when `other` gives way to `log`.
+/// Returns true if no data is lost by keeping `log` and setting `other` aside.
 fn covers(log: &Log, other: &Log) -> bool {
     let (ours, theirs) = (summary(log), summary(other));
     if std::ptr::eq(log, other) || theirs.is_blank() {
@@ -189,8 +191,9 @@ fn covers(log: &Log, other: &Log) -> bool {
     if log.repair().has_damage() {
         return false;
     }
-    // A disk that died under a leader keeps a tail that was never committed. The next leader has written other records
-    // there. The logs must share their beginning, or `log` may have begun anew without any of these records.
+    // If a leader's disk died, the log on that disk may end with records that were never committed, and the next leader
+    // has written other records at those offsets. Such a tail may be dropped. But the two logs must share their
+    // beginning. Otherwise `log` may have been started from scratch, without any of the records in `other`.
     let fork = ours.keeps_of(&theirs);
     let is_tail_replaced = fork > Offset(0)
         && fork >= theirs.high_watermark

@@ -111,8 +111,8 @@ impl LogManager {
         checkpoints::ALL.into_iter().all(|name| self.write_checkpoint(dir, name).is_ok())
     }
 
-    /// Writes one checkpoint file of a directory. If the write fails, the directory goes offline. If it only finds
-    /// no space, the old file stays, and the write is tried again later.
+    /// Writes one checkpoint file of a directory. If the write fails, the directory goes offline. The exception is a
+    /// full disk: the old file then stays, and the write is retried later.
     pub(super) fn write_checkpoint(&self, dir: &Arc<LogDir>, name: &'static str) -> Result<(), ()> {
         let Some(directory) = self.directory(dir) else { return Ok(()) };
         let offsets = |on_disk: &Offsets| -> Offsets {

@@ -101,7 +101,8 @@ impl LogManager {
                 return mark_stray(&job).map_or_else(|error| Self::fail_dir(&job, &error), |()| None);
             }
             let options = open_options(&job, config_of(&job.at.topic), id.as_ref().ok().copied().flatten());
-            // This holds only now, so a log that has to wait for room is opened without it.
+            // `is_in_sync_elsewhere` is valid only now. So keep it out of `options`, which are used again later if the
+            // log has to wait for room.
             let is_in_sync_elsewhere = in_sync_elsewhere.contains(&job.at);
             match id.and_then(|_| Log::open(OpenOptions { is_in_sync_elsewhere, ..options.clone() }, now)) {
                 Ok(log) => {
@@ -281,7 +282,8 @@ impl CheckpointOffsets {
     }
 }
 
-/// Returns the logs that have no directory although a checkpoint shows records, with the offset in that checkpoint.
+/// Returns the logs whose folder is missing although a checkpoint shows that they had records, each with its offset in
+/// that checkpoint.
 fn missing_logs(checkpoints: &[CheckpointOffsets], jobs: &[Job<'_>]) -> Vec<(TopicPartition, Offset)> {
     let found = jobs.iter().map(|job| &job.at).collect_set();
     let mut missing = Vec::new();

@@ -1,17 +1,17 @@
-//! Keeps a missing log directory from being taken for an empty one.
+//! Keeps a missing log directory from being mistaken for an empty directory.
 //!
 //! The metadata assigns each replica to a directory id (KIP-858). If no directory has that id, the disk may only be
-//! unmounted, or left out of `log.dirs`. A new, empty log could then lead, and the true logs would be truncated to match
-//! it. So such a replica *waits*, and is created again only in two cases:
+//! unmounted, or left out of `log.dirs`. If the broker then created a new, empty log, that log could become the leader,
+//! and the real logs would be truncated to match it. So such a replica *waits*, and is created again only in two cases:
 //!
-//! - Another broker leads the partition, and has just said so. That broker has all committed records.
-//! - The operator has *given up* the directory: in `ottla.lost.log.dir.ids`, or by formatting a new one.
+//! - Another broker leads the partition, and has just confirmed that. That broker has all committed records.
+//! - The operator has *given up* the directory: in `ottla.lost.log.dir.ids`, or by formatting a new directory.
 //!
-//! An unformatted directory may be the bare mount point of the missing disk, which would later hide whatever was put
-//! there. So it stays unformatted and offline if any replica has to wait.
+//! An unformatted directory may be the bare mount point of the missing disk. Mounting the disk later would hide
+//! whatever was written there. So the directory stays unformatted and offline if any replica has to wait.
 //!
-//! At a start, call [`LogManager::survey_dirs`], ask the leaders of the partitions that it returns, give their answers to
-//! [`LogManager::set_led_elsewhere`], and then load the logs.
+//! At startup, call [`LogManager::survey_dirs`], ask the leaders of the partitions that it returns, give their answers
+//! to [`LogManager::set_led_elsewhere`], and then load the logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -26,15 +26,16 @@ use crate::checkpoints::{self, Offsets};
 use crate::dirs::LogDir;
 use crate::meta_properties::MetaProperties;
 
-/// Lists the ids that were given up by formatting the directory that has this file. It carries the operator's word
-/// across a crash, and is removed once the metadata assigns no replica to any of these ids.
+/// A file in a newly formatted directory that lists the directory ids which that format has given up. The file
+/// preserves the operator's decision across a crash, and is removed once the metadata assigns no replica to any of
+/// these ids.
 const GIVEN_UP_FILE: &str = "ottla-given-up-dirs";
 /// `ottla format` writes this file. A node that formats a directory by itself does not.
 const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 
 #[derive(Debug, Default)]
 pub(super) struct MissingDirs {
-    /// The ids that have replicas, and that are neither here nor given up.
+    /// The directory ids that replicas are assigned to, but that are neither present nor given up.
     ids: BTreeSet<DirectoryId>,
     given_up: BTreeSet<DirectoryId>,
     /// The paths of the [`GIVEN_UP_FILE`]s.
@@ -86,8 +87,8 @@ impl LogManager {
         in_doubt
     }
 
-    /// Takes those partitions of [`LogManager::survey_dirs`] that another broker leads. If a replica has to wait, the
-    /// unformatted directories go offline.
+    /// Records which of the partitions from [`LogManager::survey_dirs`] are led by another broker. If any replica still
+    /// has to wait, the unformatted directories go offline.
     pub fn set_led_elsewhere(&self, partitions: BTreeSet<TopicPartition>) {
         let mut missing = self.missing.lock();
         let waiting = missing.without_log.difference(&partitions).next().cloned();
@@ -112,14 +113,16 @@ impl LogManager {
             if is_formatted.load(Relaxed) || !dir.is_online() {
                 continue;
             }
-            // The node may have waited long for the controllers since it looked.
+            // Check again that the directory is unformatted. The node may have waited a long time for the controllers
+            // since the first check.
             if !matches!(MetaProperties::read(dir.path()), Ok(None)) {
                 dir.fail("a disk was mounted here while the node started: restart the node");
                 continue;
             }
             let (cluster_id, node_id) = (self.cluster_id.clone(), self.config.node_id);
             let meta = MetaProperties { cluster_id, node_id, directory_id: Some(dir.id()) };
-            // A write that fails leaves a failed directory, not a bare mount point.
+            // Set the flag before the write. If the write fails, the directory then counts as failed, not as a bare
+            // mount point.
             is_formatted.store(true, Relaxed);
             if dir.watch(meta.write(dir.path(), now)).is_ok() {
                 tracing::info!(dir = %dir.path().display(), id = %dir.id(), "formatted a new log directory");
@@ -143,8 +146,8 @@ impl LogManager {
         !self.missing.lock().files.is_empty()
     }
 
-    /// Forgets what a format has given up, once none of it is among the `assigned` ids. Otherwise a disk that returns,
-    /// and is later unmounted again, would still count as given up.
+    /// Removes the files that list the ids given up by a format, once no replica is `assigned` to an absent directory
+    /// that was given up. Otherwise a disk that returns, and is later unmounted again, would still count as given up.
     pub fn forget_given_up(&self, assigned: &BTreeSet<DirectoryId>) {
         let mut missing = self.missing.lock();
         if assigned.iter().any(|id| missing.given_up.contains(id) && self.is_absent(*id)) {
@@ -161,7 +164,7 @@ impl LogManager {
 
     /// Checks that a log may be created although its assigned directory is not online.
     pub(super) fn check_may_create_elsewhere(&self, spec: &LogSpec) -> Result<(), CreateError> {
-        // A log that was never assigned a directory is taken to be new.
+        // A log that was never assigned a directory is assumed to be new.
         let Some(assigned) = spec.assigned.filter(|id| *id != DirectoryId::UNASSIGNED_DIR) else { return Ok(()) };
         if self.has_failed_dir() {
             return Err(CreateError::Offline(spec.at.clone()));
@@ -174,7 +177,7 @@ impl LogManager {
         Ok(())
     }
 
-    /// Returns true if a directory is offline for another reason than that it was left unformatted.
+    /// Returns true if a directory is offline for any reason other than being left unformatted.
     pub(super) fn has_failed_dir(&self) -> bool {
         self.dirs.iter().any(|directory| !directory.dir.is_online() && directory.is_formatted.load(Relaxed))
     }
@@ -191,11 +194,12 @@ impl LogManager {
         !is_reserved(id) && self.dirs().all(|dir| dir.id() != id)
     }
 
-    /// Returns the ids that a format has given up, and the files that list them. A directory that the operator has just
-    /// formatted gives up the `absent` ones.
+    /// Returns the ids that a format has given up, and the files that list them. If the operator has just formatted a
+    /// directory, the `absent` ids count as given up.
     fn given_up_by_format(&self, absent: &BTreeSet<DirectoryId>) -> (BTreeSet<DirectoryId>, Vec<PathBuf>) {
         let (mut ids, mut files) = (BTreeSet::new(), Vec::new());
-        // `ottla format` leaves no directory unformatted, so such a one has gone missing since.
+        // Give nothing up while a directory is unformatted. `ottla format` leaves no directory unformatted, so that
+        // directory's disk must have gone missing after the format.
         let may_give_up = !absent.is_empty() && self.unformatted_dirs().is_empty();
         for dir in self.dirs().filter(|dir| dir.is_online()) {
             let file = dir.path().join(GIVEN_UP_FILE);
@@ -207,7 +211,7 @@ impl LogManager {
                     written = host::fs::write_atomically(&file, list.as_bytes());
                     ids.extend(absent);
                 }
-                // Without the file, the directory must still look new at the next start.
+                // If the file could not be written, the directory must still look new at the next start.
                 if written.is_ok() {
                     mark_as_used(dir);
                 }
@@ -248,8 +252,9 @@ fn is_newly_formatted(dir: &LogDir) -> bool {
     !is_used && entries.iter().any(|entry| entry.name == BOOTSTRAP_FILE)
 }
 
-/// Writes the first checkpoint early. If the node were killed before it is due, the directory would still look new at
-/// the next start, and give up any disk that is missing then.
+/// Marks a directory as used, by writing its first checkpoint early. Otherwise, if the node were killed before the
+/// checkpoint is due, the directory would still look new at the next start, and any disk that is missing then would be
+/// given up.
 fn mark_as_used(dir: &LogDir) {
     if let Err(error) = checkpoints::write(dir.path(), checkpoints::RECOVERY_POINT, &Offsets::new()) {
         tracing::warn!(%error, "cannot write the first checkpoint of a log directory");

@@ -66,7 +66,7 @@ impl LogManager {
     /// yet. A directory with an I/O error is offline from the start. Call [`LogManager::survey_dirs`] next.
     pub fn open(config: LogManagerConfig, now: Timestamp) -> Result<Self, LogManagerError> {
         let created: Vec<_> = config.log_dirs.iter().map(host::fs::create_dir_all_durably).collect();
-        // Before the first write, which may need the reserve.
+        // Set up the volumes before the first write, which may need the space of the reserve file.
         let volumes = volumes(&config);
         let mut locked: Vec<Result<LockedDir, (PathBuf, io::Error)>> = Vec::new();
         for (path, created) in config.log_dirs.iter().zip(created) {
