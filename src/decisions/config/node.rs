@@ -176,7 +176,9 @@ impl NodeConfig {
     /// # Errors
     /// None in practice: the copy is valid if the original is.
     pub fn with_default_fetchers(&self, count: i32) -> Result<Self, ConfigError> {
-        Self::from_layers(Layers { default_fetchers: Some(count), ..self.layers.clone() }, true)
+        let mut config = Self::from_layers(Layers { default_fetchers: Some(count), ..self.layers.clone() }, true)?;
+        config.may_format_all_log_dirs = self.may_format_all_log_dirs;
+        Ok(config)
     }
 
     /// Builds and validates a configuration. If `clamped` is true, dynamic values of `group.*.assignment.interval.ms`
