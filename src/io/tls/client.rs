@@ -62,7 +62,7 @@ pub(crate) fn build(
     checks_names: bool,
 ) -> Result<ClientConfig, TlsError> {
     let mut provider = settings.provider()?;
-    // Only clients offer this slow group: a server would prefer it to faster ones.
+    // Offer this slow key exchange group only as a client. A server that had it would prefer it to faster groups.
     provider.kx_groups.push(&KeyExchange);
     let builder = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(&settings.protocols()?);
     let builder = builder.map_err(|error| settings.invalid(&error.to_string()))?;
@@ -73,7 +73,8 @@ pub(crate) fn build(
     })
 }
 
-/// Notes that a server has asked for a certificate. A broker's settings need not say whether its controllers do.
+/// Records whether a server has asked for a client certificate. A broker cannot always tell from its own settings
+/// whether its controllers ask for one.
 #[derive(Debug)]
 pub(crate) struct NotingResolver {
     pub(crate) keys: Arc<dyn ResolvesClientCert>,

@@ -6,9 +6,10 @@
 //!    the read and write halves of the encrypted stream.
 //! 3. [`distinguished_name`] returns the subject of a client's certificate.
 //!
-//! A node first loads its [`ListenerTls`], which both sides then share, and which tells what is wrong with the stores.
+//! A node first loads its [`ListenerTls`]. The server side and the client side then share it, and it reports any
+//! problems with the stores.
 //!
-//! [`https`] fetches documents from web servers, and [`signatures`] also verifies those of tokens.
+//! [`https`] fetches documents from web servers, and [`signatures`] also verifies the signatures of tokens.
 
 mod client;
 mod distinguished_name;

@@ -1,9 +1,10 @@
-//! Measures how long a handshake has waited for its peer, as opposed to this node's processors.
+//! Measures how long a handshake has waited for its peer. Time spent waiting for this node's processors does not count.
 
 use host::clock::{Instant, monotonic};
 use parking_lot::Mutex;
 
-/// The time that one handshake has spent on its socket. Another task may read it while the handshake runs.
+/// The time that one handshake has spent waiting on its socket. Another task may read this time while the handshake
+/// runs.
 #[derive(Debug, Default)]
 pub struct PeerWait(Mutex<Waits>);
 
@@ -25,8 +26,8 @@ impl PeerWait {
         output
     }
 
-    /// Returns the sum of all waits up to `now`, so that a peer gains nothing by sending a byte now and then. Returns
-    /// `None` while it is this node's turn.
+    /// Returns the sum of all waits up to `now`, or `None` if the handshake is not waiting for its peer at the moment.
+    /// The waits are summed so that a peer gains nothing by sending a byte now and then.
     pub fn total_ms(&self, now: Instant) -> Option<u64> {
         let waits = self.0.lock();
         let since = waits.current_since?;

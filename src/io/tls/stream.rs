@@ -89,8 +89,9 @@ pub(crate) async fn handshake(stream: Stream, connection: Connection, wait: &Pee
 }
 
 impl TlsSession {
-    /// Returns the queue for the next step of the handshake, which may sign or verify for milliseconds. A node's own
-    /// connections are few, and must not wait for those of its clients: they take no queue.
+    /// Returns the processor queue for the next step of the handshake, which may spend milliseconds on signing or
+    /// verifying. Outgoing connections use no queue: a node opens only a few, and they must not wait behind its
+    /// clients' handshakes.
     fn handshake_queue(&self) -> Option<CpuQueue> {
         match &*self.tls.lock() {
             Connection::Client(_) => None,
