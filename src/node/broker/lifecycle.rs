@@ -43,15 +43,15 @@ pub use restarted_peers::RestartedPeers;
 /// The shorter heartbeat interval. It applies after a failed heartbeat, and while the broker is waiting to be unfenced
 /// or to shut down.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// The heartbeat interval while other brokers have yet to reach this one.
+/// The heartbeat interval while some other broker has not reached this broker yet.
 const AWAIT_PEERS_INTERVAL: Duration = Duration::from_millis(100);
-/// How long to wait for the controller. A broker that no other needs abandons a controlled shutdown if it gets no
-/// response for this long. It also logs a warning if being unfenced takes this long.
+/// How long to wait for the controller. If no other broker needs this broker, a controlled shutdown is abandoned after
+/// this long without a response. The broker also logs a warning if being unfenced takes this long.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
-/// How long a controlled shutdown waits for a response while other brokers need this one. It outlasts the restart of a
-/// controller.
+/// How long a controlled shutdown waits for a response while other brokers need this broker. The time is long enough
+/// for a controller to restart.
 const NEEDED_FOR: Duration = Duration::from_secs(30);
-/// How often a controlled shutdown without responses asks whether the broker is still needed.
+/// How often a controlled shutdown that gets no responses checks whether the broker is still needed.
 const NEED_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Time limit of a controlled shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -76,7 +76,8 @@ pub struct HeartbeatResponse {
     pub fenced: bool,
     /// The broker leads no partition any more and may exit.
     pub should_shut_down: bool,
-    /// The controller takes short replicas out of the ISR. Apache Kafka and earlier releases do not.
+    /// The controller acts on doubts: it takes replicas that have lost records out of the ISR. Apache Kafka and earlier
+    /// releases do not.
     pub hears_doubts: bool,
 }
 
@@ -107,7 +108,7 @@ impl BrokerLifecycle {
         self.ready.load(Ordering::Acquire) && !self.stopping.load(Ordering::Acquire)
     }
 
-    /// Returns true once the other brokers have reached this one, or the controller does not wait for that.
+    /// Returns true once the other brokers have reached this broker, or if the controller does not wait for that.
     pub fn is_reached(&self) -> bool {
         self.is_reached.load(Ordering::Acquire)
     }
@@ -140,8 +141,10 @@ impl BrokerLifecycle {
     }
 
     /// Requests a controlled shutdown, and returns when partition leadership has moved to other brokers. Gives up after
-    /// 60 s, or when the controller stops responding. While `is_needed` returns true it waits longer for the controller:
-    /// without one, nobody could succeed this broker, and it still serves.
+    /// 60 s, or when the controller stops responding.
+    ///
+    /// While `is_needed` returns true, waits longer for the controller. Without a controller no other broker could take
+    /// over, and this broker still serves its clients in the meantime.
     pub async fn shut_down(&self, is_needed: impl Fn() -> bool) {
         self.stopping.store(true, Ordering::Release);
         let mut response = self.response.subscribe();
@@ -212,7 +215,7 @@ impl BrokerLifecycle {
     }
 }
 
-/// Sends heartbeats to the active controller, and pings to all.
+/// Sends heartbeats to the active controller, and pings to all controllers.
 #[derive(Clone)]
 pub struct HeartbeatSender {
     pub lifecycle: Arc<BrokerLifecycle>,
@@ -238,7 +241,8 @@ impl HeartbeatSender {
         let session_ms = self.metadata.config().kraft.broker_session_timeout_ms;
         let pings = Arc::new(pings::Pings { metadata: self.metadata.clone(), contacts: self.contacts.clone() });
         Worker::essential(tasks, "heartbeats", |stop| async move {
-            // The publisher looks for a successor too, but a slow disk may hold it up.
+            // Stop the heartbeats if another process registers with this broker's id. The publisher checks for that
+            // too, but a slow disk may hold it up.
             let is_replaced = |image: &Image| self.lifecycle.replacement.check(&self.metadata, image);
             tokio::select! {
                 biased;
@@ -251,7 +255,8 @@ impl HeartbeatSender {
         })
     }
 
-    /// Returns true if a short replica is eligible, and only an unclean registration can end that.
+    /// Returns true if a replica that has lost records is still eligible to lead, and the controller does not act on
+    /// doubts. Only an unclean registration can then make the replica ineligible.
     pub async fn must_register_as_unclean(&self) -> bool {
         let is_eligible = self.metadata.published().image.has_elr() && !self.doubts.trusted_but_short().is_empty();
         is_eligible && !self.lifecycle.hears_doubts().await

@@ -189,8 +189,8 @@ async fn first_address(address: &config::HostPort) -> std::io::Result<SocketAddr
     Ok(addresses.first().copied().ok_or(std::io::ErrorKind::NotFound)?)
 }
 
-/// Answers probes on the control plane, so that no orchestrator restarts a busy node. The other pages are work for
-/// clients, and are made on the data plane.
+/// Answers the health probes on the control plane, so that an orchestrator does not restart a node that is merely busy.
+/// The other pages count as work for clients, and are built on the data plane.
 struct ProbesFirst(Arc<NodePages>);
 
 impl web::Pages for ProbesFirst {
@@ -200,7 +200,8 @@ impl web::Pages for ProbesFirst {
         }
         let pages = self.0.clone();
         Box::pin(async move {
-            // Dropping the set ends the task, as when the client leaves.
+            // Use a `JoinSet`, so that the task ends if this future is dropped, for example when the client
+            // disconnects.
             let mut task = JoinSet::new();
             on_data_plane(async { task.spawn(async move { pages.page(request).await }) }).await;
             let failed = |_| Some(web::Page::text(StatusCode::INTERNAL_SERVER_ERROR, "the page could not be made"));
@@ -227,14 +228,16 @@ impl web::Pages for NodePages {
                     let content_type = "text/plain; version=0.0.4; charset=utf-8";
                     Some(web::Page::new(StatusCode::OK, content_type, self.collect().await))
                 }
-                // A replaced broker is always healthy, because a restart could take its id back.
+                // A replaced broker always reports itself as healthy. Otherwise it would be restarted, and the new
+                // process could take the id back.
                 "/healthy" | "/ready" if self.sources.is_stuck() && !self.sources.is_replaced() => {
                     Some(web::Page::text(StatusCode::SERVICE_UNAVAILABLE, "the threads that handle requests are stuck"))
                 }
                 // After a fatal error the process would have exited.
                 "/healthy" => Some(web::Page::text(StatusCode::OK, "healthy")),
                 "/ready" => Some(match self.sources.missing() {
-                    // Only on request: where traffic goes only to ready brokers, each would wait for the other.
+                    // Check this only if the probe asks for it. Where traffic is routed only to ready brokers, the
+                    // brokers would otherwise wait for each other.
                     None if request.parameter("reached") == Some("true") && !self.sources.is_reached() => {
                         web::Page::text(StatusCode::SERVICE_UNAVAILABLE, "other brokers cannot reach this one yet")
                     }
@@ -293,7 +296,8 @@ impl NodePages {
         }
         let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
         if self.sources.is_replaced() {
-            // Its last view of the partitions would be counted beside those of their real leaders.
+            // Report no partitions for a replaced broker. Its outdated view would be counted in addition to the metrics
+            // of the real leaders.
             return page.into_text();
         }
         share_groups::write(&mut page, &broker.groups, &broker.share.coordinators).await;

@@ -1,5 +1,5 @@
-//! Runs the schema registry. Each broker answers from its [`SchemasCopy`] of `_schemas`. A request that needs records goes to
-//! that partition's leader, which decides on it again at the end of its log.
+//! Runs the schema registry. Each broker answers from its [`SchemasCopy`] of `_schemas`. A request that must write
+//! records is forwarded to that partition's leader, which decides on it again with the state at the end of its log.
 
 mod audit;
 mod copy;
@@ -40,17 +40,19 @@ use crate::peers::Connector;
 use crate::security::Security;
 
 const TOPIC: &str = InternalTopic::Schemas.name();
-/// The time for which a request is tried. It outlasts the session of a frozen broker.
+/// How long a request is retried. This is longer than the session of a frozen broker.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// The limit for one decision, and for one call to the leader.
+/// The time limit for one decision, and for one call to the leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The time after which a request is answered from what this broker has, if that is a success.
+/// After this time, a request may be answered from this broker's possibly stale copy, provided that the answer is a
+/// success.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);
-/// The number of requests that are decided on at once, each on a thread.
+/// The maximum number of requests that are decided on at once, each on its own thread.
 const MAX_DECIDING: usize = 16;
-/// The number of requests that are tried at once. Each may hold parsed schemas, and a connection to the leader.
+/// The maximum number of requests that are attempted at once. Each may hold parsed schemas, and a connection to the
+/// leader.
 const MAX_TRYING: usize = 32;
 
 const MAX_BODY_BYTES: usize = 4 << 20;
@@ -59,7 +61,8 @@ fn too_large() -> Error {
     Code::TooLarge.with(format!("a request may have {MAX_BODY_BYTES} bytes"))
 }
 
-/// Returns the answer if it is a success, and changes nothing.
+/// Decides on a request with the state in `view`. Returns the answer only if it is a success and needs no records to be
+/// written.
 async fn answer_from(job: &Arc<Job>, view: View) -> Option<RegistryAnswer> {
     let decision = job.decide(view.state).await.ok()?;
     decision.records.is_empty().then(|| success(decision.answer))
@@ -106,7 +109,7 @@ impl SchemaRegistry {
         })
     }
 
-    /// Answers a client. Waits through a change of the leader.
+    /// Answers a client. Keeps retrying while the topic's leader changes.
     async fn answer(&self, call: RegistryCall) -> Result<RegistryAnswer, Failure> {
         let job = Job::new(call, self)?;
         if let Some(answer) = job.quick_answer(self.copy.loaded()) {
@@ -128,13 +131,15 @@ impl SchemaRegistry {
             let view = loop {
                 match self.stale_view(&job) {
                     Some(view) => break view,
-                    // The controller may yet find the leader dead.
+                    // Check again later. The controller may yet find the leader dead, which can make a stale answer
+                    // permissible.
                     None => host::task::sleep(FOLLOW_INTERVAL).await,
                 }
             };
             answer_from(&job, view).await
         };
-        // Clients try their next URL only after an error.
+        // If this broker is cut off from all others, answer from its copy or fail quickly. Clients try their next URL
+        // only after an error.
         let alone = async {
             host::task::sleep(FOLLOW_INTERVAL).await;
             while !self.contacts.is_alone() {
@@ -214,7 +219,8 @@ impl SchemaRegistry {
             job.check_not_lost(&end.view)?;
             let mut decision =
                 if end.view.is_same(&view) { decision } else { job.decide_at_once(job.state_in(&end.view)).await? };
-            // Even if the operator gives the lost schemas up, old records must not be read with new ones.
+            // Store the highest ids that a broker still remembers. Even if the operator gives up the lost schemas,
+            // their ids must not be reused, or old records would be read with new schemas.
             if end.view.is_blank()
                 && job.sets_registry_mode()
                 && let Some(keeper) = self.find_keeper().await
@@ -230,7 +236,8 @@ impl SchemaRegistry {
         } else {
             self.forward(job, source.leader, source).await?
         };
-        // Settled answers come from the copy as it is, and a client should see its own delete.
+        // Bring the copy up to date before answering. Some reads are answered from the copy as it is, and a client
+        // should see its own delete.
         if !job.is_repeatable() {
             let _ = host::task::timeout(STALE_AFTER, self.copy.current()).await;
         }

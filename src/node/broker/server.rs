@@ -60,7 +60,7 @@ pub struct Running {
     controller: Option<RunningController>,
     /// Keeps the broker's metadata up to date while the disk of the metadata log is slow.
     lookahead: Option<Worker>,
-    /// Watch the space on the disks.
+    /// The tasks that watch the free space on the disks.
     space: Vec<Worker>,
     pub(crate) broker: Option<RunningBroker>,
     /// Serves metrics, if `ottla.metrics.listener` is set.
@@ -291,7 +291,7 @@ impl Running {
         })
     }
 
-    /// Serves the web console on its own listener, or else on that of the metrics.
+    /// Serves the web console on its own listener, or else on the metrics listener.
     pub fn serve_console(&self, console: Arc<dyn web::Pages>) {
         // `set` fails if a console is already installed. Ignore the error and keep that console.
         let _ = self.console.set(console);

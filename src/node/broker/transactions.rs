@@ -107,7 +107,8 @@ impl TransactionCoordinators {
     /// sent. A reply may have to wait until a write to `__transaction_state` is replicated.
     pub fn send<C: Call<Request, Response>>(&self, id: &str, request: C) -> PendingTransactionReply<C> {
         let coordinator = self.coordinator(id)?;
-        // It cannot end a transaction. After CONCURRENT_TRANSACTIONS, a producer would never look for its successor.
+        // A cut-off coordinator cannot end a transaction. Answer NOT_COORDINATOR, because a producer that kept getting
+        // CONCURRENT_TRANSACTIONS would never look for the new coordinator.
         if coordinator.partition().is_cut_off() {
             return Err(ErrorCode::NotCoordinator);
         }
@@ -116,9 +117,9 @@ impl TransactionCoordinators {
 
     /// Adds partitions for a client, and waits briefly for the markers of its previous transaction.
     ///
-    /// librdkafka takes its transaction for begun even after CONCURRENT_TRANSACTIONS. If it aborts before its retry, it
-    /// seems to abort the committed one, and gets the fatal INVALID_TXN_STATE. Await this before the connection's next
-    /// request, which may be that abort.
+    /// librdkafka considers its transaction begun even after CONCURRENT_TRANSACTIONS. If it aborts before its retry, it
+    /// seems to abort the previous, committed transaction, and gets the fatal INVALID_TXN_STATE. So await this call
+    /// before handling the connection's next request, which may be that abort.
     pub async fn add_for_client(&self, request: Partitions, mut retries: Retries) -> ErrorCode {
         loop {
             let reply = self.send(&request.id, AddPartitions(request.clone()));

@@ -1,13 +1,16 @@
-//! Gets the clients of a leader that is cut off to ask another broker.
+//! Makes the clients of a cut-off leader ask another broker.
 //!
-//! This broker's metadata still names it as the leader, and a client may never ask any other. Kafka lets a write wait until
-//! the client gives up on the connection, but our quick refusals keep that from happening. So we close the connection
-//! ourselves. A new connection is served, because this broker may as well be the last one that runs.
+//! This broker's metadata still names it as the leader, and a client may never ask any other broker. Kafka lets a write
+//! wait until the client gives up on the connection, but our quick refusals keep that from happening. So we close the
+//! connection ourselves. A new connection is served again, because this broker may just as well be the last one that
+//! runs.
+//!
+//! A request is *in vain* if it goes to a cut-off partition, which refuses it or has nothing to read.
 //!
 //! | the broker | closes a connection |
 //! |---|---|
-//! | is alone: no broker fetches from it | at the next Metadata request of a refused producer, and when a client has waited in vain |
-//! | has company | when a client has waited in vain, and has neither written nor read a record of any partition meanwhile |
+//! | is alone: no broker fetches from it | at a refused producer's next Metadata request, or after a wait in vain |
+//! | is not alone | after a wait in vain in which the client has neither written nor read a record of any partition |
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -19,11 +22,13 @@ use wire::Context;
 use crate::node::Node;
 use crate::share::delivery::ShareFetch;
 
-/// How long a client may wait in vain. A tool that only reads up to the end, or describes a group, has left by then.
+/// How long a client may wait in vain before its connection is closed. A tool that only reads up to the end, or
+/// describes a group, has disconnected by then.
 const PATIENCE_MS: i64 = 3_000;
 
 impl Node {
-    /// Notes that a connection has written or read records. A broker that is alone sends its client away all the same.
+    /// Notes that a connection has written or read records. This does not count if the broker is alone, because it then
+    /// sends the client away anyway.
     pub(crate) fn note_served(&self, context: &Context) {
         if !self.replicas.contacts().is_alone() {
             context.session().stale_leader.note_served();
@@ -39,12 +44,13 @@ impl Node {
         }
     }
 
-    /// Returns true if a producer has had only refusals for so long that it gets no further one.
+    /// Returns true if a producer has received only refusals for so long that its connection should be closed instead.
     pub(crate) fn stops_refusing_producer(&self, context: &Context) -> bool {
         !self.replicas.contacts().is_alone() && self.has_waited_enough(context)
     }
 
-    /// Returns true if a Metadata response would only send a refused producer back here.
+    /// Returns true if the connection should be closed, because a Metadata response would only send a refused producer
+    /// back to this broker.
     pub(crate) fn sends_producer_away(&self, context: &Context) -> bool {
         if self.replicas.contacts().is_alone() {
             return context.session().stale_leader.was_refused.load(Relaxed);
@@ -77,16 +83,16 @@ impl Node {
         partitions.any(|partition| partition.is_cut_off()) && self.keeps_waiting_in_vain(context)
     }
 
-    /// Returns true if a member has kept sending heartbeats to a coordinator that is cut off. They need no write, so
-    /// they would succeed while the member's session expires at the successor.
+    /// Returns true if a group member has kept sending heartbeats to a coordinator that is cut off. Heartbeats need no
+    /// write, so they would keep succeeding here while the member's session expires at the new coordinator.
     pub(crate) fn sends_member_away(&self, context: &Context, group: &str) -> bool {
         self.replicas.contacts().has_cut_off_partitions()
             && self.groups.led_partition_of(group).is_ok_and(|partition| partition.is_cut_off())
             && self.keeps_waiting_in_vain(context)
     }
 
-    /// Returns true if a client has kept asking for a coordinator, and would again be sent to this broker. `partition` is
-    /// that of the coordinator, if it runs here.
+    /// Returns true if a client has kept asking for a coordinator, and would again be sent to this cut-off broker.
+    /// `partition` is the coordinator's partition, if the coordinator runs here.
     pub(crate) fn sends_coordinated_client_away(
         &self,
         context: &Context,
@@ -109,7 +115,8 @@ impl Node {
         }
     }
 
-    /// Returns true if the requests of a connection have been in vain for [`PATIENCE_MS`] of the current cut.
+    /// Returns true if the requests of a connection have been in vain for [`PATIENCE_MS`] since this broker was cut
+    /// off.
     fn has_waited_enough(&self, context: &Context) -> bool {
         let met = &context.session().stale_leader;
         let Some(in_vain_since) = met.in_vain_since() else { return false };

@@ -7,10 +7,10 @@ use quorum::REBUILD;
 use storage::manager::LogManager;
 
 /// Fails if the controllers seem to have lost their metadata: they know neither this broker's directories nor the topic
-/// of any of its logs. Loading the logs would set all of those aside as stray.
+/// of any of its logs. Loading the logs would then set them all aside as stray.
 ///
-/// Call it before the broker registers. Nothing has changed then, so the next start fails in the same way. Blocks on
-/// the disk.
+/// Call it before the broker registers. Nothing has changed at that point, so the next start fails in the same way.
+/// Blocks on the disk.
 pub(super) fn require_remembered(image: &Image, broker: NodeId, logs: &LogManager) -> anyhow::Result<()> {
     let own = logs.online_ids();
     // Registrations list directories only since metadata.version 3.7-IV2.
@@ -19,7 +19,8 @@ pub(super) fn require_remembered(image: &Image, broker: NodeId, logs: &LogManage
         return Ok(());
     }
     let mut unknown = logs.logs_on_disk();
-    // A topic id is random, so one that the controllers know proves that they only unregistered this broker.
+    // Topic ids are random. So if the controllers know one of these ids, they have kept their metadata, and have only
+    // unregistered this broker.
     if unknown.iter().any(|(_, id)| id.is_some_and(|id| image.topic_by_id(id).is_some())) {
         return Ok(());
     }

@@ -72,8 +72,8 @@ pub fn registration_request(
 /// therefore all earlier metadata changes.
 ///
 /// # Errors
-/// The controller rejects the broker or has forgotten its topics, or no controller has registered it within
-/// `initial.broker.registration.timeout.ms`, or another process has registered right after it.
+/// The controller rejects the broker or has forgotten its topics, or no controller has registered the broker within
+/// `initial.broker.registration.timeout.ms`, or another process has registered with the same id right afterwards.
 pub async fn register(
     metadata: &MetadataCache,
     controllers: &Controllers,
@@ -82,7 +82,8 @@ pub async fn register(
     registration: BrokerRegistration,
 ) -> anyhow::Result<()> {
     let published = register_incarnation(metadata, controllers, logs, replacement, registration).await?;
-    // The logs must not be loaded by the successor's assignment. The start fails as if the other process had been first.
+    // If another process has taken the id, the logs must not be loaded according to that process's assignment. Fail the
+    // start, as if the other process had registered first.
     if replacement.check(metadata, &published.image) {
         bail!("another process has registered as broker {} while this one was starting", metadata.id());
     }

@@ -1,8 +1,9 @@
 //! Notices that this broker's id has gone to another process, its *successor*.
 //!
 //! The metadata gives roles to ids, not to processes. So a replaced broker must never apply an image that has its
-//! successor's registration. It would lead the successor's partitions with logs of its own, and delete its replicas when
-//! the successor's are moved. The publisher checks each image before it applies it, and the verdict is final.
+//! successor's registration. Otherwise it would lead the successor's partitions with its own logs, and delete its own
+//! replicas when the successor's replicas are moved. The publisher checks each image before it applies the image. Once
+//! a successor is found, the broker stays replaced.
 //!
 //! A registration is a successor's if its epoch is higher than this broker's, and this process has not sent it:
 //!
@@ -35,7 +36,7 @@ impl Replacement {
         self.own_incarnations.lock().push(incarnation);
     }
 
-    /// Looks for a successor in `image`. Returns true if this image or an earlier one has shown one.
+    /// Looks for a successor in `image`. Returns true if this image or an earlier image has shown a successor.
     pub fn check(&self, metadata: &MetadataCache, image: &Image) -> bool {
         let id = metadata.id();
         if let Some(addresses) = self.find_successor(id, metadata.epoch(), image)

@@ -1,9 +1,10 @@
-//! Passes a client's request on to another broker, and answers such requests.
+//! Forwards a client's request to another broker, and answers such forwarded requests.
 //!
-//! A forwarded call names the client, and the receiver takes the sender's word for it. So a broker accepts it only on its
-//! own inter-broker listener, and sends it only over that listener. While `inter.broker.listener.name` changes in a
-//! rolling restart, two brokers name different listeners, and the receiver ignores the call. Without an authorizer, the
-//! client's name decides nothing. The sender then repeats the call in its own name, as a tool would send it.
+//! A forwarded call names the client, and the receiver trusts the sender to name it correctly. So a broker accepts such
+//! a call only on its own inter-broker listener, and sends it only over that listener. While
+//! `inter.broker.listener.name` changes in a rolling restart, two brokers name different listeners, and the receiver
+//! ignores the call. Without an authorizer the client's name decides nothing, so the sender then repeats the call in
+//! its own name, as a tool would send it.
 
 use client::Address;
 use host::task::BoxFuture;
@@ -19,8 +20,8 @@ use super::job::{Failure, Job};
 use super::{SchemaRegistry, TIMEOUT, TOPIC, keeper};
 
 impl SchemaRegistry {
-    /// Answers another broker, which takes this one for the leader, or has found the topic empty. Returns the tagged
-    /// fields for the response.
+    /// Answers another broker, which either believes that this broker is the leader, or has found the topic empty.
+    /// Returns the tagged fields for the response.
     pub fn answer_broker<'a>(&'a self, call: RegistryCall, context: &'a Context) -> BoxFuture<'a, TaggedFields> {
         Box::pin(async move {
             let has_authorizer = self.security.has_authorizer();
@@ -28,8 +29,9 @@ impl SchemaRegistry {
             if !self.security.authorization(context).cluster(AclOperation::ClusterAction) {
                 return own_fields::with(&ignored);
             }
-            // These questions are not asked in a client's name, so any listener will do. If they were ignored, the sender would
-            // conclude that this broker has no schemas, and give out their ids again.
+            // The questions about kept schemas are not asked in a client's name, so accept them on any listener. If
+            // they were ignored, the sender would conclude that this broker has no schemas, and would give out their
+            // ids again.
             if call.target == keeper::TARGET {
                 return own_fields::with(&self.tell_highest_ids());
             }
@@ -47,7 +49,7 @@ impl SchemaRegistry {
         })
     }
 
-    /// Has another broker answer. Gives up when the topic's leader changes.
+    /// Forwards a request to the broker `node`, and returns its answer. Gives up when the topic's leader changes.
     pub(super) async fn forward(&self, job: &Job, node: NodeId, source: Source) -> Result<RegistryAnswer, Failure> {
         let address = self.address_of(node).ok_or_else(|| Failure::unavailable("it has no leader"))?;
         let role = if node == source.leader { "leads" } else { "has the schemas of" };

@@ -1,7 +1,8 @@
-//! Finds a broker that has kept the schemas of an emptied topic.
+//! Finds a *keeper*: a broker that has kept the schemas in memory after `_schemas` was emptied.
 //!
-//! A broker that has started on an empty topic cannot tell it from a new one, and would give out its ids again. So it
-//! asks the others before it answers from such a topic, or refuses a record because of it.
+//! A broker that has started with an empty topic cannot tell whether the topic is new or was emptied, and would give
+//! out the lost schemas' ids again. So it asks the other brokers before it answers from an empty topic, or refuses a
+//! record because the topic lacks its schema.
 
 use std::collections::BTreeSet;
 
@@ -13,22 +14,23 @@ use wire::own_fields::{self, RegistryAnswer, RegistryCall};
 use super::job::Failure;
 use super::{STALE_AFTER, SchemaRegistry};
 
-/// The target of the question, which only brokers may ask. Earlier releases answer 404.
+/// The request target that asks a broker for its highest schema ids. Only brokers may ask. Earlier releases answer 404.
 pub const TARGET: &str = "/ottla/highest-ids";
-/// The target of the question which schema tags are valid, followed by the name of the topic. The body has the tags.
+/// The prefix of the request target that asks which schema tags are valid. The name of the topic follows the prefix,
+/// and the body has the tags.
 pub const VALID_TAGS_PREFIX: &str = "/ottla/valid-tags/";
-/// Stands for the address of a client where there is none. Without an address, a call would count as a tool's.
+/// The client address in a call that has no client. Without an address, the call would count as coming from a tool.
 const NO_CLIENT: &str = "0.0.0.0";
 
 /// A broker that has schemas in memory.
 pub struct Keeper {
     pub node: NodeId,
-    /// The record that keeps their ids taken.
+    /// The record that stores the highest ids of these schemas, so that the ids are not given out again.
     pub highest_ids: Record,
 }
 
 impl SchemaRegistry {
-    /// Asks each running broker in turn. One that does not answer is left out.
+    /// Asks each unfenced broker in turn whether it has schemas. A broker that does not answer is skipped.
     pub(super) async fn find_keeper(&self) -> Option<Keeper> {
         let metadata = &self.connector.metadata;
         let mut others = metadata.with_image(|image| {

@@ -1,4 +1,4 @@
-//! Checks a producer's records against what their topic demands.
+//! Checks that a producer's records have the schemas that their topic demands.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -17,12 +17,12 @@ use super::job::Failure;
 use super::{STALE_AFTER, SchemaRegistry};
 
 const MAX_ADMITTED: usize = 100_000;
-/// The number of different ids that a batch may have.
+/// The maximum number of different schema ids in a batch.
 const MAX_TAGS: usize = 10_000;
-/// The number of records that a refusal names.
+/// The maximum number of records that a refusal names.
 const MAX_NAMED: usize = 1_000;
 
-/// The schema tags that one view bears out.
+/// A cache of the schema tags that were found valid in one view of the registry.
 #[derive(Default)]
 pub struct Admitted {
     known: Mutex<(View, BTreeSet<(TopicId, SchemaTag)>)>,
@@ -31,7 +31,7 @@ pub struct Admitted {
 }
 
 impl Admitted {
-    /// Removes the tags that `view` bears out.
+    /// Removes from `tags` those that are valid in `view`.
     async fn sift(&self, view: View, partition: &Partition, tags: &mut BTreeSet<SchemaTag>) -> Result<(), Failure> {
         if let (known, admitted) = &*self.known.lock()
             && known.is_same(&view)
@@ -80,7 +80,8 @@ fn refusal(error: ErrorCode, message: String) -> ProduceError {
     ProduceError { message: Some(message), ..error.into() }
 }
 
-/// All clients retry this error, and know that nothing was written.
+/// Returns the error for a batch that cannot be checked now. All clients retry NOT_ENOUGH_REPLICAS, and know that
+/// nothing was written.
 fn undecided(cause: &str) -> ProduceError {
     refusal(ErrorCode::NotEnoughReplicas, format!("the topic demands a schema, which cannot be checked: {cause}"))
 }
@@ -144,7 +145,8 @@ pub async fn check_schemas(
 }
 
 impl SchemaRegistry {
-    /// Leaves the tags that name no schema of the topic. Asks the leader before it says so of an id.
+    /// Removes the valid tags, so that only those remain that name no schema of the topic. Before it leaves a tag with
+    /// an id, it confirms with the leader that this broker's copy is current.
     async fn sift(&self, partition: &Partition, tags: &mut BTreeSet<SchemaTag>) -> Result<(), Failure> {
         let is_open = |tags: &BTreeSet<SchemaTag>| tags.iter().any(|tag| tag.has_id());
         if let Some(view) = self.copy.loaded().filter(|view| !view.is_outdated()) {
@@ -161,7 +163,7 @@ impl SchemaRegistry {
         if !is_open(tags) {
             return Ok(());
         }
-        // Producers do not retry a refusal, so the loss of the topic must not cause one.
+        // Producers do not retry a refusal, so the loss of `_schemas` must not cause a refusal.
         if view.state.is_being_restored() && !view.is_kept {
             return Err(Failure::unavailable("its schemas are being imported"));
         }
@@ -170,7 +172,8 @@ impl SchemaRegistry {
                 let valid = self.ask_for_valid_tags(keeper.node, &partition.id.topic, tags).await?;
                 self.admitted.admit(view.clone(), partition, valid, tags);
             }
-            // The keepers forget their schemas as soon as the operator sets the mode.
+            // Check that the topic has not changed meanwhile, because the keepers forget their schemas as soon as the
+            // operator sets the mode.
             if is_open(tags) && !self.copy.current().await?.is_same(&view) {
                 return Err(Failure::unavailable("it has changed meanwhile"));
             }

@@ -131,7 +131,8 @@ impl RunningBroker {
         let (loader, newest) = (publisher.clone(), images.clone());
         host::task::blocking(move || loader.load(&newest)).await??;
         let publishing = publisher.start(tasks, images);
-        // If the broker is replaced from here on, it skips the waits for the controller, and then stops serving at once.
+        // If the broker is replaced after this point, it skips the waits for the controller, and then stops serving at
+        // once.
         if replacement.interrupts(sender.must_register_as_unclean()).await == Some(true) {
             heartbeats.stop().await;
             let registering =
@@ -156,7 +157,7 @@ impl RunningBroker {
         housekeeping.push(node.group_watch.start());
         let cleaner = Cleaner::start(tasks, replicas.clone(), |config| Pools::of(config).cleaner);
         let isr_changes = replicas.isr.start(tasks);
-        // Refuse connections until now, so that a TCP probe does not take the broker for ready (KAFKA-14658).
+        // Connections are refused until now, so that a TCP probe does not mistake the broker for ready (KAFKA-14658).
         let listening = bound.listen()?;
         replacement.interrupts(lifecycle.unfence()).await;
         let registry = registry.map(BoundRegistry::serve).transpose()?;
@@ -268,7 +269,7 @@ impl Serving {
     }
 }
 
-/// The replicas' way to the active controller.
+/// The replicas' link to the active controller.
 struct Link {
     controllers: Arc<Controllers>,
     lifecycle: Arc<BrokerLifecycle>,

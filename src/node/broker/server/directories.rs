@@ -84,7 +84,8 @@ fn initial_voters(config: &NodeConfig, options: &FormatOptions) -> anyhow::Resul
     })
 }
 
-/// Returns `num.recovery.threads.per.data.dir`. Unless that is set, the directories share all processors.
+/// Returns `num.recovery.threads.per.data.dir`. If that is not set explicitly, the number is raised so that the
+/// directories together use all processors.
 fn recovery_threads_per_dir(config: &NodeConfig, processors: usize) -> NonZeroUsize {
     let mut threads = usize::try_from(config.logs.recovery_threads_per_data_dir).unwrap_or(1);
     if !config.settings().contains_key("num.recovery.threads.per.data.dir") {
@@ -93,7 +94,8 @@ fn recovery_threads_per_dir(config: &NodeConfig, processors: usize) -> NonZeroUs
     NonZeroUsize::new(threads).unwrap_or(NonZeroUsize::MIN)
 }
 
-/// Opens the log directories. Formats them first if none is formatted and nothing says that this node has company.
+/// Opens the log directories. Formats them first if none is formatted, and nothing suggests that this node belongs to a
+/// cluster with other nodes.
 pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
     founding::format_if_new(config.clone()).await?;
     host::task::blocking(move || {
@@ -127,7 +129,8 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
         };
         let logs = LogManager::open(settings, host::clock::now())?;
         metadata_dir::set_older_logs_aside(&metadata_dir, &logs)?;
-        // A broker first checks that no new directory is the mount point of a missing disk.
+        // Only a controller-only node formats new directories here. A broker must first check that no new directory is
+        // the mount point of a missing disk.
         if !config.is_broker {
             logs.format_new_dirs(host::clock::now());
         }
@@ -136,8 +139,9 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
     .await?
 }
 
-/// Refuses the directories of a broker that still uses ZooKeeper: no metadata log knows its logs, so all of them would be
-/// strays. A broker that was migrated has a copy of the metadata log, and is not a controller (KIP-866).
+/// Refuses the directories of a broker that still uses ZooKeeper. No metadata log knows its logs, so they would all be
+/// set aside as stray. A broker that was migrated is recognised by having a copy of the metadata log, and not being a
+/// controller (KIP-866).
 fn check_migrated(config: &NodeConfig, dirs: &[PathBuf]) -> anyhow::Result<()> {
     let Some(dir) = dirs.iter().find(|dir| MetaProperties::is_from_zookeeper(dir)) else { return Ok(()) };
     if config.is_controller || !host::fs::exists(absolute(&config.metadata_log_dir)?.join(quorum::METADATA_DIR)) {
@@ -229,7 +233,7 @@ pub async fn observer(config: &NodeConfig, logs: &LogManager, addresses: Arc<Add
     Ok(Observer::start(settings, logs.lock_of(&dir), fetcher, |_| {}).await?.0)
 }
 
-/// Returns a source of metadata for the replica `key`. The quorum does not list one whose id is negative.
+/// Returns a source of metadata for the replica `key`. The quorum does not list a replica whose node id is negative.
 pub fn metadata_fetcher(
     config: &NodeConfig,
     logs: &LogManager,

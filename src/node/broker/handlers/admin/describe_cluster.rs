@@ -104,7 +104,7 @@ impl Handle<DescribeClusterRequest> for Node {
 }
 
 impl Node {
-    /// Adds what the request asks for about groups, storms and traffic.
+    /// Adds the reports that the request asks for, such as those about groups, storms and traffic.
     async fn add_client_reports(&self, context: &Context, request: &TaggedFields, response: &mut TaggedFields) {
         if own_fields::is_requested::<GroupWarnings>(request) {
             own_fields::insert(response, &self.group_watch.visible_warnings(&self.authorization(context)));

@@ -214,7 +214,7 @@ impl Node {
         partitions: &mut [FetchPartition],
         from_follower: bool,
     ) {
-        // Take the topics before the rights, so that the rights are not the older of the two.
+        // Read the published topics before the rights, so that the rights are at least as new as the topics.
         let published = self.published();
         let rights = self.authorization(context);
         if !rights.is_restricted() {
@@ -231,7 +231,8 @@ impl Node {
             partition.denial = match (last, &key.topic) {
                 (Some((topic, denial)), _) if *topic == key.topic => denial,
                 (_, TopicKey::Name(name)) => unless(rights.topic(AclOperation::Read, name)),
-                // A new partition can be read before its topic is published, so an unknown id must not pass.
+                // Deny an unknown topic id. A new partition can be read before its topic is published, and its rights
+                // cannot be checked until then.
                 (_, TopicKey::Id(id)) => match published.image.topic_by_id(*id) {
                     Some(topic) => unless(rights.topic(AclOperation::Read, &topic.name)),
                     None => Some(ErrorCode::UnknownTopicId),

@@ -50,7 +50,7 @@ struct PreparedAppend {
 impl Handle<ProduceRequest> for Node {
     async fn handle(&self, context: &Context, request: ProduceRequest) -> HandlerResponse<ProduceResponse, FileSlice> {
         let thread = Thread::for_batches(batches(&request));
-        // The connection's next request waits for this one on either thread, so batches stay in order.
+        // On either thread, the connection's next request waits for this request, so batches stay in order.
         let producing = std::pin::pin!(self.produce(context, request, Validator::new(thread, context.knows_zstd())));
         match thread {
             Thread::Worker => producing.await,
@@ -73,7 +73,7 @@ impl Node {
         if context.topics_by_id() {
             self.wait_for_topics(&topics).await;
         }
-        // Take the rights after the wait: they must not be older than the topics.
+        // Read the rights after the wait, so that they are at least as new as the topics.
         let rights = self.authorization(context);
         let transactional_id = request.transactional_id.as_ref();
         let is_authorized = || transactional_id.is_some_and(|id| rights.transactional_id(AclOperation::Write, id));
@@ -186,7 +186,7 @@ fn acks_of(acks: i16) -> Acks {
     }
 }
 
-/// Calls `append`, unless the batch follows one that was just rejected (see [`wire::RejectedBatches`]).
+/// Calls `append`, unless the batch follows a batch that was just rejected (see [`wire::RejectedBatches`]).
 fn in_sequence<T>(
     context: &Context,
     partition: impl Hash,
@@ -200,7 +200,8 @@ fn in_sequence<T>(
     result.inspect_err(|failed| rejected.add(key(), batch, failed.error))
 }
 
-/// Leaves out the errors that a producer retries, or handles by itself.
+/// Reports a refused batch to the count and the log of refusals. Leaves out the errors that a producer retries, or
+/// handles by itself.
 fn note_refusal(context: &Context, topic: &str, partition: i32, failed: &ProduceError) {
     let cause = match failed.error {
         ErrorCode::MessageTooLarge => "the batch exceeds the topic's max.message.bytes",
@@ -271,7 +272,7 @@ impl Node {
         }
     }
 
-    /// Does all that may take long, and then takes a turn at the disk.
+    /// Runs the checks and the validation, which may take long, and only then takes a turn at the disk.
     async fn prepare_append(
         &self,
         context: &Context,

@@ -23,15 +23,15 @@ use crate::share::delivery::{Delivered, FetchLimits, ShareFetch};
 /// The values of `ShareAcquireMode`.
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
-/// The most partitions in a session that do not exist or may not be read. Each costs work and an error in every
-/// response, however small the request is.
+/// The maximum number of partitions in a session that do not exist or may not be read. Each such partition costs work
+/// and an error in every response, however small the request is.
 const MAX_REFUSED: usize = 1000;
-/// The wait of a fetch that finds the purgatory full.
+/// The delay of a fetch that finds the purgatory full.
 const NO_ROOM_DELAY: Duration = Duration::from_millis(100);
 
 type Response = HandlerResponse<ShareFetchResponse, FileSlice>;
 
-/// A request whose ordered part is done.
+/// A request after `begin`, the part of its handling that runs in the order of the connection's requests.
 struct Begun {
     acknowledging: Acknowledging,
     /// `None` if the request only acknowledges.
@@ -50,7 +50,7 @@ impl Handle<ShareFetchRequest> for Node {
                 if error != ErrorCode::ShareSessionLimitReached {
                     return response.into();
                 }
-                // Clients ask again at once, so Kafka makes them wait.
+                // Delay the error, as Kafka does, because clients retry at once.
                 return HandlerResponse::Later(Box::pin(async move {
                     host::task::sleep_until(deadline).await;
                     response.into()
@@ -63,8 +63,8 @@ impl Handle<ShareFetchRequest> for Node {
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let context = context.clone();
         let response = async move {
-            // Acquire only after the write. The response must wait for it anyway, it makes room among the records in
-            // flight, and the new locks start later.
+            // Acquire records only after the acknowledgements are stored. The response must wait for that write anyway,
+            // the acknowledgements make room among the records in flight, and the new locks start later.
             let acknowledged = acknowledging.stored().await;
             let fetched = match fetch {
                 Some(fetch) => run(&node, &context, fetch, deadline).await.finish(),

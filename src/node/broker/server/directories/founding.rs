@@ -12,7 +12,8 @@ use storage::meta_properties::{self, MetaProperties};
 
 use super::{FormatOptions, absolute, company, format, paths};
 
-/// The search for data lists at most this many folders, the nearest first. The path may be that of a whole file system.
+/// The search for data lists at most this many folders, the nearest first. The limit is needed because a log directory
+/// may be the root of a whole file system.
 const MAX_SEARCHED_FOLDERS: usize = 1_000;
 
 /// Formats the directories for a new cluster of one node, unless one of them is formatted.
@@ -50,10 +51,10 @@ pub(super) async fn format_if_new(config: Arc<NodeConfig>) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Checks that a node whose directories are all unformatted may format them unasked. Blocks on the disk.
+/// Checks that a node whose directories are all unformatted may format them automatically. Blocks on the disk.
 ///
 /// # Errors
-/// A directory has data of Kafka somewhere below it, or a folder that a broker would rename as a stray log.
+/// A directory has Kafka data somewhere below it, or has a folder that a broker would rename as a stray log.
 pub fn check_holds_no_data(config: &NodeConfig) -> anyhow::Result<()> {
     for dir in all_dirs(config)? {
         if let Some(found) = find_data(&dir) {
@@ -65,7 +66,7 @@ pub fn check_holds_no_data(config: &NodeConfig) -> anyhow::Result<()> {
             );
         }
         let entries = host::fs::list_dir(&dir).unwrap_or_default();
-        // A format that was interrupted leaves the metadata folder, without a segment.
+        // Allow the metadata folder, which an interrupted format leaves behind without a segment.
         if let Some(found) = entries.iter().find(|it| it.is_dir && it.name != METADATA_DIR && is_log_name(&it.name)) {
             bail!(
                 "{} is not formatted, and a broker would take {} for a partition: correct log.dirs, or choose an empty \
@@ -95,7 +96,8 @@ fn find_data(dir: &Path) -> Option<PathBuf> {
         let folder = folders.pop_front()?;
         for entry in host::fs::list_dir(&folder).unwrap_or_default() {
             if entry.is_dir {
-                // File servers show a volume's snapshots in a hidden folder, also after the volume was emptied.
+                // Skip hidden folders. File servers show a volume's snapshots in a hidden folder, even after the volume
+                // was emptied.
                 if !entry.name.starts_with('.') && entry.name != "lost+found" {
                     folders.push_back(entry.path);
                 }

@@ -1,7 +1,7 @@
-//! Keeps a node from beginning a second metadata log.
+//! Keeps a node from starting a second metadata log.
 //!
-//! The log is in the first of `log.dirs`, or in `metadata.log.dir`. If a change of either leaves it behind, or its disk
-//! is not mounted, the node would take its metadata for empty.
+//! The log is in the first of `log.dirs`, or in `metadata.log.dir`. If a change of either setting leaves the log behind
+//! in its old directory, or the log's disk is not mounted, the node would wrongly conclude that its metadata is empty.
 
 use std::path::{Path, PathBuf};
 
@@ -35,7 +35,7 @@ pub(super) fn check(config: &NodeConfig, dir: &Path, log_dirs: &[PathBuf]) -> an
             meta.cluster_id
         );
     }
-    // The operator has moved the log here, so this is no bare mount point.
+    // The operator has moved the log here, so this directory is not the bare mount point of a missing disk.
     if meta.node_id == config.node_id {
         MetaProperties { directory_id: Some(host::random::uuid()), ..meta }.write(dir, host::clock::now())?;
         tracing::info!(dir = %dir.display(), "formatted the directory that the metadata log was moved to");
@@ -43,7 +43,8 @@ pub(super) fn check(config: &NodeConfig, dir: &Path, log_dirs: &[PathBuf]) -> an
     Ok(())
 }
 
-/// Renames the metadata logs outside of `dir`, which [`check`] has found to be older. `logs` holds their locks.
+/// Renames the metadata logs outside of `dir`, which [`check`] has found to be older. `logs` holds the locks of their
+/// directories.
 pub(super) fn set_older_logs_aside(dir: &Path, logs: &LogManager) -> anyhow::Result<()> {
     let online = logs.dirs().filter(|other| other.is_online());
     for found in other_logs(dir, online.map(|other| other.path())) {
@@ -90,14 +91,15 @@ fn left_behind(config: &NodeConfig, dir: &Path, found: &Path) -> String {
     )
 }
 
-/// A dynamic quorum knows a voter by the id of its metadata directory, so that id has to move with the log.
+/// Returns the shell commands that move a directory id. A dynamic quorum knows a voter by the id of its metadata
+/// directory, so that id has to move with the log.
 fn steps_to_move_id(from: &Path, to: &Path) -> Vec<String> {
     let (old, new) = (quoted(&from.join(FILE_NAME)), quoted(&to.join(FILE_NAME)));
     if host::fs::exists(to.join(FILE_NAME)) {
         let spare = quoted(&from.join("meta.properties.other"));
         vec![format!("mv {new} {spare}"), format!("mv {old} {new}"), format!("mv {spare} {old}")]
     } else {
-        // A start gives a new id to a directory that has none.
+        // Leave the old directory without an id. The next start gives it a new id.
         vec![format!("mv {old} {new}"), format!("grep -v ^directory.id= {new} > {old}")]
     }
 }
