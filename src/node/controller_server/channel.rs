@@ -364,7 +364,8 @@ impl Controllers {
             let response = self.pool.call(address, &envelope, self.request_timeout).await;
             io::Result::Ok((permit, response.inspect_err(|_| self.leave(address))?))
         };
-        // Give up on the controller only until it responds. A request that has succeeded must not be sent again.
+        // Stop waiting if the controller resigns, but only until its response has arrived. A request that has succeeded
+        // must not be sent again.
         let (_permit, response) = tokio::select! {
             biased;
             called = call => called?,
@@ -419,17 +420,17 @@ impl Controllers {
         }
     }
 
-    /// Notes that a request to `address` has failed, so that the next one goes to the controller's next address.
+    /// Records that a request to `address` has failed, so that the next request goes to the controller's next address.
     fn leave(&self, address: &Address) {
         self.local.addresses.on_failure(address.node, &(address.host.clone(), address.port));
     }
 
-    /// Waits until the node answers at another address. A heartbeat to an address that drops all packets would otherwise
-    /// outlast the broker's session.
+    /// Waits until the controller answers at another address, so that the caller can give up on `address`. If `address`
+    /// drops all packets, a heartbeat would otherwise wait there until the broker's session has expired.
     #[compiled_once]
     async fn answers_elsewhere(&self, address: &Address) {
         if self.local.is_voter() {
-            // The quorum chooses the addresses of a controller.
+            // On a node with the controller role, the quorum chooses the addresses of the other controllers.
             return std::future::pending().await;
         }
         self.local.addresses.until_answers_elsewhere(address.node, &(address.host.clone(), address.port)).await;

@@ -129,8 +129,9 @@ impl ControllerNode {
         self.status.borrow().caught_up
     }
 
-    /// The metadata whose ACLs and credentials count. It is empty until this node has caught up, because those on its
-    /// disk may have been revoked while it was down. Only super users have rights until then (KIP-801).
+    /// Returns the metadata whose ACLs and credentials are in force. The image is empty until this node has caught up,
+    /// because the ACLs and credentials on its disk may have been revoked while the node was down. Only super users
+    /// have rights until then (KIP-801).
     fn trusted_image(&self) -> Arc<Image> {
         if self.is_caught_up() { self.image() } else { Arc::default() }
     }
@@ -165,8 +166,8 @@ impl ControllerNode {
         client::ChannelBuilder { cluster_id: Some(self.cluster_id.0.clone()), ..self.addresses.channel().clone() }
     }
 
-    /// Returns the address at which this node reaches a controller. Looks first at where the quorum reaches it, then
-    /// among the [`Addresses`], and then in the metadata.
+    /// Returns the address at which this node reaches a controller. Prefers the address that the quorum uses, then the
+    /// choice in [`Addresses`], and then the address in the metadata.
     pub fn address_of(&self, controller: NodeId) -> Option<(String, u16)> {
         let in_use = self.quorum.as_ref().and_then(|quorum| quorum.address_of(controller));
         in_use
@@ -174,8 +175,9 @@ impl ControllerNode {
             .or_else(|| self.advertised_address(&self.own_session.listener, controller))
     }
 
-    /// Returns the address of a controller for a node that has asked on `listener`, and so speaks that listener's
-    /// protocol. If the controller has no such listener, returns the address that this node uses.
+    /// Returns a controller's address for another node, whose request arrived on `listener`. That node speaks the
+    /// protocol of `listener`, so it gets the controller's address on the same listener. If the controller has no such
+    /// listener, returns the address that this node uses.
     pub(crate) fn address_on(&self, listener: &str, controller: NodeId) -> Option<(String, u16)> {
         if listener == &*self.own_session.listener {
             return self.address_of(controller);

@@ -1,7 +1,7 @@
 //! Addresses of the controllers, and the security settings of their listener.
 //!
-//! The fetches of the metadata, the pings and all other requests of a node share one [`Choice`] for each controller. So
-//! an address that one of them finds to be wrong is left by all.
+//! A node keeps one [`Choice`] of address for each controller. Its metadata fetches, its pings and all its other
+//! requests share that choice, so when any of them finds an address to be wrong, they all stop using that address.
 
 mod choice;
 
@@ -30,7 +30,7 @@ pub struct Addresses {
     choices: watch::Sender<BTreeMap<NodeId, Choice>>,
     /// The node ids in the latest VotersRecord.
     recorded_ids: Mutex<Vec<NodeId>>,
-    /// The leader that a controller has named last in response to a ping, with its address.
+    /// The leader named in the latest response to a ping, with its epoch and address.
     announced: watch::Sender<(NodeId, LeaderEpoch, (String, u16))>,
     /// The first of `controller.listener.names`.
     listener: String,
@@ -73,7 +73,7 @@ impl Addresses {
         self.update(controller, |choice| choice.on_response(address));
     }
 
-    /// Notes that a controller has not answered at an address, so that the next request goes to another one.
+    /// Notes that a controller has not answered at an address, so that the next request goes to another address.
     pub(crate) fn on_failure(&self, controller: NodeId, address: &Address) {
         self.update(controller, |choice| choice.on_failure(address));
     }
@@ -100,7 +100,7 @@ impl Addresses {
         });
     }
 
-    /// Waits until a controller answers at another address than this one.
+    /// Waits until a controller answers at an address other than `address`.
     pub(super) async fn until_answers_elsewhere(&self, controller: NodeId, address: &Address) {
         let answers_elsewhere = |choices: &BTreeMap<NodeId, Choice>| {
             choices.get(&controller).and_then(Choice::working_address).is_some_and(|working| working != address)
@@ -114,7 +114,7 @@ impl Addresses {
         self.announced.send_replace((leader, epoch, address));
     }
 
-    /// Waits until a controller names the leader of an epoch after this one.
+    /// Waits until a controller names a leader whose epoch is later than `epoch`.
     pub(super) async fn until_leader_after(&self, epoch: LeaderEpoch) -> (NodeId, LeaderEpoch, (String, u16)) {
         let mut announced = self.announced.subscribe();
         loop {

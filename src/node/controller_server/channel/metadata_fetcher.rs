@@ -53,7 +53,9 @@ struct LeaderState {
 }
 
 impl LeaderState {
-    /// Only an epoch with a leader counts. A candidate whose disk hangs names one that the leader has not heard of.
+    /// Records the leader that a controller names, and returns true if the state has changed. An epoch is adopted only
+    /// if it has a leader, because a candidate whose disk hangs may name an epoch that the real leader has not heard
+    /// of.
     fn learn(&mut self, leader: NodeId, epoch: LeaderEpoch) -> bool {
         let before = (self.leader, self.epoch);
         if epoch >= self.epoch {
@@ -138,8 +140,8 @@ impl MetadataFetcher {
         })
     }
 
-    /// Returns when a response is overdue, and pings have revealed a later leader at another address. A controller that
-    /// hangs is then left long before the request times out.
+    /// Waits until the response is overdue, and pings have revealed a later leader at another address. This lets the
+    /// fetcher abandon a hanging controller long before the request times out.
     async fn until_replaced(&self, target: &Address) {
         host::task::sleep(OVERDUE).await;
         loop {
@@ -155,7 +157,8 @@ impl MetadataFetcher {
     /// Forgets the leader, so that the next request goes to the next configured controller.
     fn forget_leader(&self) {
         let mut state = self.state.lock();
-        // The name may have led to another node. A new connection looks it up again.
+        // Drop the connection, because the host name may have resolved to the wrong node. A new connection resolves the
+        // name again.
         state.connection = None;
         state.leader = None;
     }
@@ -231,7 +234,8 @@ impl MetadataFetcher {
             ErrorCode::None if target.is_search => self.addresses.on_found(leader, &target.address),
             ErrorCode::None if names_other => self.leave(target),
             ErrorCode::None => self.addresses.on_response(leader, &target.address),
-            // The leader's old address may lead to another node, or to the controller that it has replaced.
+            // The target says that it is not the leader, and names no other leader. So this address may be an old one,
+            // which leads to another node or to the controller that the leader has replaced.
             ErrorCode::NotLeaderOrFollower if !target.is_search && !names_other => self.leave(target),
             _ => {}
         }
@@ -296,7 +300,8 @@ impl MetadataSource for MetadataFetcher {
             for other in others {
                 match self.leader_at(&other).await {
                     Some(named) if named == claimed => is_followed = true,
-                    // A stray may have several addresses, so one controller with another leader outweighs the rest.
+                    // A controller of a second cluster may answer at several addresses, and so confirm its own claim.
+                    // Therefore a single controller that names another leader outweighs all confirmations.
                     Some((leader, _)) if leader != NodeId::NONE => return Ok(false),
                     _ => {}
                 }

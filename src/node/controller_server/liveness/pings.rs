@@ -1,6 +1,8 @@
-//! A broker's pings to all voters, by which they notice that it hangs (`controller/liveness/silence.rs`).
+//! The pings that a broker sends to all voters. The voters notice that a broker hangs when its pings stop
+//! (`controller/liveness/silence.rs`).
 //!
-//! A ping is an ApiVersions request with a tagged field. Unlike a heartbeat, it does not wait for the controller's queue.
+//! A ping is an ApiVersions request with a tagged field. Unlike a heartbeat, a ping does not wait in the controller's
+//! queue.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,7 +21,7 @@ use crate::ControllerNode;
 const INTERVAL_MS: u64 = 200;
 /// The interval after two failures in a row.
 const FAILING_INTERVAL_MS: u64 = 1_000;
-/// The interval for a controller that ignores pings. It may be upgraded.
+/// The interval for a controller that ignores pings. Such a controller is still pinged, because it may be upgraded.
 const IGNORED_INTERVAL_MS: u64 = 30_000;
 /// A new voter is pinged within this time.
 const VOTERS_CHECK: Duration = Duration::from_secs(5);
@@ -27,11 +29,12 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The broker for which pings are sent.
 pub trait PingSender: Send + Sync {
-    /// Learns which of how many voters are pinged from now on.
+    /// Tells the broker which voters are pinged from now on. `all` is the total number of voters.
     fn on_voters(&self, pinged: &[NodeId], all: usize);
     /// Returns the next ping.
     fn ping(&self) -> Ping;
-    /// Takes the response to a ping that was sent at this uptime; `None` if the voter ignores pings.
+    /// Handles the response to a ping that was sent at the uptime `sent_at`. `pong` is `None` if the voter ignores
+    /// pings.
     fn on_pong(&self, voter: NodeId, sent_at: Timestamp, pong: Option<&Pong>);
 }
 
@@ -67,7 +70,7 @@ impl Pinger {
 
     /// Pings the voters on other nodes for this incarnation of the broker, until the future is dropped.
     pub(crate) async fn run(self: Arc<Self>, sender: Arc<dyn PingSender>) {
-        // Dropping a set ends its task.
+        // Each task has its own `JoinSet`, so removing an entry from the map ends that task.
         let mut tasks: BTreeMap<NodeId, JoinSet<()>> = BTreeMap::new();
         loop {
             let mut controllers = self.node.voter_ids().collect_set();
@@ -111,7 +114,8 @@ impl Pinger {
         }
     }
 
-    /// A broker without the controller role may still wait for metadata from a leader that hangs.
+    /// Passes the leader that a pong names on to the metadata fetcher. On a broker without the controller role, the
+    /// fetcher may still be waiting for a former leader that hangs.
     fn pass_on_leader(&self, pong: &Pong) {
         if let Some(address) = self.node.address_of(pong.leader_id) {
             self.node.addresses.announce_leader(pong.leader_id, pong.leader_epoch, address);

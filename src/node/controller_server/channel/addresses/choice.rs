@@ -1,8 +1,9 @@
-//! Chooses one of the addresses that a controller may have.
+//! Chooses among the addresses that are known for one controller.
 //!
-//! Any of them can be stale, or unreachable from this node. The configuration may still list a voter that was replaced,
-//! this node's VotersRecord may be older than a redirect, and a recorded host may be a name that only the controllers
-//! can resolve. So no source always wins. The address that answers is kept, and after a failure the next one is tried.
+//! Any of these addresses can be stale, or unreachable from this node. The configuration may still list a voter that
+//! was replaced, this node's VotersRecord may be older than a redirect, and a recorded host may be a name that only the
+//! controllers can resolve. So no source of addresses always wins. An address is kept as long as the controller answers
+//! there, and after a failure the next address is tried.
 
 use quorum::Address;
 
@@ -20,8 +21,8 @@ pub(super) struct Choice {
     configured: Option<Address>,
     /// From another controller's redirect.
     announced: Option<Address>,
-    /// A bootstrap server that has turned out to be this controller. It comes last, because its name may lead to
-    /// another controller next time.
+    /// A bootstrap server that has turned out to be this controller. This address is tried last, because its host name
+    /// may resolve to another controller next time.
     found: Option<Address>,
     /// The addresses that have failed since the controller last answered, with the latest failure last.
     failed: Vec<Address>,
@@ -53,8 +54,8 @@ impl Choice {
         self.recorded = address;
     }
 
-    /// Takes the address from a later VotersRecord. A new one is tried first, even if the old one works: the controller
-    /// that was replaced may still run there.
+    /// Takes the address from a later VotersRecord. A changed address is tried first, even if the old address still
+    /// works, because the controller that was replaced may still be running at the old address.
     pub(super) fn on_record(&mut self, address: Option<Address>) {
         if self.recorded == address {
             return;
@@ -71,7 +72,8 @@ impl Choice {
         self.announced = Some(address);
     }
 
-    /// Notes a response. One that was under way while another address was chosen changes nothing.
+    /// Notes a response from `address`. The response is ignored if another address was chosen while the request was in
+    /// flight.
     pub(super) fn on_response(&mut self, address: &Address) {
         if self.address() == Some(address) {
             self.keep(address);
@@ -90,7 +92,7 @@ impl Choice {
     }
 
     pub(super) fn on_failure(&mut self, address: &Address) {
-        // The next redirect names the address again, if it is still right.
+        // Forget an address that came from a redirect. If the address is still right, the next redirect names it again.
         self.announced.take_if(|announced| announced == address);
         self.failed.retain(|failed| failed != address);
         self.failed.push(address.clone());

@@ -40,7 +40,8 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
             BrokerHeartbeatResponse { error_code: ErrorCode::NotController.code(), ..Default::default() };
         let has_short = doubts.as_ref().is_some_and(|it| !it.short.is_empty());
         let (rulings, reply) = if has_short {
-            // The heartbeat may unfence the broker, which would elect its short replicas.
+            // Decide on the doubts before the heartbeat is submitted. The heartbeat may unfence the broker, and
+            // replicas that lack committed records could then be elected.
             let Some(rulings) = self.rule_on(doubts).await else { return not_controller.into() };
             (Some(rulings), self.submit(Event::BrokerHeartbeat(heartbeat)).await)
         } else {
@@ -80,7 +81,8 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Returns `None` if this node is not the active controller.
+    /// Submits a broker's doubts to the controller, and returns its decisions. Returns `None` if this node is not the
+    /// active controller.
     async fn rule_on(&self, doubts: Option<controller::Doubts>) -> Option<Rulings> {
         let mut rulings = Rulings::default();
         let Some(doubts) = doubts else { return Some(rulings) };

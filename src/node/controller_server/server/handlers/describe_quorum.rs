@@ -84,7 +84,8 @@ fn is_the_quorum(topics: &[RequestedTopic]) -> bool {
 }
 
 impl ControllerNode {
-    /// Adds the voters that can never be elected to the troubles in a response, if it has any, for `can-stop`.
+    /// If a response reports this node's troubles, adds the voters that can never be elected. `can-stop` uses that
+    /// list.
     fn add_unelectable_voters(&self, fields: &mut TaggedFields) {
         let (Some(quorum), Some(mut troubles)) = (&self.quorum, own_fields::get::<NodeTroubles>(fields)) else {
             return;

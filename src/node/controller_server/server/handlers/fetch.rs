@@ -24,7 +24,8 @@ use crate::server::ControllerNode;
 const MAX_BYTES: usize = 8 * 1024 * 1024;
 /// The longest time that a fetch waits, even if its `max_wait_ms` is higher.
 const MAX_WAIT: Duration = Duration::from_secs(60);
-/// The time between two log lines about nodes of another cluster. Health warns for twice as long after the last call.
+/// The minimum time between two log lines about nodes of another cluster. The health warning lasts for twice this time
+/// after such a node's last request.
 const OTHER_CLUSTER_PAUSE: Duration = Duration::from_secs(60);
 
 impl Handle<FetchRequest> for ControllerNode {
@@ -69,7 +70,8 @@ impl Handle<FetchRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Warns of a node with another cluster id. This controller may have founded a cluster on a bare mount point.
+    /// Warns about a node that has another cluster id. A possible cause is that this controller's disk was not mounted,
+    /// so that the controller founded a new cluster in the empty mount point.
     fn report_other_cluster(&self, node: NodeId, cluster_id: &str) {
         if node.0 < 0 {
             return;
@@ -87,8 +89,8 @@ impl ControllerNode {
         }
     }
 
-    /// Reports a broker with another history of which this cluster has never heard. That broker stops, and if the only
-    /// controller has been formatted anew, nobody else is left to tell.
+    /// Reports a broker that is not registered in this cluster, and whose metadata log diverges from this controller's.
+    /// That broker stops. So if the only controller has been reformatted, no other node is left to report the problem.
     fn report_stranger(&self, broker: NodeId, fetched: &Fetched) {
         let subject = format_args!("broker {broker}");
         if self.image().brokers.contains_key(&broker) {

@@ -16,7 +16,8 @@ use wire::{Context, Handle, HandlerResponse};
 
 use crate::server::ControllerNode;
 
-/// The longest wait for a new voter to catch up. The error must reach a forwarding broker before that gives up.
+/// The longest wait for a new voter to catch up. The timeout error must reach a forwarding broker before that broker
+/// gives up on the request.
 const MAX_CATCH_UP: Duration = Duration::from_secs(15);
 
 impl Handle<AddRaftVoterRequest> for ControllerNode {
@@ -123,7 +124,8 @@ impl ControllerNode {
         voters.update(key, endpoints).await.map_err(|error| api_error(context, &error))
     }
 
-    /// Returns the means to change the voters, if the client may and this node is the active controller.
+    /// Returns the handle that changes the voters. Fails unless the client is authorized, any given cluster id matches,
+    /// and this node is the active controller.
     fn reconfiguration(
         &self,
         context: &Context,
