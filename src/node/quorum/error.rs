@@ -44,7 +44,7 @@ pub enum StartError {
     /// The log has damage other than a torn batch at its end.
     #[error("the metadata log is damaged: {0}")]
     Damaged(#[from] Damaged),
-    /// The image and the log do not fit together.
+    /// A record would be applied to the image a second time, because the image and the log do not fit together.
     #[error(transparent)]
     AppliedTwice(#[from] AppliedTwice),
     /// The log starts after offset 0, and no snapshot contains the earlier records.
@@ -63,7 +63,7 @@ pub enum StartError {
         /// The offset that the log is known to have reached earlier.
         expected: Offset,
     },
-    /// This node's copy of the metadata is damaged. It cannot know whether another one exists.
+    /// This node's copy of the metadata is damaged. The node cannot know whether another copy exists.
     #[error(
         "{cause}. Delete nothing: this may be the only copy of the metadata. If `ottla cluster quorum` names a leader \
          while this node is down, move {} out of its log directory, and start the node, which fetches a new copy. \
@@ -86,9 +86,9 @@ pub enum StartError {
         marker.display()
     )]
     SplitOff {
-        /// What another controller has said.
+        /// Names the other controller, and what it has shown about its cluster.
         evidence: String,
-        /// The file that remembers it.
+        /// The marker file that stores the evidence for later starts.
         marker: PathBuf,
     },
     /// openraft failed to start.
@@ -137,7 +137,8 @@ impl StartError {
             Self::Io(error) => error.kind() == io::ErrorKind::InvalidData || host::fs::is_unreadable(error),
             Self::Snapshot(SnapshotError::Io(error)) => host::fs::is_unreadable(error),
             Self::Log(error) => error.is_damage(),
-            // A record with a right checksum that cannot be read is from a newer release, and is in every copy.
+            // Only a damaged batch counts. A record that has a valid checksum but cannot be decoded comes from a newer
+            // release, and every other copy has the same record.
             Self::Damaged(damage) | Self::Snapshot(SnapshotError::Damaged(_, damage)) => {
                 matches!(damage, Damaged::Batch(..))
             }
@@ -146,7 +147,7 @@ impl StartError {
         }
     }
 
-    /// Adds the remedy to damage of the metadata log in `log_dir`.
+    /// If this error means that the metadata log in `log_dir` is damaged, wraps it in an error that names the remedy.
     pub(crate) fn with_advice(self, log_dir: &Path) -> Self {
         if self.is_damage() { Self::Unusable { cause: Box::new(self), dir: log_dir.join(METADATA_DIR) } } else { self }
     }

@@ -1,11 +1,12 @@
-//! Backs the metadata up, checks it, and rebuilds it after the quorum has lost it (`ottla metadata`).
+//! Backs up the metadata, verifies it, and rebuilds it after the quorum has lost it (`ottla metadata`).
 //!
 //! 1. [`backup`] fetches a copy from the active controller, at any time.
-//! 2. [`salvage`] reads a stopped node: its copy, and what its partitions' logs remember.
+//! 2. [`salvage`] reads a stopped node: its copy of the metadata, and what its partitions' logs reveal.
 //! 3. [`rebuild`] makes new metadata from the results of both. It does no I/O.
 //! 4. [`restore`] puts that metadata on a node, as a snapshot in Kafka's format.
 //!
-//! The steps run on different machines, so they pass on [`Archive`]s. Their errors are sentences for the operator.
+//! The steps run on different machines, so each passes its result to the next as an [`Archive`]. Their errors are
+//! sentences for the operator.
 //!
 //! If only one node's copy is damaged, that node calls [`set_damaged_copy_aside`] as it starts.
 

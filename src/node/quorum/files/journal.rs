@@ -37,8 +37,8 @@ pub(crate) struct StoredEntry {
 pub(crate) struct Point {
     pub(crate) id: LogId,
     pub(crate) position: OffsetAndEpoch,
-    /// The timestamp of the last batch; not positive if unknown. It tells apart batches with equal offsets and epochs,
-    /// and both the log and its snapshots store it.
+    /// The timestamp of the last batch; not positive if unknown. The timestamp distinguishes batches that have the same
+    /// offsets and epoch, and is available from both the log and its snapshots.
     pub(crate) timestamp: Timestamp,
 }
 
@@ -91,7 +91,7 @@ impl Journal {
     }
 
     /// Marks this node as the only voter. Entries without records are then buffered until the next entry with records
-    /// is written. An entry that adds a voter ends this.
+    /// is written. The buffering ends when an entry adds a second voter.
     pub(crate) fn set_only_voter(&self) {
         self.only_voter.store(true, Ordering::Relaxed);
     }
@@ -174,7 +174,8 @@ impl Journal {
     /// Returns true if the last entry, purged or not, is from the leader's term or a later one. An entry from the
     /// leader's term proves that the journal matches the leader's log up to that entry (Raft's log matching property).
     pub(crate) fn has_entries_since(&self, leader_term: u64) -> bool {
-        // No leader has sent a synthetic entry. That of a former observer has the current term.
+        // Ignore a synthetic entry, because no leader has sent it. On a node that used to be an observer, the synthetic
+        // entry can even have the current term.
         let last = self.last().filter(|last| synthetic_position(*last).is_none());
         last.is_some_and(|last| entry::term(&last) >= leader_term)
     }

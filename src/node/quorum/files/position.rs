@@ -41,7 +41,8 @@ impl OffsetAndEpoch {
     }
 }
 
-/// The index of a synthetic entry has the log's end offset in this many low bits, and its last epoch above them.
+/// The index of a synthetic entry encodes the end of a log. This many low bits hold the log's end offset, and the bits
+/// above them hold its last epoch.
 const OFFSET_BITS: u32 = 40;
 const MAX_OFFSET: u64 = (1 << OFFSET_BITS) - 1;
 

@@ -39,7 +39,8 @@ pub(super) struct Fetcher {
     /// The backoff before the next request, in milliseconds. Set only if the previous request failed.
     wait: Option<u64>,
     failures: LastingWait,
-    /// The batch to fetch again, after a start or a lost connection: the controllers may have another log by now.
+    /// The last local batch, if it must be fetched again and compared with the controller's. This check follows a start
+    /// or a lost connection, because the controllers may have a different log by then.
     unconfirmed: Option<BatchIdentity>,
     next_housekeeping: Instant,
 }
@@ -123,7 +124,7 @@ impl Fetcher {
                 Ok(()) => {}
                 Err(ApplyError::BadResponse(reason)) => self.back_off(&reason.to_string()),
                 Err(ApplyError::Fatal(reason)) => {
-                    // Ignore a second failure: the first one says more.
+                    // If recording the committed offset fails too, ignore that failure: `reason` is more informative.
                     let replica = self.replica.clone();
                     let _ = disk::blocking(move || replica.record_committed()).await;
                     return Err(reason);
@@ -137,8 +138,9 @@ impl Fetcher {
         }
     }
 
-    /// Tells the source the latest voters. `logged` is the last VotersRecord that the log had at the start. It counts
-    /// before it is applied: that takes a leader, and the voters of the snapshot may all have been replaced.
+    /// Passes the latest voters to the source. `logged` is the last VotersRecord that the log had when the node
+    /// started. That record is used even before it is applied, because applying it requires a leader, and the voters in
+    /// the snapshot may all have been replaced.
     fn pass_on_voters(&self, logged: Option<&(Offset, Vec<Voter>)>) {
         let state_machine = self.replica.state_machine().lock();
         match logged {
@@ -147,7 +149,8 @@ impl Fetcher {
         }
     }
 
-    /// Turns to other controllers if the one that has responded may be a stray, which must not stop or hold this node.
+    /// Switches to other controllers if the response may have come from a *stray*: a controller of a second cluster
+    /// with the same id. A stray must not be able to stop this node, or to keep it from finding the real leader.
     async fn unless_stray(&mut self, applied: Result<(), ApplyError>) -> Result<(), ApplyError> {
         match applied {
             Err(ApplyError::Fatal(failure @ ObserverFailure::Diverged { .. })) => {
@@ -246,7 +249,8 @@ impl Fetcher {
         blocking(move || replica.install(incoming.download)).await
     }
 
-    /// Starts or doubles the backoff. Logs the first failure in a series, and each other reason once if it lasts.
+    /// Starts or doubles the backoff. The first failure in a series is logged at once. A failure with a different
+    /// reason is logged once, if it persists.
     fn back_off(&mut self, reason: &str) {
         if let Some(incoming) = &mut self.incoming {
             incoming.wanted = false;

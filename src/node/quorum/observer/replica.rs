@@ -23,7 +23,8 @@ use crate::state::publisher::ImagePublisher;
 use crate::state::snapshot_download::SnapshotDownload;
 use crate::state::{cleaner, scrubber};
 
-/// What identifies a batch: controllers that have lost their log use the same offsets and epochs again.
+/// The fields that identify a batch. Offset and epoch are not enough, because controllers that have lost their log use
+/// the same offsets and epochs again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BatchIdentity {
     /// The base offset and the epoch.
@@ -76,7 +77,8 @@ impl LogReplica {
             (state_machine.log().clone(), state_machine.mark().position.end)
         };
         let mut last = None;
-        // Damage only ends the search. It is dealt with when the records are applied.
+        // Ignore the error: damage only ends this search early. The damage is handled later, when the records are
+        // applied.
         let _ = log.for_each(applied, |offset, _, entry| {
             if let Entry::Control(Control::Voters(voters)) = entry {
                 last = Some((offset, voters));
@@ -93,8 +95,8 @@ impl LogReplica {
         BatchIdentity::of_first(&log.reader().read(log.end().plus(-1), 1, log.end(), true).ok()?.read_all().ok()?)
     }
 
-    /// Fails if the leader, asked for the batch `own` again, has another batch of the same epoch in its place. Any other
-    /// difference shows in the next fetch.
+    /// Compares the local batch `own` with the leader's response to a fetch for that same batch. Fails if the leader
+    /// has a different batch of the same epoch in its place. The next fetch detects any other difference.
     pub(super) fn compare(&self, own: BatchIdentity, response: &MetadataFetchResponse) -> Result<(), ApplyError> {
         let Fetched::Batches(bytes) = &response.fetch.fetched else { return Ok(()) };
         if BatchIdentity::of_first(bytes).is_none_or(|theirs| theirs == own || theirs.start.epoch != own.start.epoch) {

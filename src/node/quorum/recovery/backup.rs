@@ -30,16 +30,18 @@ pub async fn backup(source: &dyn MetadataSource, cluster: &ClusterId) -> anyhow:
     Ok(Outcome { archive: copy.to_archive(cluster)?, notes: vec![copy.describe(clock::now())] })
 }
 
-/// Tells `source` the voters that a node's own copy in `log_dir` names, unless the configured controllers lead to the
-/// active one. They may all have been replaced. But they come first, because this node may not reach the recorded
-/// addresses, and each of those would cost a timeout. The node may be running. Blocks on the disk.
+/// If the configured controllers do not lead to the active controller, gives `source` the voters that are recorded in
+/// the node's own copy of the metadata, in `log_dir`. The node may be running. Blocks on the disk.
+///
+/// The fallback is needed because all configured controllers may have been replaced. They are still tried first,
+/// because this node may be unable to reach the recorded addresses, and each unreachable address would cost a timeout.
 pub async fn fall_back_on_recorded_voters(source: &dyn MetadataSource, log_dir: &Path) {
     for _ in 0..CONFIGURED_ATTEMPTS {
         if source.fetch(Offset(0), LeaderEpoch(0), 1).await.is_ok() {
             return;
         }
     }
-    // A copy that cannot be read leaves the configured controllers.
+    // If the copy cannot be read, `source` keeps using the configured controllers.
     let Ok(copy) = MetadataCopy::read(&log_dir.join(METADATA_DIR), &mut Vec::new()) else { return };
     if let Some(voters) = copy.applied.replay.kraft_state.dynamic_voters() {
         source.set_voters(voters);

@@ -1,4 +1,4 @@
-//! A copy of the metadata in memory, with enough of its history to tell it from that of another quorum.
+//! A copy of the metadata in memory, with enough history to distinguish it from another quorum's metadata.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -49,8 +49,8 @@ impl MetadataCopy {
         Ok(Archive { cluster_id, end: *end, epoch: *epoch, snapshot, epochs, ..Archive::default() })
     }
 
-    /// Reads the latest sound snapshot in `dir`, and all batches of the log and the journal that continue it. Changes
-    /// nothing. Adds a note for what it leaves out.
+    /// Reads the latest intact snapshot in `dir`, and all batches of the log and the journal that continue that
+    /// snapshot. Changes no file. Adds a line to `notes` for anything that is left out.
     pub(super) fn read(dir: &Path, notes: &mut Vec<String>) -> anyhow::Result<Self> {
         let mut copy = Self::empty();
         if !host::fs::exists(dir) {
@@ -91,7 +91,7 @@ impl MetadataCopy {
         Ok(copy)
     }
 
-    /// Applies a batch if it is sound and comes next. Fails if its records are unknown.
+    /// Applies a batch if its checksum is valid and it is the next batch. Fails if its records are of an unknown kind.
     pub(super) fn offer(&mut self, batch: &Batch<'_>) -> anyhow::Result<()> {
         let (offset, epoch) = (batch.base_offset(), batch.leader_epoch());
         if batch.check_crc().is_err() {
@@ -113,7 +113,7 @@ impl MetadataCopy {
         self.applied.image.metadata_version().is_some()
     }
 
-    /// Returns true if this copy has all records of `other`, as far back as both remember.
+    /// Returns true if this copy has all records of `other`, as far back as the epoch histories of both copies reach.
     pub(super) fn continues(&self, other: &Self) -> bool {
         let (end, epoch) = (other.applied.end, other.applied.epoch);
         let epoch_there = self.epochs.iter().rfind(|start| start.offset < end).map_or(epoch, |start| start.epoch);
@@ -129,17 +129,20 @@ impl MetadataCopy {
 
     /// Returns true if this copy is at least as new as `other`, which the same node has written.
     pub(super) fn supersedes(&self, other: &Self) -> bool {
-        // A node that found no log has begun a new one, but could not register. Each of its restarts raised the epoch.
+        // Prefer the copy that has registered brokers. A node that found no log may have begun a new log, in which it
+        // could not register. Each restart raised that log's epoch, so the epoch says nothing about which copy is
+        // better.
         let has_brokers = |copy: &Self| !copy.applied.image.brokers.is_empty();
         if has_brokers(self) != has_brokers(other) {
             return has_brokers(self);
         }
-        // Neither continues the other if the older one ends with records that were never committed.
+        // If the older copy ends with records that were never committed, neither copy continues the other. The
+        // timestamps then decide.
         let is_written_later = self.applied.replay.last_timestamp > other.applied.replay.last_timestamp;
         self.continues(other) || (!other.continues(self) && is_written_later)
     }
 
-    /// Returns the very first batch of an epoch. Retention may have deleted that of the oldest one.
+    /// Returns the very first batch of an epoch, if known. For the oldest epoch, retention may have deleted that batch.
     fn beginning_of(&self, epoch: LeaderEpoch) -> Option<&EpochStart> {
         let at = self.epochs.binary_search_by_key(&epoch, |start| start.epoch).ok()?;
         self.epochs.get(at).filter(|start| at > 0 || start.offset == Offset(0))

@@ -33,7 +33,7 @@ pub struct StoppedNode {
 /// The directories of a node, each with its id.
 type Locked<'a> = BTreeMap<&'a Path, (DirectoryId, DirLock)>;
 
-/// Reads a node's copy of the metadata, and what its logs remember. Changes neither. Blocks on the disk.
+/// Reads a node's copy of the metadata, and what its partitions' logs reveal. Changes neither. Blocks on the disk.
 pub fn salvage(node: &StoppedNode, now: Timestamp) -> anyhow::Result<Outcome> {
     let (meta, mut notes) = (meta_properties(&node.metadata_log_dir)?, Vec::new());
     let (copy, salvaged) = node.read(&node.lock(&meta)?, &mut notes)?;
@@ -41,8 +41,8 @@ pub fn salvage(node: &StoppedNode, now: Timestamp) -> anyhow::Result<Outcome> {
     Ok(Outcome { archive: Archive { nodes: vec![salvaged], ..copy.to_archive(&meta.cluster_id)? }, notes })
 }
 
-/// Replaces a node's metadata log by rebuilt metadata. Returns the new path of the former log, if there was one. Can be
-/// repeated until the node starts. Blocks on the disk.
+/// Replaces a node's metadata log with rebuilt metadata. Returns the path to which the former log was moved, if there
+/// was a log. The call can be repeated until the node starts. Blocks on the disk.
 pub fn restore(node: &StoppedNode, rebuilt: &Archive) -> anyhow::Result<Option<PathBuf>> {
     ensure!(
         rebuilt.is_rebuilt,
@@ -80,8 +80,8 @@ pub fn restore(node: &StoppedNode, rebuilt: &Archive) -> anyhow::Result<Option<P
     Ok(former)
 }
 
-/// Compares two metadata logs of one node. Returns true if the one in `dir` can take the place of the one in `other`.
-/// Blocks on the disk.
+/// Compares two metadata logs of one node. Returns true if the log in `dir` can replace the log in `other`. Blocks on
+/// the disk.
 pub fn is_newer_copy(dir: &Path, other: &Path) -> anyhow::Result<bool> {
     let read = |dir| MetadataCopy::read(dir, &mut Vec::new());
     Ok(read(dir)?.supersedes(&read(other)?))

@@ -1,4 +1,4 @@
-//! The steps of a start that voters and observers share: checks the directory, and reads the latest snapshot.
+//! The startup steps that voters and observers share: checking the directory, and reading the latest snapshot.
 
 use std::path::{Path, PathBuf};
 
@@ -36,8 +36,8 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
         return Err(StartError::OtherNode(dir.to_owned(), meta.node_id));
     }
     let metadata = dir.join(METADATA_DIR);
-    // Sync the parent too, or a power failure could lose the directory with the votes and Raft entries in it. An earlier
-    // start may have ended between the two calls.
+    // Sync the parent too, or a power failure could lose the directory with the votes and Raft entries in it. Sync even
+    // if the directory exists, because an earlier start may have ended between these two calls.
     host::fs::create_dir_all(&metadata)?;
     host::fs::sync_dir(dir)?;
     Ok((meta, metadata))

@@ -47,7 +47,7 @@ pub struct AppliedImage {
     /// The level of `kraft.version`: 1 if the log stores the voters (a dynamic quorum, KIP-853), else 0. It comes from
     /// a control record, so it is not among the features in `image`.
     pub kraft_version: i16,
-    /// What the replay of the next records needs besides.
+    /// The state, besides `image`, that is needed to replay the next records.
     pub replay: ReplayState,
 }
 
@@ -69,7 +69,8 @@ impl AppliedImage {
         Self { image, end: at.end, epoch: at.epoch, kraft_version, replay }
     }
 
-    /// Returns the end offset, epoch and timestamp of the last batch, which tell the logs of two quorums apart.
+    /// Returns the end offset, epoch and timestamp of the last batch. Together they distinguish the logs of two
+    /// quorums.
     pub(crate) fn last_batch(&self) -> (Offset, LeaderEpoch, Timestamp) {
         (self.end, self.epoch, self.replay.last_timestamp)
     }
@@ -92,7 +93,8 @@ pub(crate) enum StateMachineError {
 }
 
 /// The image already has a record that is about to be applied. Replay is not idempotent: for example, each change of
-/// leader raises the partition's epoch. So this node's metadata would silently differ from that of the others.
+/// leader raises the partition's epoch. If the record were applied again, this node's metadata would silently differ
+/// from the other nodes' metadata.
 #[derive(Debug, thiserror::Error)]
 #[error("the metadata record at offset {offset} would be applied a second time: the image reaches offset {image_end}")]
 pub struct AppliedTwice {
@@ -115,7 +117,8 @@ pub(crate) struct MetadataStateMachine {
     dir: PathBuf,
     log: Arc<MetadataLog>,
     image: Image,
-    /// The offset after the last record in `image`. It is kept apart from `mark`, so that each checks the other.
+    /// The offset after the last record in `image`. It is tracked separately from `mark`, so that a mismatch between
+    /// the two is detected.
     image_end: Offset,
     /// The last applied entry, and the end of the log after it.
     mark: RaftMark,
@@ -239,8 +242,8 @@ impl MetadataStateMachine {
         if let Some(members) = entry.get_membership() {
             let has_records = matches!(entry.payload, openraft::EntryPayload::Normal(_));
             debug_assert!(!has_records || result != ApplyResult::Skipped, "the log should have each change of voters");
-            // The metadata log does not know which entry a VotersRecord came in. openraft needs that id only while the
-            // entry can be truncated.
+            // The metadata log does not record which Raft entry a VotersRecord came in, so leave out the id of such an
+            // entry. openraft needs that id only while the entry can still be truncated.
             self.mark.members = Members::new((!has_records).then_some(entry.log_id), members.clone());
         }
         self.mark.position = after;
@@ -396,12 +399,12 @@ impl MetadataStateMachine {
         Ok(())
     }
 
-    /// Replaces the log and all snapshots by a snapshot of the applied records, once that has been read back. The log
-    /// must be confirmed, and no transaction open.
+    /// Replaces the log and all snapshots with a new snapshot of the applied records. The old files are deleted only
+    /// after the new snapshot has been read back. The log must be confirmed, and no metadata transaction may be open.
     pub(super) fn renew_files(&mut self, occasion: Occasion, now: Timestamp) -> Result<(), StateMachineError> {
         let snapshot = self.to_snapshot();
         let id = snapshot.id();
-        // The bootstrap snapshot has records that are not in the image yet.
+        // At offset 0, keep the bootstrap snapshot: it has records that are not in the image yet.
         if id.end > Offset(0) {
             snapshot.write(&self.dir, occasion, now)?;
             let verified = snapshot::verify(&self.dir.join(id.file_name()));
@@ -493,9 +496,9 @@ impl MetadataSnapshot {
 /// Why a snapshot is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Occasion {
-    /// It only shortens the log, so it asks for room first.
+    /// The snapshot only serves to shorten the log, so it is written only if the disk has room.
     Due,
-    /// A node cannot go on without it.
+    /// Some node cannot continue without the snapshot.
     Needed,
 }
 

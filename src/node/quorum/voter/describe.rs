@@ -75,8 +75,9 @@ impl Quorum {
         Some(Description { leader: self.node(), epoch: status.epoch, high_watermark: status.end, voters, observers })
     }
 
-    /// As [`Self::describe`], with a high watermark above all that any leader had committed before the call. A leader
-    /// that is cut off takes seconds to notice that it was replaced, and a new one may not have applied its log yet.
+    /// As [`Self::describe`], but the high watermark is guaranteed to cover all records that any leader had committed
+    /// before the call. `describe` cannot guarantee that: a leader that is cut off takes seconds to notice that it was
+    /// replaced, and a new leader may not have applied its log yet.
     #[compiled_once]
     pub async fn describe_confirmed(&self) -> Option<Description> {
         let (epoch, peers, running) = (self.describe()?.epoch, &self.parts.peers, self.parts.running());

@@ -53,7 +53,8 @@ pub(crate) struct Driver {
     pub(crate) peers: Arc<Peers>,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) changes: mpsc::Receiver<ChangeRequest>,
-    /// The change of the voters that waits for the proposals in flight. Events wait behind it.
+    /// A change of the voters that is waiting for the proposals in flight. New events wait until this change has been
+    /// taken up.
     pub(crate) change: Option<ChangeRequest>,
     pub(crate) status: Arc<watch::Sender<Status>>,
     pub(crate) commit_times: Arc<Mutex<Histogram>>,
@@ -78,7 +79,7 @@ pub(crate) enum DriverExit {
     Restart(RestartRequest),
 }
 
-/// The longest time for which the only voter leaves a snapshot or a cleanup waiting.
+/// The tick interval of a node that is the only voter. A snapshot or a cleanup that is due waits at most this long.
 const ALONE_TICK_MS: u64 = 500;
 
 type Metrics = openraft::RaftMetrics<u64, Node>;
@@ -118,7 +119,8 @@ impl Driver {
             // proposals cannot be committed, so no capacity becomes free. It takes the events anyway, to reject them.
             let takes_events = !self.status.borrow().majority
                 || self.change.is_none() && self.active_controller.as_ref().is_none_or(ActiveController::has_capacity);
-            // The only voter has no leader and no majority to lose.
+            // A leader that is the only voter can lose neither its leadership nor its majority, so it can tick less
+            // often.
             let is_alone = self.leads && self.peers.roster.is_only_voter();
             let wake_at = if is_alone { task::next_round(ALONE_TICK_MS) } else { next_tick };
             let mut events = Vec::new();
@@ -169,10 +171,12 @@ impl Driver {
             self.peers.begin_term();
         }
         self.leads = leads;
-        // Forget a leader whose entries do not arrive, even if it can be reached: this node's metadata is frozen. Its
-        // broker then sends no heartbeats, so it is fenced and gets no partitions that it would never hear of.
+        // Forget a leader whose entries do not arrive, even if that leader can be reached, because this node's metadata
+        // is then frozen. Without a known leader, this node's broker sends no heartbeats and is fenced. So the broker
+        // is not given partitions that it would never hear of.
         let leader = raft_state.current_leader.map(raft::node_id).filter(|_| leads || self.peers.is_supplied());
-        // A synthetic entry outranks the real ones of its term, but the published image is only the latest snapshot.
+        // A synthetic entry does not count as progress. Its id is above all real entries of its term, although the
+        // published image is only the latest snapshot.
         let last_applied = raft_state.last_applied.filter(|id| synthetic_position(*id).is_none());
         let is_caught_up = self.peers.is_caught_up(last_applied);
         self.update_status(|status| {

@@ -259,7 +259,7 @@ impl Quorum {
         Err(self.exit_reason().await)
     }
 
-    /// Returns the means to add, remove and update voters.
+    /// Returns the handle with which voters are added, removed and updated.
     pub fn reconfiguration(&self) -> &Reconfiguration {
         &self.reconfiguration
     }
@@ -279,7 +279,7 @@ impl Quorum {
         }
     }
 
-    /// Returns what keeps this voter from working with other voters, for each voter that is affected.
+    /// Returns the other voters that this voter cannot work with, each with a description of the obstacle.
     pub fn obstacles(&self) -> Vec<(NodeId, String)> {
         let probes = &self.parts.running().probes;
         self.parts.peers.others().filter_map(|node| Some((node.id, probes.obstacle(node)?))).collect()

@@ -55,8 +55,9 @@ pub(crate) fn start(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter
     loaded.map_err(|error| error.with_advice(&config.dir))
 }
 
-/// Begins a new journal if the old one or its mark is damaged, and nothing depends on them: this node is the only voter,
-/// and the metadata log reaches the journal's end. One of several voters needs the ids of its entries for elections.
+/// Starts a new journal if the old journal or its mark is damaged, and nothing depends on them. That is the case if
+/// this node is the only voter, and the metadata log reaches the journal's end. In a quorum with several voters, a
+/// voter needs the ids of its entries for elections.
 fn restart_damaged_journal(config: &QuorumConfig, now: Timestamp) -> Result<bool, StartError> {
     let (_, dir) = check_dir(&config.dir, config.node_id)?;
     let found = journal::inspect(&dir)?;
@@ -105,7 +106,8 @@ fn load(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter, StartError
         endpoints: config.endpoints.clone(),
         kraft_versions: KRAFT_VERSIONS,
     };
-    // The log ends at the mark, so its last VotersRecord is the mark's. openraft finds later ones in the journal.
+    // The log ends at the mark, so the log's last VotersRecord gives the voters at the mark. openraft finds any later
+    // VotersRecord in the journal.
     mark.members = members(config, &replayed.kraft_state);
     check_voters(config, &own, &VoterSet::of(mark.members.membership()))?;
     let Replayed { image, image_end, kraft_state, voters_offset, bytes, last_timestamp, history } = replayed;

@@ -1,4 +1,4 @@
-//! What this voter knows about working with another one: whether it can be reached, and whether their logs agree.
+//! What this voter knows about another voter: whether that voter can be reached, and whether their logs agree.
 
 use std::io;
 
@@ -9,9 +9,10 @@ use host::clock::Instant;
 pub(crate) struct Contact {
     /// The outcome of the latest probe; `None` before the first has ended.
     probed: Option<Result<Peer, ProbeError>>,
-    /// The arrival of the voter's first and latest Raft request since its latest response.
+    /// The arrival times of the first and the latest Raft request that the other voter has sent since it last
+    /// responded.
     heard: Option<(Instant, Instant)>,
-    /// True if the voter's requests arrive, while this voter's get no response.
+    /// True if the other voter's requests arrive, while this voter's requests to it get no response.
     is_one_way: bool,
     /// True if the voter had metadata records at its latest response to a probe.
     has_records: bool,
@@ -21,7 +22,7 @@ pub(crate) struct Contact {
     pub(crate) is_replaced: bool,
     /// True if the voter's journal ended with a synthetic entry at the latest probe; see [`super::ranking`].
     pub(crate) has_restarted_journal: bool,
-    /// The last time that the voter has introduced itself without being asked; see [`super::unelectable`].
+    /// The last time that the other voter introduced itself without being asked; see [`super::unelectable`].
     pub(crate) introduced_at: Option<Instant>,
 }
 
@@ -93,7 +94,7 @@ impl Contact {
         matches!(self.probed, Some(Ok(Peer::Current)))
     }
 
-    /// Returns true if this voter must neither follow nor elect the other one.
+    /// Returns true if this voter must neither follow nor elect the other voter.
     pub(crate) fn is_refused(&self) -> bool {
         self.is_one_way || self.diverges
     }
@@ -103,8 +104,8 @@ impl Contact {
         self.probed.is_none() || self.has_records
     }
 
-    /// Says what keeps this voter from working with the other one. `is_new` means that this voter has neither a log nor
-    /// a leader.
+    /// Describes what keeps this voter from working with the other voter, if anything. `is_new` means that this voter
+    /// has neither a log nor a leader.
     pub(crate) fn obstacle(&self, is_new: bool) -> Option<String> {
         let link = match &self.probed {
             Some(Err(reason)) if self.is_one_way => {

@@ -107,8 +107,8 @@ impl ElectionTimer {
         }
     }
 
-    /// Starts an election if this controller is a voter. openraft would compare only the node id, and so let a node
-    /// with another disk cast the vote of the recorded one.
+    /// Starts an election if this controller is a voter with its present directory id. openraft would compare only the
+    /// node id. A node with a replaced disk could then cast the vote that belongs to its former disk.
     async fn elect(&self, raft: &Raft) -> Result<(), Fatal> {
         let _exclusive = self.peers.log_access.write().await;
         let voters =
@@ -145,8 +145,8 @@ impl ElectionTimer {
     }
 
     /// Returns true if this voter grants the pre-vote. It does so only if it has no leader, and the candidate's log is
-    /// at least as up to date as this voter's log. The candidate's term does not matter: if it is behind, the election
-    /// fails and tells the candidate the current term, which a pre-vote cannot.
+    /// at least as up to date as this voter's log. The candidate's term does not matter. If that term is behind, the
+    /// real election fails and tells the candidate the current term, which the response to a pre-vote cannot do.
     pub(crate) fn grant_pre_vote(&self, raft: &Raft, candidate: ReplicaKey, last: Option<LogId>) -> bool {
         let now = clock::monotonic();
         let leader = raft.server_metrics().borrow().current_leader.map(node_id);

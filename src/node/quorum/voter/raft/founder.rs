@@ -1,12 +1,15 @@
-//! Recognises the founder of a cluster that has returned on a disk from the time when it was the only voter.
+//! Recognises an *outgrown founder*: the node that founded a cluster, and has returned with a disk from the time when
+//! it was the only voter.
 //!
-//! Such a node would go on as a second cluster. But a quorum that was shrunk to one voter, or rebuilt, looks much the
-//! same if its former voters return from old disks, and there the only voter is the true cluster. Epochs cannot decide,
-//! because returning voters always elect their leader in a higher one. So the only voter yields only if both hold:
+//! Such a node would continue alone, as a second cluster. But the opposite case looks much the same: a quorum was
+//! shrunk to one voter, or rebuilt, and its former voters return from old disks. In that case the only voter is the
+//! true cluster. Epochs cannot tell the two cases apart, because returning voters always elect their leader in a higher
+//! epoch. So the only voter yields only if both of these hold:
 //!
 //! - An established leader of a dynamic quorum has this node among its voters, with its present directory id.
-//! - The local log is whole, and none of its VotersRecords names another voter. So this node was never in a quorum with
-//!   others, as far as its disk knows. That leader's quorum must then have grown after the disk was copied.
+//! - The local log starts at offset 0, and none of its VotersRecords names another voter. So as far as its disk shows,
+//!   this node was never in a quorum with other voters. That leader's quorum must then have grown after the disk was
+//!   copied.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -38,7 +41,7 @@ impl Founder {
         Self { peers, state_machine, has_had_other_voters: AtomicBool::new(false) }
     }
 
-    /// Returns true if this node is the only voter, and may have been that since its cluster was founded.
+    /// Returns true if this node is the only voter, and may have been the only voter since its cluster was founded.
     pub(super) fn may_be_outgrown(&self) -> bool {
         let is_whole = self.state_machine.lock().log().start() == Offset(0);
         is_whole && self.peers.roster.is_only_voter() && !self.has_had_other_voters.load(Ordering::Relaxed)
@@ -63,13 +66,14 @@ impl Founder {
 
     /// Returns true if `other` is an established leader, and has this node's directory among its voters.
     async fn is_voter_of(&self, route: &dyn Transport, other: NodeId) -> bool {
-        // A leader calls itself established only to its own voters.
+        // A leader reports itself as established only to its own voters, so the response answers both questions.
         let no_entries = Account { term: 0, committed: None, tail: Vec::new() };
         let verdict = ask(&self.peers, route, other, Message::Compare(no_entries)).await;
         if !matches!(verdict, Some((_, Message::CompareResponse(verdict))) if verdict.is_established) {
             return false;
         }
-        // A static quorum knows no directory ids, so it may mean another disk.
+        // Require a dynamic quorum. A static quorum knows no directory ids, so its voter may be this node with another
+        // disk.
         let introduction = ask(&self.peers, route, other, Message::Introduce(self.peers.introduction())).await;
         matches!(introduction, Some((_, Message::IntroduceResponse(theirs))) if theirs.is_dynamic)
     }

@@ -43,7 +43,7 @@ pub(crate) struct PeerClient {
     target: ReplicaKey,
     /// The task, if any, that is sending a snapshot to this voter because the voter's log diverges.
     log_transfer: JoinSet<()>,
-    /// True unless the latest entries or snapshot were accepted: openraft has more to send.
+    /// False if the voter accepted the latest entries or snapshot. While this is true, openraft has more to send.
     is_behind: bool,
 }
 
@@ -89,11 +89,12 @@ impl PeerClient {
 }
 
 impl Network {
-    /// Returns a snapshot for a voter with a restarted journal, whose log ends at `theirs`. The snapshot replaces that
-    /// log, so it must have all of its committed records.
+    /// Returns a snapshot for a voter whose journal was restarted, and whose log ends at `theirs`. The snapshot
+    /// replaces that voter's log, so it must contain all committed records of that log.
     ///
-    /// A new leader may not have applied them yet, and may need this very voter to commit anything. It then takes them
-    /// from its journal. That is safe: the records of a real entry reach a metadata log only once they are committed.
+    /// A new leader may not have applied these records yet, and may need this very voter before it can commit anything.
+    /// The leader then takes the records from its journal. That is safe: the voter has them in its metadata log, and
+    /// the records of a real entry reach a metadata log only once they are committed.
     fn snapshot_reaching(&self, theirs: OffsetAndEpoch) -> io::Result<MetadataSnapshot> {
         let mut snapshot = self.state_machine.lock().to_snapshot();
         let mut unapplied = self.journal.entries();
@@ -302,7 +303,7 @@ impl RaftNetwork<Types> for PeerClient {
                     Ok(SnapshotResponse::new(theirs))
                 }
                 Err(SendError::Remote(error)) => Err(Unreachable::new(&error).into()),
-                // The scrubber replaces the file.
+                // An unreadable snapshot file is not fatal, because the scrubber replaces the file. Let openraft retry.
                 Err(SendError::Local(error)) if host::fs::is_unreadable(&error) => Err(Unreachable::new(&error).into()),
                 Err(SendError::Local(error)) => {
                     let error = StorageIOError::read_snapshot(None, AnyError::new(&error));

@@ -30,8 +30,9 @@ pub(crate) struct Peers {
     pub(crate) roster: Roster,
     pub(crate) election: ElectionConfig,
     pub(super) auto_join: bool,
-    /// Shared while a leader's entries or snapshot go to openraft, which may change the voters. An election starts with
-    /// exclusive access.
+    /// Held for reading while a leader's entries or snapshot are passed to openraft, because they may change the
+    /// voters. Held for writing while an election starts, and while this voter decides on a candidate with a synthetic
+    /// entry.
     pub(super) log_access: RwLock<()>,
     state: Mutex<PeerState>,
 }
@@ -63,7 +64,7 @@ struct LeaderContact {
     pause_ms: u64,
     /// Number of the leader's messages that are being processed.
     in_progress: usize,
-    /// Since when this voter has lacked committed entries without receiving any.
+    /// The time since which this voter has lacked committed entries, without receiving any entry.
     starved_since: Option<Instant>,
 }
 
@@ -105,7 +106,7 @@ impl Peers {
         }
     }
 
-    /// Takes over openraft's membership.
+    /// Adopts the voters of openraft's membership.
     pub(crate) fn set_voters(&self, voters: VoterSet) {
         let before = self.roster.voters();
         let mut state = self.state.lock();
@@ -124,8 +125,8 @@ impl Peers {
         let channel = message.channel();
         let sent_at = clock::monotonic();
         let mut response = self.exchange(target, message, timeout).await;
-        // A vote for this node in a later term may date from before this node lost its disk. openraft would take it for
-        // its own candidacy or leadership, so pass on only the term.
+        // The response may carry a vote for this node in a later term. That vote may date from before this node lost
+        // its disk, and openraft would mistake it for its own candidacy or leadership. So pass on only the term.
         if let Some(vote) = response.as_mut().ok().and_then(Message::responder_vote)
             && vote.leader_id.voted_for == Some(super::raft_id(self.me))
             && Some(vote.leader_id.term) > message.term()
@@ -166,12 +167,12 @@ impl Peers {
         access(self.state.lock().contacts.entry(node).or_default())
     }
 
-    /// Returns true if this voter must neither follow nor elect another one.
+    /// Returns true if this voter must neither follow nor elect `node`.
     pub(crate) fn refuses(&self, node: ReplicaKey) -> bool {
         self.contact(node, |contact| contact.is_refused())
     }
 
-    /// Returns true if no other voter is known to have a log, so that a voter without one may lead.
+    /// Returns true if no other voter is known to have a log, so that a voter without a log may lead.
     pub(crate) fn may_found_cluster(&self) -> bool {
         !self.others().any(|node| self.contact(node, |contact| contact.may_have_records()))
     }
@@ -182,10 +183,11 @@ impl Peers {
         message.encode(&Envelope { cluster: self.cluster.clone(), from: self.me, directory, to })
     }
 
-    /// Returns the response of `target`. A response from another directory is an error, so that the vote or the log of
-    /// a replaced disk never counts for the voter that it replaces.
+    /// Sends a message to `target`, and returns the response. A response from a different directory id is an error, so
+    /// that the vote or the log of a new disk never counts for the voter that the disk replaces.
     async fn exchange(&self, target: ReplicaKey, message: &Message, timeout: u64) -> io::Result<Message> {
-        // The node with the new disk gets the log as an observer. Two transfers to it would restart each other.
+        // Send no Raft messages to a voter whose disk was replaced. The node with the new disk already gets the log as
+        // an observer, and two transfers to the same node would keep restarting each other.
         if message.term().is_some() && self.contact(target, |contact| contact.is_replaced) {
             return Err(invalid("it has another directory".to_owned()));
         }
@@ -338,7 +340,8 @@ impl Peers {
         leader.filter(|_| self.hears_leader())
     }
 
-    /// Records whether a leader's request shows that this voter lacks committed entries, and brings none of them.
+    /// Records whether this voter is *starved*: a leader's request shows that the voter lacks committed entries, but
+    /// brings none of them.
     pub(crate) fn note_starved(&self, is_starved: bool) {
         let since = &mut self.state.lock().leader.starved_since;
         *since = is_starved.then(|| since.unwrap_or_else(clock::monotonic));
@@ -363,12 +366,12 @@ impl Peers {
         self.state.lock().first_commit.is_some_and(|id| applied >= Some(id))
     }
 
-    /// Records that a follower's journal ends at `last`, whatever it has acknowledged before.
+    /// Records that a follower's journal ends at `last`, even if the follower has acknowledged more before.
     pub(crate) fn limit_matched(&self, node: ReplicaKey, last: Option<LogId>) {
         self.state.lock().followers.entry(node).and_modify(|follower| follower.matched = follower.matched.min(last));
     }
 
-    /// Returns true if this leader and followers other than `absent` are a majority that is in contact.
+    /// Returns true if this leader and the followers that are in contact form a majority, not counting `absent`.
     pub(crate) fn has_majority_without(&self, absent: ReplicaKey) -> bool {
         self.others().filter(|node| *node != absent && self.is_in_contact(*node)).count() + 1 >= self.majority()
     }

@@ -1,16 +1,19 @@
 //! Probes the other voters, and decides which leaders this voter follows.
 //!
-//! Apache Kafka's followers fetch, so each fetch proves that the leader can be reached, and lets the leader check the
-//! follower's log. Raft's leader pushes, which proves neither. A voter therefore does both itself:
+//! Apache Kafka's followers fetch. Each fetch proves that the leader can be reached, and lets the leader check the
+//! follower's log. In openraft the leader pushes entries, which does neither. A voter therefore makes both checks
+//! itself:
 //!
-//! - It probes every other voter twice a second, and a follower less often while all is well. It neither follows nor
-//!   elects a voter whose requests arrive while the probes fail, because brokers could not reach such a leader either.
-//! - Before it processes the first request of a leader, it has the leader compare their logs ([`super::history`]). If
-//!   they diverge, it neither follows nor elects that voter. If that leader has a majority without this voter, this
-//!   voter stops, with its log unchanged. Refusing alone decides nothing, so a returning voter cannot stop a working
-//!   quorum.
+//! - It probes each of the other voters twice a second, and a follower less often while all is well. If a voter's
+//!   requests arrive while the probes to it fail, this voter neither follows nor elects it, because brokers could not
+//!   reach such a leader either.
+//! - Before it processes a leader's first request, it asks the leader to compare their logs ([`super::history`]). If
+//!   the logs diverge, this voter neither follows nor elects that leader. If the leader also has a majority without
+//!   this voter, this voter stops, with its log unchanged. A refusal alone decides nothing, so a returning voter cannot
+//!   stop a working quorum.
 //!
-//! To a voter of an earlier release a probe is a pre-vote, which it denies. It is never asked to compare logs.
+//! A voter of an earlier release takes a probe for a pre-vote, and denies it. Such a voter is never asked to compare
+//! logs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -37,7 +40,7 @@ use crate::lasting_wait::LastingWait;
 
 /// Time between two probes of a voter.
 const INTERVAL_MS: u64 = 500;
-/// While all is well, a follower is probed in one of this many intervals.
+/// While all is well, a follower is probed only once in this many intervals.
 const FOLLOWER_INTERVALS: u32 = 4;
 /// Number of probes between two attempts to restart the replication to a follower that makes no progress.
 const NUDGE_EVERY: u32 = 4;
@@ -58,11 +61,11 @@ pub(crate) enum Change {
 struct Admitted {
     vote: Vote,
     at: clock::Instant,
-    /// The last entry that the leader has sent since.
+    /// The last entry that the leader has sent since the comparison.
     sent: Option<LogId>,
 }
 
-/// The committed records of this voter and of another one, whose logs no history explains.
+/// Where the committed records end on this voter and on another voter, when their logs cannot have a common history.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
     "the metadata log diverges from that of voter {voter} (committed up to offset {} in epoch {} here, and up to \
@@ -88,7 +91,7 @@ pub(crate) struct Outvoted {
     dir: PathBuf,
 }
 
-/// The prober of the other voters, and the gate for leaders.
+/// Probes the other voters, and decides which leaders' requests may be processed.
 pub(crate) struct Probes {
     peers: Arc<Peers>,
     pub(super) history: History,
@@ -164,7 +167,8 @@ impl Probes {
         }
     }
 
-    /// Returns true if another voter than `node` leads, and nothing shows a problem with either.
+    /// Returns true if a voter other than `node` is the leader, and nothing shows a problem with the leader or with
+    /// `node`.
     fn is_working_follower(&self, node: ReplicaKey) -> bool {
         let last_message = if serve::is_leader(&self.history.raft) {
             self.peers.follower(node).map(|follower| follower.at)
@@ -177,7 +181,7 @@ impl Probes {
         has_heartbeats && !self.peers.is_gone(node.id) && self.obstacle(node).is_none()
     }
 
-    /// Says what keeps this voter from working with another one.
+    /// Describes what keeps this voter from working with `node`, if anything.
     pub(crate) fn obstacle(&self, node: ReplicaKey) -> Option<String> {
         let is_new = self.history.journal.last().is_none() && !self.peers.hears_leader();
         self.peers.contact(node, |contact| contact.obstacle(is_new))
@@ -204,15 +208,16 @@ impl Probes {
 
     /// Responds to a voter that asks to compare logs.
     pub(crate) async fn on_compare(&self, from: ReplicaKey, theirs: &Account) -> Result<Message, MessageError> {
-        // A majority outvotes only its own voters. This node may be a stray that the sender still takes for a voter.
+        // A majority may outvote only the voters of its own quorum. This node may belong to a second cluster, while the
+        // sender still takes it for a fellow voter.
         let outvotes = self.peers.others().any(|voter| voter == from) && self.peers.has_majority_without(from);
         Ok(Message::CompareResponse(self.history.compare(theirs, outvotes).await?))
     }
 
     /// Decides whether a request of the leader `from` may be processed.
     ///
-    /// A leader whose disk was restored can win the same term again. It then does not continue where it left off, so
-    /// any change that does not follow the leader's previous one needs a new comparison.
+    /// A leader whose disk was restored can win the same term again, and then does not continue where it left off. So
+    /// the logs are compared again whenever a change does not follow on from the leader's previous change.
     pub(crate) async fn admit(&self, from: ReplicaKey, vote: Vote, change: Change) -> Result<(), MessageError> {
         let is_admitted = || {
             let admitted = self.admitted.lock().get(&from).copied().filter(|admitted| admitted.vote == vote);
@@ -232,7 +237,8 @@ impl Probes {
         if is_admitted() {
             return Ok(());
         }
-        // Share a failure too. A waiting request postpones the election, so they must not time out one after another.
+        // If the comparison failed while this request was waiting, fail without another attempt. A waiting request
+        // postpones the election, so the waiting requests must not time out one after another.
         if failed_at.is_some_and(|at| at > arrived_at) {
             return Err(MessageError::Refused);
         }
@@ -242,7 +248,8 @@ impl Probes {
     async fn compare_and_accept(&self, from: ReplicaKey, vote: Vote) -> Result<(), MessageError> {
         let compared = self.require_same_history(from, vote).await?;
         self.accept(vote).await?;
-        // The previous leader may have changed the journal during the comparison. It cannot any more.
+        // The previous leader may have changed the journal during the comparison, so check again. Now that the new
+        // leader's vote is accepted, the previous leader can make no more changes.
         let account = self.history.account().await?;
         if (account.committed, &account.tail) != (compared.committed, &compared.tail) {
             self.require_same_history(from, vote).await?;
@@ -283,7 +290,8 @@ impl Probes {
             }
         }
         let (compared, verdict) = self.compare_with(node).await.map_err(|_| MessageError::Refused)?;
-        // A late request may come from a process that has ended. The log that responds now says nothing about it.
+        // Also refuse if the responder does not lead the request's term. A late request may come from a process that
+        // has ended, and the log of the process that responds now says nothing about that request.
         refuse_if(verdict.diverges || verdict.led_term != vote.leader_id.term)?;
         Ok(compared)
     }
@@ -328,7 +336,8 @@ impl Probes {
         let [here, there] =
             [own.committed, verdict.committed].map(|point| point.map(|point| point.position).unwrap_or_default());
         let divergence = Divergence { voter: node.id, here, there };
-        // A node that was formatted with `--standalone` by mistake is established too, and must stop no real voter.
+        // Stop only for a leader that is one of this quorum's voters. A node that was formatted with `--standalone` by
+        // mistake also reports itself as established, and must not stop a real voter.
         if verdict.is_established && self.peers.others().any(|voter| voter == node) {
             let dir = self.history.state_machine.lock().dir().to_owned();
             self.diverged.send_replace(Some(Outvoted { divergence, dir }));
@@ -341,8 +350,8 @@ impl Probes {
     /// Restarts the replication to a follower that stays behind. A follower that lost entries looks complete to
     /// openraft until it rejects a new one, so the leader writes an entry that every voter skips.
     ///
-    /// `behind` is the result of the previous call: the follower's last entry, and for how many probes it has been
-    /// that.
+    /// `behind` is the result of the previous call: the follower's last entry, and the number of probes for which that
+    /// entry has not changed.
     async fn nudge(&self, node: ReplicaKey, last: Option<LogId>, behind: Option<Behind>) -> Option<Behind> {
         // A follower with a restarted journal has none of the leader's entries, however high its id is.
         let last = last.filter(|id| synthetic_position(*id).is_none());

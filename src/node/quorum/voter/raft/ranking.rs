@@ -4,20 +4,21 @@
 //! decides this by the ids of the last entries. But a restarted journal ends with a synthetic entry (see
 //! [`crate::state::foreign_log`]), whose index is above that of every real entry of the same term.
 //!
-//! An epoch has one leader, so of two logs that end in the same epoch, one is a prefix of the other. Their end offsets
+//! An epoch has one leader, so if two logs end in the same epoch, one is a prefix of the other. Their end offsets
 //! therefore decide. For example, voter 2 has records of epoch 5 up to offset 120. Node 3 has run as a broker, and has
-//! them up to offset 100.
+//! the same records up to offset 100.
 //!
 //! - Voter 2 reads the offset 100 from the id that node 3 sends, and [refuses](compare) to vote for it.
 //! - Node 3 cannot read an offset from a real id. So voter 2 [presents](last_entry_for) its log to node 3 as the
 //!   synthetic entry for offset 120.
 //!
-//! Neither needs a new message or file. Both steps are voter 2's, so node 3 may run an earlier release.
+//! Neither step needs a new message or file. Voter 2 performs both steps, so node 3 may run an earlier release.
 //!
-//! A voter of release 0.5.0 or earlier compares only the ids. It would vote for node 3, and lose the records from offset
-//! 100 on. So node 3 sends its id with a [`lowered`] term, here 4, and a current voter [restores](restore_term)
-//! the term. An earlier voter then votes for node 3 only if it has no entry of term 5. If it has one, these two elect
-//! nobody, until a third voter runs or the earlier one is upgraded.
+//! A voter of release 0.5.0 or earlier compares only the ids. It would vote for node 3, and lose the records from
+//! offset 100 on. So node 3 sends its id with a [`lowered`] term, here 4, and a voter of the current release
+//! [restores](restore_term) the term. A voter of an earlier release then votes for node 3 only if it has no entry of
+//! term 5. If it has such an entry, these two nodes elect nobody until a third voter runs or the earlier release is
+//! upgraded.
 
 use std::cmp::Ordering;
 
@@ -37,7 +38,7 @@ pub(super) fn compare(theirs: Option<LogId>, journal: &Journal) -> Ordering {
     }
 }
 
-/// Returns the id by which this candidate, whose journal ends with `own`, asks `voter` for its vote.
+/// Returns the last entry id to put in a request for the vote of `voter`. This candidate's journal ends with `own`.
 pub(super) async fn last_entry_for(
     voter: ReplicaKey,
     own: Option<LogId>,

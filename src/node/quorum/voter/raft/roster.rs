@@ -1,4 +1,4 @@
-//! The controllers that this one knows, and the addresses at which it reaches them.
+//! The controllers that this controller knows, and the addresses at which it reaches them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,14 +22,14 @@ type Route = (Address, Arc<dyn Transport>);
 
 /// The voters, and the controllers that have introduced themselves.
 pub(crate) struct Roster {
-    /// This controller, as it wants to be recorded.
+    /// This controller, with the directory id and endpoints that it wants a VotersRecord to have.
     pub(crate) own: Voter,
     /// The transport to the addresses in `controller.quorum.voters`.
     transport: Arc<dyn Transport>,
     /// A copy of openraft's membership. It may lag, so nothing that decides an election or a commit depends on it.
     voters: watch::Sender<Arc<VoterSet>>,
     introduced: watch::Sender<BTreeMap<ReplicaKey, (Introduction, Instant)>>,
-    /// The address to try for a controller, after another one has failed.
+    /// The address to try next for a controller, after another of its addresses has failed.
     preferred: Mutex<BTreeMap<ReplicaKey, Address>>,
     routes: Mutex<BTreeMap<ReplicaKey, Route>>,
 }
@@ -107,13 +107,15 @@ impl Roster {
         self.present().iter().map(|it| it.voter.key()).filter(|key| voters.find(*key).is_none()).collect()
     }
 
-    /// Returns the address of the listener that controllers use among themselves: the first of this node's.
+    /// Returns the address, among `endpoints`, of the listener that controllers use among themselves. That is the
+    /// listener of this node's first endpoint.
     pub(crate) fn address_among(&self, endpoints: &[Endpoint]) -> Option<Address> {
         let listener = &self.own.endpoints.first()?.listener;
         endpoints.iter().find(|endpoint| endpoint.listener == *listener).map(|it| (it.host.clone(), it.port))
     }
 
-    /// Returns the addresses that a controller may have: the recorded one, the one that it reports, the configured one.
+    /// Returns the addresses that a controller may have: from the VotersRecord, from the controller's own introduction,
+    /// and from the configuration.
     fn addresses(&self, target: ReplicaKey) -> Vec<Address> {
         let (voters, configured) = (self.voters(), self.transport.address(target.id));
         if voters.is_static() && voters.keys.contains(&target) && configured.is_some() {

@@ -76,7 +76,8 @@ impl Server {
         let (envelope, mut message) = Message::decode(bytes)?;
         ranking::restore_term(&mut message);
         let sender = self.check_sender(&envelope);
-        // Respond to probes and introductions of any sender: the response tells a misconfigured one what is wrong.
+        // Respond to probes and introductions from any sender, because the response tells a misconfigured sender what
+        // is wrong.
         if matches!(message, Message::Probe) {
             if sender == Err(MessageError::NotAVoter) {
                 split::on_probe_of_stranger(&self.peers, envelope.from);
@@ -168,7 +169,8 @@ impl Server {
         }
     }
 
-    /// Returns the sender's key, as the voter set has it if the sender is a voter.
+    /// Checks that the message is for this node and from an accepted sender. Returns the sender's key; if the sender is
+    /// a voter, this is its key in the voter set.
     fn check_sender(&self, envelope: &Envelope) -> Result<ReplicaKey, MessageError> {
         if envelope.cluster != self.peers.cluster {
             return Err(MessageError::OtherCluster);
@@ -184,7 +186,8 @@ impl Server {
         }
     }
 
-    /// Returns true if a candidate is a voter, or has entries that this voter lacks and that may have made it one.
+    /// Returns true if the candidate is a voter, or if it has entries that this voter lacks. Those entries may have
+    /// added the candidate to the voters.
     fn may_be_voter(&self, candidate: ReplicaKey, last: Option<LogId>) -> bool {
         self.peers.roster.voters().keys.contains(&candidate) || ranking::compare(last, &self.journal).is_gt()
     }
@@ -195,7 +198,7 @@ impl Server {
         // Let no entries arrive between the comparison and the vote.
         let _exclusive = if is_synthetic { Some(self.peers.log_access.write().await) } else { None };
         if is_synthetic && ranking::compare(request.last_log_id, &self.journal).is_lt() {
-            // openraft refuses a candidate without entries.
+            // The candidate's log is behind. Present it as empty, so that openraft refuses the vote.
             request.last_log_id = None;
         }
         let response = self.raft.vote(request).await.map_err(|_| MessageError::Unavailable)?;
@@ -373,8 +376,9 @@ impl Server {
             snapshot.mark.members = self.state_machine.lock().mark().members.clone();
         }
         let _shared = self.peers.log_access.read().await;
-        // openraft assumes that a journal that ends before the snapshot has no entry of a later term. Such entries are
-        // uncommitted, so have them truncated by a request that conflicts with the first.
+        // openraft assumes that a journal that ends before the snapshot has no entry of a later term than the snapshot.
+        // Such entries are uncommitted. Make openraft truncate them, by passing it a request that conflicts with the
+        // first of them.
         if let Some(last) = snapshot.mark.id
             && let Some(later) =
                 self.journal.points_after(None).iter().find(|it| it.id > last && it.id.index <= last.index)

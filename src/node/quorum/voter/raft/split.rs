@@ -1,9 +1,11 @@
-//! Finds a second cluster with this cluster's id, as `format --standalone` on a replaced disk founds one.
+//! Detects a second cluster with this cluster's id. Running `format --standalone` on a replaced disk founds such a
+//! cluster. The node that has founded it is called a *stray*.
 //!
-//! An only voter asks the other configured controllers before it writes its first record. They may be down then, so each
-//! leader of a dynamic quorum keeps comparing logs with the controllers that do not follow it. Both sides report a
-//! split. A node only ever stops itself, and only if all signs say that it is the stray: see [`Legitimacy::yields_to`],
-//! and [`super::founder`] for a founder that has returned on an old disk.
+//! A node that is the only voter asks the other configured controllers before it writes its first record. They may be
+//! down at that time, so each leader of a dynamic quorum also keeps comparing logs with the controllers that do not
+//! follow it. Both sides report a split. A node never stops another node, and stops itself only if all signs say that
+//! it is the stray: see [`Legitimacy::yields_to`], and [`super::founder`] for a founder that has returned on an old
+//! disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -26,12 +28,13 @@ use crate::settings::QuorumConfig;
 use crate::state::metadata_state_machine::MetadataStateMachine;
 use crate::voter::transport::{Address, Transport};
 
-/// The file that keeps a stray from starting again at a moment when it reaches nobody.
+/// The marker file of a stray. It keeps the stray from starting again, even at a time when no other controller can be
+/// reached.
 const MARKER: &str = "raft-split-off";
 /// Time between two rounds of comparisons.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// What another controller has shown, so that this node must stop.
+/// The reason, found at another controller, why this node must stop.
 #[derive(Clone, Copy)]
 enum Evidence {
     /// See [`Legitimacy::yields_to`].
@@ -40,25 +43,26 @@ enum Evidence {
     GrownQuorum,
 }
 
-/// What speaks for a controller's cluster, against that of another controller.
+/// The evidence that a controller's cluster is the real one, in a dispute with another controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Legitimacy {
     pub(crate) has_leader: bool,
-    /// True if the other's node id is that of a voter, or of a registered controller or broker.
+    /// True if this cluster knows the other controller's node id, as a voter or as a registered controller or broker.
     pub(crate) knows_other: bool,
-    /// The cluster is at least this old.
+    /// A time at which the cluster already existed.
     pub(crate) since: Timestamp,
 }
 
 impl Legitimacy {
-    /// Returns true if this node was a member of the other cluster, which works, and has since founded one that has never
-    /// heard of the other node. A wrong clock alone proves nothing, nor does a restored disk or an abandoned node.
+    /// Returns true if this node is the stray: it was a member of the other cluster, which still works, and has since
+    /// founded a cluster that has never heard of the other node. All conditions are needed, because a wrong clock, a
+    /// restored disk or an abandoned node proves nothing by itself.
     fn yields_to(self, theirs: Self) -> bool {
         theirs.has_leader && theirs.knows_other && !self.knows_other && theirs.since < self.since
     }
 }
 
-/// Returns this controller's legitimacy against the node `other`.
+/// Returns the evidence for this controller's cluster, in a dispute with the node `other`.
 pub(super) async fn legitimacy(peers: &Peers, history: &History, other: NodeId) -> Result<Legitimacy, MessageError> {
     let (since, voters) = (history.oldest_timestamp().await?, peers.roster.voters());
     let leads = serve::is_leader(&history.raft) && peers.majority_within(host::clock::monotonic(), peers.majority_ms());
@@ -93,8 +97,8 @@ pub(crate) async fn refuse_second_founding(peers: &Arc<Peers>, config: &QuorumCo
     Ok(())
 }
 
-/// Fails if this node is about to lead alone, although its quorum has grown. Asking first keeps its broker from
-/// acknowledging any record.
+/// Fails if this node is about to lead alone, although its quorum has grown. The check comes before the election, so
+/// that this node's broker cannot acknowledge any record.
 pub(crate) async fn refuse_outgrown_founder(
     peers: &Arc<Peers>,
     state_machine: &Arc<Mutex<MetadataStateMachine>>,
@@ -123,7 +127,8 @@ pub(crate) async fn refuse_outgrown_founder(
     Ok(())
 }
 
-/// Reports that a controller of this cluster takes the only voter of a static quorum for one of its own voters.
+/// Handles a probe from a controller that is not one of this node's voters. If this node is the only voter of its
+/// quorum, reports a split: the sender counts this node among its own voters.
 pub(super) fn on_probe_of_stranger(peers: &Peers, sender: NodeId) {
     if peers.roster.is_only_voter() {
         let cause = "it counts this node among its voters, but this node's controller.quorum.voters names no other";
@@ -209,7 +214,7 @@ async fn with_records(peers: &Peers, route: &dyn Transport) -> Option<ReplicaKey
     }
 }
 
-/// Returns the controller that `route` leads to, if no history explains both its log and the local one.
+/// Returns the controller that `route` leads to, if its log and the local log cannot have a common history.
 async fn diverging(peers: &Peers, history: &History, route: &dyn Transport) -> Option<NodeId> {
     let other = with_records(peers, route).await.filter(|other| !peers.is_in_contact(*other))?.id;
     let request = Message::Compare(history.account().await.ok()?);
@@ -218,7 +223,7 @@ async fn diverging(peers: &Peers, history: &History, route: &dyn Transport) -> O
 }
 
 async fn must_yield(peers: &Peers, history: &History, route: &dyn Transport, other: NodeId) -> bool {
-    // Only a whole log says when its cluster was founded.
+    // Only a log that starts at offset 0 shows when its cluster was founded.
     let is_whole = history.state_machine.lock().log().start() == Offset(0);
     if !is_whole || !peers.roster.is_only_voter() || peers.roster.voters().is_static() {
         return false;

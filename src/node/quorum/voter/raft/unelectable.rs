@@ -1,11 +1,12 @@
 //! Finds the voters of a static quorum that have been started without `controller.quorum.voters`.
 //!
 //! Such a controller follows the leader and votes, so it looks healthy. But it knows no voters, and therefore never
-//! becomes a candidate. Once all voters are in that state, the quorum has no leader. The controller must keep running
-//! all the same, because raising `kraft.version` needs every voter.
+//! becomes a candidate. Once all voters are in that state, the quorum has no leader. The controller must still keep
+//! running, because raising `kraft.version` needs every voter.
 //!
-//! The leader recognises it by its introductions. It takes itself for an observer, and so introduces itself twice a
-//! second. A voter that knows its static quorum does that only during the upgrade of `kraft.version`, as the leader.
+//! The leader recognises such a controller by its introductions: the controller takes itself for an observer, and so
+//! introduces itself twice a second. A voter that knows its static quorum introduces itself only as the leader, during
+//! the upgrade of `kraft.version`.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +24,7 @@ const CAUSE: &str = "it runs without controller.quorum.voters, while kraft.versi
 /// Notes that a controller has introduced itself without being asked.
 pub(super) fn on_introduction(peers: &Peers, raft: &Raft, sender: ReplicaKey) {
     let voters = peers.roster.voters();
-    // During an upgrade, it is the leader that asks the others for their introductions.
+    // Ignore the leader's introductions. During an upgrade, the leader sends them to ask the other voters for theirs.
     let is_leader = !serve::is_leader(raft) && peers.leader().is_some_and(|leader| leader.id == sender.id);
     if voters.is_static()
         && !is_leader
@@ -48,7 +49,7 @@ pub(crate) fn voters(peers: &Peers) -> Vec<NodeId> {
     found
 }
 
-/// Reports those voters to health while this one leads. Runs until the future is dropped.
+/// Reports the unelectable voters to health while this voter is the leader. Runs until the future is dropped.
 pub(crate) async fn report(peers: &Peers, raft: &Raft) {
     let mut introductions = peers.roster.watch_introductions();
     let mut reported = BTreeMap::new();

@@ -1,8 +1,9 @@
 //! Makes the journal (openraft's log) and the metadata log fit together when a voter starts.
 //!
-//! The image is loaded from the latest snapshot and the log, and openraft then applies the entries that follow the mark.
-//! So the snapshot must not end after the mark, and the log must end exactly there. Otherwise records would be applied
-//! twice. The files may differ because of a crash, or because the node has meanwhile run as a broker or as Apache Kafka:
+//! The *mark* identifies the last journal entry whose records are in the metadata log. The image is loaded from the
+//! latest snapshot and the log, and openraft then applies the entries that follow the mark. So the snapshot must not
+//! end after the mark, and the log must end exactly there. Otherwise records would be applied twice. The journal and
+//! the log may disagree because of a crash, or because the node has meanwhile run as a broker or as Apache Kafka:
 //!
 //! | the metadata log | what is done |
 //! |---|---|
@@ -116,8 +117,9 @@ fn write_synthetic_mark(dir: &Path, log: &MetadataLog, log_end: OffsetAndEpoch) 
     Ok(base)
 }
 
-/// Returns true if the log and the journal have different epochs at the last offset that both have. A broker has then
-/// fetched the records of a leader that has replaced uncommitted entries of the journal.
+/// Returns true if the log and the journal have different epochs at the last offset that both have. This happens if a
+/// new leader replaced uncommitted entries of the journal, and this node then fetched that leader's records while it
+/// ran as a broker.
 fn has_other_records(log: &MetadataLog, latest: Option<SnapshotId>, journal: &Journal) -> Result<bool, StartError> {
     let common_end = log.end().min(journal.end().end);
     let base = journal.base().1;
@@ -142,8 +144,9 @@ fn epoch_at(log: &MetadataLog, offset: Offset) -> Result<LeaderEpoch, StartError
     Ok(batch.leader_epoch())
 }
 
-/// Appends the batches of an entry that the log lacks. The entry is committed, because the log has its first batch.
-/// Truncating that batch would be wrong: a broker may have taken a snapshot after it.
+/// Appends those batches of an entry that the log lacks. The entry is committed, because the log has its first batch.
+/// Truncating that batch instead would be wrong: while running as a broker, this node may have taken a snapshot after
+/// it.
 fn append_rest(log: &MetadataLog, records: &Proposal) -> Result<(), LogError> {
     for batch in Batches::new(&records.bytes).flatten() {
         if batch.base_offset() >= log.end() {
