@@ -1,13 +1,13 @@
-//! The periodic check of a broker's contacts. It counts its own checks, not time, so a pause of this broker is nobody's
-//! silence.
+//! The periodic check of a broker's contact with the voters and with its followers. It measures time by counting its
+//! own runs, so that a pause of this broker is not mistaken for silence of the other nodes.
 //!
-//! | the voters | followers | then the leader |
+//! | do the voters answer? | do the followers fetch? | what the leader does |
 //! |---|---|---|
-//! | answer | fetch | acknowledges acks=1 alone (`replication::lease`) |
-//! | do not | fetch | acknowledges once the ISR has the records |
-//! | do not | one in the ISR does not | is cut off there: refuses new writes that it cannot acknowledge (`cut_off.rs`) |
-//! | do not | none does | is alone: also fails the writes that wait, and sends all its clients away |
-//! | answer | some have told the voters that they cannot fetch | evicts them, or hands over (`followers.rs`) |
+//! | yes | yes | acknowledges acks=1 writes without waiting for the followers (`replication::lease`) |
+//! | no | yes | acknowledges writes once the ISR has the records |
+//! | no | one in the ISR does not | is *cut off* there: refuses new writes that it cannot acknowledge (`cut_off.rs`) |
+//! | no | none does | is *alone*: also fails the writes that wait, and sends all its clients away |
+//! | yes | some have told the voters that they cannot | evicts them, or hands over (`followers.rs`) |
 
 mod cut_off;
 mod followers;
@@ -39,7 +39,8 @@ pub struct ContactWatch {
     slow: SlowFollowers,
 }
 
-/// For how long each broker that has fetched lately may still take for its next fetch.
+/// The brokers that have fetched lately, each with the milliseconds that it has left to fetch again before it counts as
+/// silent.
 #[derive(Default)]
 struct Fetches(BTreeMap<NodeId, i64>);
 

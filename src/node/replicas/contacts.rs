@@ -1,5 +1,5 @@
-//! This broker's contact with the voters and with its followers. Pings and fetches report here, and `contact_watch.rs`
-//! acts on it.
+//! This broker's contact with the voters and with its followers. Pings and fetches are recorded here, and
+//! `contact_watch.rs` acts on these records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
@@ -12,21 +12,22 @@ use wire::own_fields::{Complaint, Ping};
 /// What this broker has heard, and what it has to say in its pings.
 #[derive(Default)]
 pub struct Contacts {
-    /// The claims and the grants.
+    /// The topics that this broker has claimed for `acks=1` writes, and the leases that the voters have granted.
     pub lease: Mutex<Lease>,
     /// The followers that have fetched since the last check.
     pub(crate) fetched: Mutex<BTreeSet<NodeId>>,
     /// The complaints that the voters have passed on since the last check.
     pub(crate) complaints: Mutex<BTreeMap<NodeId, Complaint>>,
-    /// What this broker complains of.
+    /// The problems that this broker reports in its own pings: unreachable leaders, and a stalled disk.
     pub(crate) own: Mutex<Complaint>,
     pub(crate) is_alone: AtomicBool,
-    /// An uptime, or 0 while no partition is cut off. Each fetch reads it, so it has no lock.
+    /// The uptime since which some partition is cut off, or 0 while none is. Each fetch reads this value, so it has no
+    /// lock.
     cut_off_since: AtomicI64,
 }
 
 impl Contacts {
-    /// Returns a ping without its sender.
+    /// Returns the next ping, without the id and the epoch of its sender.
     pub fn ping(&self) -> Ping {
         let (claims, claims_version) = self.lease.lock().claims();
         let Complaint { lost_leaders, has_stalled_disk, .. } = self.own.lock().clone();

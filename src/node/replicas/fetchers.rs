@@ -1,6 +1,6 @@
-//! Replica fetchers: one or more tasks (`sizing.rs`), each with a connection, for each leader that this broker
-//! follows (`ReplicaFetcherManager`, `ReplicaFetcherThread`). Each log directory has its own, so that a stalled disk
-//! holds up no other.
+//! Replica fetchers: one or more tasks (`sizing.rs`), each with a connection, for each leader that this broker follows
+//! (`ReplicaFetcherManager`, `ReplicaFetcherThread`). Each log directory has its own fetchers, so that a stalled disk
+//! does not hold up the other disks.
 //!
 //! The replica manager calls [`Fetchers::add_partitions`] and [`Fetchers::remove_partition`].
 //! `replication::follower` decides what to do with each response.
@@ -41,7 +41,7 @@ use crate::read::remote::RemoteReads;
 use crate::shutdown::Shutdown;
 use crate::throttles::Throttles;
 
-/// How long a partition's new fetcher waits for a write of the old one, before the partition is postponed.
+/// How long a partition's new fetcher waits for the old fetcher to finish a write, before the partition is postponed.
 const HANDOVER_PATIENCE: Duration = Duration::from_millis(5);
 
 /// The fetchers of this broker, by leader and number.
@@ -93,7 +93,8 @@ struct LeaderFetcher {
     changed: Notify,
     /// Notified when a partition is held until its log has been compared with the leader's.
     held: Notify,
-    /// The partitions whose log start offsets the leader may learn once they are stored.
+    /// The partitions whose log start offset may not be on disk yet. The leader is told a start offset only once it is
+    /// stored.
     unstored: Mutex<BTreeSet<TopicIdPartition>>,
     sizes: space::LeaderSizes,
     link: link::Link,
@@ -103,9 +104,10 @@ struct LeaderFetcher {
 /// How a follower's log is truncated.
 enum Cut {
     At(Offset),
-    /// As `At`, but as far as its epochs show, the leader lacks only committed records that compaction has removed.
+    /// As `At`, but as far as the leader's epochs show, the only committed records that the leader lacks are those that
+    /// compaction has removed.
     Compacted(Offset),
-    /// Entirely. It starts over at the end offset of this state.
+    /// The whole log is dropped. It starts over at the end offset of this producer state.
     Fully(Producers),
 }
 
@@ -206,7 +208,8 @@ impl Fetchers {
     }
 }
 
-/// Returns the number of a partition's fetcher. Consecutive partitions of a topic take turns.
+/// Returns the number of a partition's fetcher. Consecutive partitions of a topic are spread over the fetchers
+/// round-robin.
 fn number_of((topic, index): TopicIdPartition, count: u32) -> u32 {
     let [.., high, low] = *topic.as_bytes();
     (u32::from(u16::from_be_bytes([high, low])) + index.0.unsigned_abs()) % count
@@ -263,8 +266,9 @@ impl LeaderFetcher {
         self.fetcher.lock().update(partition.key(), epoch, stored_start, change)
     }
 
-    /// Finds the log start offsets that this broker's own retention has raised. No response lists an idle partition,
-    /// and its leader would go on sending consumers here for deleted records.
+    /// Finds the partitions whose log start offset this broker's own retention has raised, so that the leader is told.
+    /// Responses do not list an idle partition, so nothing else would notice the change, and the leader would keep
+    /// sending consumers here for deleted records.
     fn find_raised_starts(&self, local: &LocalReplicas, fetcher: &Fetcher) {
         let raised = fetcher.log_starts().filter(|((topic, index), told)| {
             local.partitions.get(*topic, *index).is_some_and(|partition| partition.log().start_offset() > *told)
@@ -272,7 +276,8 @@ impl LeaderFetcher {
         self.unstored.lock().extend(raised.map(|(key, _)| key));
     }
 
-    /// Puts the log start offsets that are stored by now into the next request. DeleteRecords waits for those.
+    /// Puts the log start offsets that have been stored by now into the next request. DeleteRecords on the leader waits
+    /// for these offsets.
     fn report_starts(&self, local: &LocalReplicas, fetcher: &mut Fetcher) {
         self.unstored.lock().retain(|key| {
             let Some(log) = local.partitions.get(key.0, key.1).map(|partition| partition.log()) else { return false };
@@ -364,7 +369,8 @@ impl LeaderFetcher {
         let backoff = local.metadata.backoff();
         let is_news = self.update(partition, epoch, |follower| {
             let is_news = follower.is_newly_stuck(backoff);
-            // An in-sync replica fetches again soon, so that its leader can go on without it.
+            // Only a replica outside the ISR waits for `space::PAUSE`. An in-sync replica fetches again soon, so that
+            // its leader can continue without it.
             if partition.membership() != Membership::InSync {
                 let _ = follower.wait(backoff.now.plus_ms(space::PAUSE.as_millis() as i64));
             }
@@ -375,7 +381,8 @@ impl LeaderFetcher {
         }
     }
 
-    /// Delays the next fetch of a partition that cannot go on. Says why once, until it has got on.
+    /// Delays the next fetch of a partition that cannot make progress. Logs the reason once, and again only after the
+    /// partition has made progress.
     fn pause(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch, error: &dyn std::error::Error) {
         local.report_stuck(partition, error);
         let backoff = local.metadata.backoff();
@@ -386,7 +393,7 @@ impl LeaderFetcher {
 }
 
 impl LocalReplicas {
-    /// Reports an attempt of a follower that has got it no further.
+    /// Reports a fetch that has brought a follower no progress.
     fn report_stuck(&self, partition: &Partition, cause: impl std::fmt::Display) {
         let pause = std::time::Duration::from_millis(self.metadata.backoff().max_ms.unsigned_abs());
         Trouble::Follower.recurs(&partition.id, cause, pause);

@@ -1,8 +1,8 @@
 //! The replicas on one broker (`ReplicaManager`): their roles, appends and reads, replication from leaders, changes of
 //! the ISR, compaction, repairs, and moves between log directories.
 //!
-//! [`ReplicaManager`] is the entry point. It knows the controller only as a [`ControllerLink`], and knows no request of
-//! a client. The `replication` crate makes the decisions, and `storage` keeps the logs.
+//! [`ReplicaManager`] is the entry point. It reaches the controller only through a [`ControllerLink`], and does not
+//! deal with clients' requests. The `replication` crate makes the decisions, and `storage` keeps the logs.
 
 mod alter_log_dirs;
 mod assignments;

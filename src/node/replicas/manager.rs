@@ -1,4 +1,4 @@
-//! The replica manager, which joins the parts of this crate. Its operations are in the files below.
+//! The replica manager, which joins the parts of this crate. Its operations are in the submodules.
 
 pub mod append;
 mod apply;
@@ -76,7 +76,8 @@ pub struct ReplicaManager {
     /// Whether other brokers need this one while it shuts down.
     pub shutdown: Arc<Shutdown>,
     log_errands: Arc<LogErrands>,
-    /// The replicas that were reported as lost while they waited for their logs, until the metadata shows it.
+    /// The replicas that were reported as lost while they waited for their logs. An entry stays until the metadata
+    /// shows the replica as lost.
     given_up_unopened: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     pub(crate) others: Arc<OtherReplicas>,
     brokers: Arc<Brokers>,

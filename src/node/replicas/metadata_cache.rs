@@ -94,7 +94,8 @@ impl MetadataCache {
     /// Publishes new metadata to the request handlers.
     pub fn publish(&self, published: Published) {
         let epochs = epochs_in(&published.image);
-        // Store the image first. Whoever reconnects because of a new epoch must find the new address.
+        // Store the image before the epochs, so that a task that reconnects because of a new epoch finds the new
+        // address.
         self.image.store(Arc::new(published));
         self.broker_epochs.set(epochs);
     }

@@ -1,7 +1,9 @@
-//! Tells a broker that shuts down whether others still need it: a follower that fetches from it, or a leader that has it in
-//! an ISR. Without a controller, nobody could take either role from it, and writes with acks=all would stop.
+//! Tells a broker that is shutting down whether other brokers still need it: a follower that fetches from it, or a
+//! leader that has it in an ISR. If no controller is available, neither role can be taken away from this broker, so
+//! writes with acks=all would stop when it exits.
 //!
-//! Its own fetches and responses say that it is stopping, so that brokers that stop together do not wait for each other.
+//! A stopping broker says so in its own fetches and responses, so that brokers that stop together do not wait for each
+//! other.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -31,8 +33,8 @@ impl Shutdown {
         self.has_begun.load(Relaxed)
     }
 
-    /// Takes the tagged fields of a Fetch request from an authorized follower, or of a response from a leader that has
-    /// this broker in an ISR.
+    /// Notes that another broker needs this broker, unless that broker is stopping too. `fields` are the tagged fields
+    /// of a Fetch request from an authorized follower, or of a response from a leader that has this broker in an ISR.
     pub fn note_fetch(&self, fields: &TaggedFields) {
         if self.has_begun() && !own_fields::is_requested::<StoppingBroker>(fields) {
             *self.needed_at.lock() = Some(monotonic());
@@ -45,7 +47,7 @@ impl Shutdown {
         self.needed_at.lock().is_some_and(|at| at.elapsed_ms() < patience_ms)
     }
 
-    /// Adds to the tagged fields of this broker's Fetch requests.
+    /// If this broker is stopping, says so in the tagged fields of a Fetch request.
     pub(crate) fn announce(&self, fields: &mut TaggedFields) {
         if self.has_begun() {
             fields.extend(own_fields::request::<StoppingBroker>());

@@ -3,10 +3,10 @@
 /// The message is meant for the operator.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// `replica.selector.class` names the first class; the second is supported.
+    /// `replica.selector.class` names an unsupported class. Holds that class, and then the supported class.
     #[error("replica.selector.class: {0} is not supported; use {1} or leave it unset")]
     Selector(String, &'static str),
-    /// These topics, and perhaps more, may have remote segments.
+    /// Tiered storage is off, but these topics, and perhaps more, may have remote segments.
     #[error(
         "remote.log.storage.system.enable is off, and this broker has replicas of topics with \
          remote.storage.enable=true: {}. Their logs were not touched. Set remote.log.storage.system.enable=true \

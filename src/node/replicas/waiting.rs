@@ -1,9 +1,10 @@
 //! Replicas that stay offline until another broker leads their partitions: their log directory is missing, or they have
-//! two logs that differ. `storage::manager` has the rules. This module asks the leaders, and tells health.
+//! two logs that differ. `storage::manager` has the rules. This module asks the leaders, and reports missing
+//! directories to health.
 //!
-//! The metadata alone does not show that a broker leads. After a power cut, it names the leaders and ISRs from before,
-//! and those brokers may lack their disks too. So a leader must answer a request that only a leader with an open log
-//! can answer, in the current leader epoch.
+//! The metadata alone does not prove that a broker leads. After a power cut, it still names the leaders and ISRs from
+//! before, and those brokers may lack their disks too. So a leader must answer a request that only a leader with an
+//! open log can answer, in the current leader epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +39,8 @@ pub struct WaitingReplicas {
     logs: Arc<LogManager>,
     partitions: Arc<Partitions>,
     others: Arc<OtherReplicas>,
-    /// Each replica with the leader epoch that another broker has confirmed in the last round, if one has.
+    /// The waiting replicas. Each has the leader epoch that another broker confirmed in the last round, or `None` if no
+    /// leader confirmed.
     replicas: Mutex<BTreeMap<TopicIdPartition, Option<LeaderEpoch>>>,
     on_added: Notify,
 }
@@ -134,7 +136,8 @@ impl WaitingReplicas {
         }
     }
 
-    /// Has the metadata publisher open the replicas whose leaders answer. Returns the other ones.
+    /// Asks the leaders of the waiting replicas, and has the metadata publisher open the replicas whose leaders answer.
+    /// Returns the replicas that must keep waiting.
     async fn retry_those_with_leaders(&self) -> Vec<TopicPartition> {
         let published = self.metadata.published();
         let mut waiting = BTreeMap::new();

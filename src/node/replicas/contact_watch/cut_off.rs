@@ -1,21 +1,23 @@
-//! Finds the partitions whose leader has lost both the voters and an in-sync follower, which may have succeeded it.
+//! Finds the partitions that are *cut off*: their leader has lost contact with both the voters and an in-sync follower.
+//! That follower may have become the new leader.
 //!
 //! Such a partition can acknowledge nothing. A producer has one connection for all partitions, with responses in order,
-//! so a write that waits there holds up the others. The last survivor of a cluster looks the same from inside, so reads
-//! go on.
+//! so a write that waits for a cut-off partition holds up the writes to other partitions. Reads continue, because the
+//! last surviving broker of a cluster cannot tell its situation from being cut off.
 
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::{CHECK_MS, Fetches};
 use crate::manager::ReplicaManager;
 
-/// A lease that has lapsed for less may be back with the next ping.
+/// How long the lease must have lapsed before a partition counts as cut off. After a shorter lapse, the next ping may
+/// restore the lease.
 const LAPSE_MS: i64 = 1_500;
 
 #[derive(Default)]
 pub(super) struct CutOff {
     lapsed_ms: i64,
-    /// For how long the lease has lapsed while some broker fetches.
+    /// For how long the lease has been lapsed while some broker was still fetching from this broker.
     fetched_ms: i64,
 }
 
@@ -30,14 +32,17 @@ impl CutOff {
         if self.lapsed_ms < LAPSE_MS && !had_partitions {
             return;
         }
-        // After a cut from all brokers, their last fetches still count for up to `patience_ms`.
+        // If this broker is cut off from all other brokers, their last fetches still count for up to `patience_ms`. So
+        // only a longer time proves that some broker still fetches.
         let serves_others = self.fetched_ms > patience_ms;
         let session_ms = i64::from(replicas.metadata.config().kraft.broker_session_timeout_ms);
         let mut cut_off = Vec::new();
         for partition in replicas.partitions.all() {
             let followers = partition.in_sync_followers();
             let misses_follower = followers.iter().any(|follower| fetches.is_silent(follower.id));
-            // Such a partition gets no other leader within the session, so its writes wait, unless they hold up others.
+            // A kept partition gets no other leader before the session expires. So let its writes wait until then,
+            // unless this broker still serves other brokers, in which case the waiting writes would hold up writes that
+            // can succeed.
             let is_kept = !model::may_leave_isr_early(followers.len(), partition.min_insync_replicas())
                 || contacts.lease.lock().keeps(partition.topic_id);
             let limit_ms = if is_kept && !serves_others { session_ms.max(LAPSE_MS) } else { LAPSE_MS };

@@ -22,11 +22,12 @@ use crate::room;
 use crate::special_timestamps::{EARLIEST, LATEST};
 use crate::throttles::Rate;
 
-/// Where a fetch offset is that is not on the leader's disk.
+/// What is known about a fetch offset that is not on the leader's disk.
 #[derive(Clone, Copy)]
 enum OutOfRange {
     InTier,
-    /// At or below this log start offset, as of this value of `Partition::fetching`.
+    /// The offset is at or below this log start offset of the leader. The number is the value of `Partition::fetching`
+    /// at the time.
     Below(Offset, u64),
     Unknown,
 }
@@ -43,8 +44,9 @@ pub async fn run(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>, stop: S
     }
 }
 
-/// Starts over with new connections whenever the leader's broker epoch changes. The old connections may lead to a
-/// process that has lost the leader's id. It could have other records, or never respond.
+/// Fetches from the leader, and starts over with new connections whenever the leader's broker epoch changes. The old
+/// connections may lead to a process that no longer owns the leader's node id. That process could have different
+/// records, or never respond.
 async fn fetch_from_each_registration(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     let Some(epochs) = local.upgrade().map(|local| local.metadata.broker_epochs().clone()) else { return };
     loop {
@@ -210,7 +212,7 @@ fn deadline(local: &LocalReplicas) -> Instant {
 
 impl LeaderFetcher {
     /// Handles a fetch response. Returns the partitions whose fetch offset is not on the leader's disk, with their
-    /// leader epochs. The caller must find out where these partitions go on.
+    /// leader epochs. The caller must find out at which offsets these partitions continue.
     async fn handle_response(
         &self,
         local: &LocalReplicas,
@@ -297,7 +299,8 @@ impl LeaderFetcher {
             FollowerStep::Append => {
                 let records = data.records.as_deref().unwrap_or_default();
                 let room = space::check(&partition, records.len(), &self.sizes);
-                // Without room, the follower still learns what it may delete.
+                // If the disk has no room, drop the records but apply the offsets, so that the follower still learns
+                // what it may delete.
                 let fetched = FetchedRecords {
                     bytes: if room.is_ok() { records } else { &[] },
                     high_watermark: Offset(data.high_watermark),
@@ -340,8 +343,9 @@ impl LeaderFetcher {
         }
     }
 
-    /// Adjusts a follower's log that ends outside of the leader's. If it is ahead, it truncates to the leader's log end
-    /// offset. If it is behind, it starts over at the leader's log start offset, with the producers known there.
+    /// Adjusts a follower's log whose end lies outside the leader's log. If the follower is ahead, it truncates to the
+    /// leader's log end offset. If it is behind, it starts over at the leader's log start offset, with the leader's
+    /// producer state at that offset.
     async fn realign(
         &self,
         local: &LocalReplicas,
@@ -402,7 +406,8 @@ impl LeaderFetcher {
     }
 }
 
-/// Returns the limit for what is fetched for a replica. One that an operator has set comes first.
+/// Returns the throttle that applies to the fetches for a replica. A throttle that an operator has set takes precedence
+/// over the throttle for automatically added replicas.
 fn throttle_of<'a>(local: &'a LocalReplicas, partition: &Partition) -> Option<&'a Rate> {
     let own = || partition.is_being_added.load(Relaxed).then_some(&local.throttles.added_replicas);
     partition.is_follower_throttled().then_some(&local.throttles.follower).or_else(own)

@@ -3,17 +3,17 @@
 use config::NodeConfig;
 
 const PROCESSORS_PER_FETCHER: usize = 8;
-/// Each fetcher takes a connection and a fetch session on its leader.
+/// The default is capped, because each fetcher takes a connection and a fetch session on its leader.
 const MAX_DEFAULT_FETCHERS: usize = 4;
-/// Each fetcher of each leader may hold a full response, and a container with little memory may see all processors of
-/// its host.
+/// The default also depends on the memory limit. Each fetcher of each leader may hold a full response, and a container
+/// with little memory may see all processors of its host.
 const MEMORY_PER_FETCHER: u64 = 1 << 30;
 const FREE_BUFFER_BYTES: u64 = 64 << 20;
 /// Free buffers take at most this fraction of a memory limit.
 const FREE_BUFFER_SHARE: u64 = 32;
 
-/// Returns the default of `num.replica.fetchers` on this host. As a value that is set, it counts for each leader and log
-/// directory.
+/// Returns the default of `num.replica.fetchers` on this host. Like a configured value, it is the number of fetchers
+/// for each leader and log directory.
 pub fn default_fetchers(config: &NodeConfig) -> i32 {
     fetchers(config, host::task::processors(), host::limits::memory())
 }

@@ -54,9 +54,10 @@ impl ReplicaManager {
     }
 
     /// Applies `delta`, the changes from the published metadata to `next`, and publishes `next`. Also tries again to
-    /// open logs that failed to open. `has_new_defaults` says that the broker's configuration has changed, from which
-    /// all topics inherit. `on_published` does not wait for the logs of removed replicas to be deleted. Blocks on the
-    /// disk.
+    /// open logs that failed to open. Blocks on the disk.
+    ///
+    /// `has_new_defaults` says that the broker's configuration, from which all topics inherit, has changed.
+    /// `on_published` is called once `next` is published, before the logs of reassigned replicas are deleted.
     pub fn apply_delta(&self, next: Published, delta: &Delta, has_new_defaults: bool, on_published: impl FnOnce()) {
         let (before, image) = (self.metadata.published(), next.image.clone());
         if self.brokers.update(&image) {

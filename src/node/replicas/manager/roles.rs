@@ -126,8 +126,9 @@ impl ReplicaManager {
     /// Leaves a replica offline until another broker leads its partition.
     fn await_leader(&self, it: &LogToOpen<'_>) {
         self.waiting.add((it.topic.id, it.index));
-        // The controller counts a replica in a missing directory as offline. That assignment must stay: only it tells
-        // the next start which directory has the log.
+        // If the replica is assigned to a missing directory, leave that assignment alone. The controller already counts
+        // such a replica as offline, and only the assignment tells the next start which directory has the log. If the
+        // replica seems online to the controller, report its directory as lost.
         let assigned = it.registered.directory(self.metadata.id());
         let seems_online =
             assigned.is_some_and(|id| id == DirectoryId::UNASSIGNED_DIR || self.logs.online_ids().contains(&id));
@@ -136,7 +137,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Handles a log that waits for its disk. If that has stalled, a leader gives up: it has acknowledged nothing.
+    /// Handles a log that is still waiting for its disk. If the disk has stalled, a leader gives up its leadership,
+    /// which is safe because it has acknowledged nothing.
     fn log_not_ready(&self, at: &TopicPartition, it: &LogToOpen<'_>, postponed: &Postponed) {
         let key = (it.topic.id, it.index);
         if !postponed.contains(&key) {
@@ -148,7 +150,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Lets another replica lead in place of one that has no log, if enough are in sync.
+    /// If this broker is the leader but has no log, lets another replica lead, provided that enough replicas are in
+    /// sync.
     fn give_up_unopened(&self, it: &LogToOpen<'_>) {
         let key = (it.topic.id, it.index);
         let has_successors = it.registered.isr.len() > it.settings.min_insync_replicas.max(1) as usize;
@@ -160,8 +163,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns true if a replica without a log was given up, and the metadata does not show that yet. Until then it must
-    /// not be opened, or it would lead while its successor is being elected.
+    /// Returns true if a replica without a log was given up, and the metadata does not show that yet. Until then its
+    /// log must not be opened, or the replica would lead while its successor is being elected.
     fn is_leaving_unopened(&self, key: (TopicId, PartitionIndex), registered: &PartitionRegistration) -> bool {
         let mut given_up = self.given_up_unopened.lock();
         if registered.directory(self.metadata.id()) == Some(DirectoryId::LOST_DIR) {
@@ -208,33 +211,37 @@ impl ReplicaManager {
             partition.become_follower(epoch);
         }
         if partition.is_suspended() {
-            // A new role waits for the writes of the old one. The rest of the metadata must not.
+            // The new role has to wait for the writes of the old role. Postpone this partition, so that the rest of the
+            // metadata does not wait too.
             self.partitions.postpone(partition.topic_id, partition.id.partition);
             return None;
         }
         self.note_if_in_sync(partition, registered);
         partition.was_last_leader.store(leader == me || registered.last_known_elr == [me], Relaxed);
         if partition.log().is_offline() {
-            // It can append nothing, but a leader on Apache Kafka would take its fetch as a request to join the ISR.
+            // Stop fetching for an offline log. It can append nothing, but a leader on Apache Kafka would take its
+            // fetch as a request to join the ISR.
             self.fetchers.remove_partition(partition.topic_id, partition.id.partition);
             return None;
         }
         if !registered.isr.contains(&me) && leader != NodeId::NONE && partition.awaits_repair() {
-            // Its next fetch could put it into the ISR.
+            // Stop fetching until the replica is repaired, because its next fetch could put it into the ISR.
             self.fetchers.remove_partition(partition.topic_id, partition.id.partition);
             self.partitions.postpone(partition.topic_id, partition.id.partition);
             return None;
         }
-        // A replica that has handed over must not fetch: it would rejoin the ISR, and hold up the next write.
+        // A replica that has handed over its leadership must not fetch: it would rejoin the ISR, and hold up the next
+        // write.
         let has_handed_over = matches!(partition.standing(), Standing::Leaving | Standing::Away);
         (leader != me && !has_handed_over).then(|| FollowerPartition { partition: partition.clone(), leader, epoch })
     }
 
-    /// Lets an in-sync replica count as intact in an election. Without a leader, the ISR may list a crashed one.
+    /// Records that an in-sync replica may count as intact in a later election. The ISR counts only while the partition
+    /// has a leader, because otherwise it may still list a replica that has crashed.
     pub(super) fn note_if_in_sync(&self, partition: &Partition, registered: &PartitionRegistration) {
         let is_in_sync = registered.leader != NodeId::NONE && registered.isr.contains(&self.metadata.id());
         if registered.replicas.len() == 1 {
-            // No election compares it with another.
+            // No election ever compares the only replica with another replica.
             self.logs.note_not_intact(&partition.id);
         } else if is_in_sync && partition.log().lost_end().is_none() {
             // The leader may commit without the replicas that a move is adding.
@@ -257,13 +264,15 @@ impl ReplicaManager {
             [] => healing.add_internal_replicas && InternalTopic::named_or_schemas(&partition.id.topic).is_some(),
             ref removed => healing.broker_replace_after_ms > 0 && removed.iter().all(|id| !self.brokers.is_alive(*id)),
         };
-        // A log that has just been opened has no leader epoch, and has joined nothing.
+        // A log that has just been opened has no leader epoch yet. It does not count as having caught up, even if it is
+        // in the ISR.
         let was_catching_up = partition.membership() != Membership::InSync && partition.leader_epoch().0 >= 0;
         if was_catching_up
             && registered.isr.contains(&self.metadata.id())
             && let Some(lost_end) = log.lost_end()
         {
-            // It has all that its leader has committed, so the rest will not come back.
+            // The replica has joined the ISR, so it has all records that its leader has committed. Any lost records
+            // beyond its end will not come back.
             log.give_up(log.end_offset()..self.logs.committed_below(&partition.id, lost_end), host::clock::now());
         }
         let is_added = registered.adding_replicas.contains(&self.metadata.id());
@@ -334,8 +343,9 @@ impl ReplicaManager {
     /// Removes the partitions of deleted topics, and those whose replicas were reassigned to other brokers
     /// (`stopPartitions`).
     ///
-    /// An unregistered broker keeps the logs of reassigned replicas. While it was paused, another process may have taken
-    /// its id and left again. The reassignment has then copied that process's replica, and not the records that are here.
+    /// A broker that is not registered keeps the logs of reassigned replicas. While the broker was paused, another
+    /// process may have taken its id and left again. The reassignment has then copied that process's replica, and not
+    /// the records on this broker.
     pub(super) fn remove_stopped_replicas(&self, before: &Image, image: &Image, delta: &Delta) {
         let is_registered = image.brokers.contains_key(&self.metadata.id());
         let mut deleted = Vec::new();

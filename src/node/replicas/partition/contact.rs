@@ -8,13 +8,15 @@ use replication::leader::{Eviction, IsrChange};
 
 use super::{Partition, Role};
 
-/// A partition asks for its topic's lease at least so often, which keeps the claim alive.
+/// An append relies on `leased_until` for at most this long before it claims the topic again, which keeps the claim
+/// alive.
 const RENEWAL_MS: i64 = 1_000;
 
 pub(super) struct Contact {
-    /// An uptime up to which the lease is known to last, so that most appends take no lock of the whole broker.
+    /// An uptime until which the lease is known to last. With this cached value, most appends need no broker-wide lock.
     leased_until: AtomicI64,
-    /// The end of the last records that this process has acknowledged alone.
+    /// The end offset of the last records that this process has acknowledged *alone*, that is, without waiting for them
+    /// to be committed.
     acknowledged_alone: AtomicI64,
     is_cut_off: AtomicBool,
 }
@@ -50,13 +52,15 @@ impl Partition {
         self.contact.acknowledged_alone.fetch_max(end.0, Relaxed);
     }
 
-    /// Call it after a truncation. Returns the dropped offsets up to the last that was acknowledged alone.
+    /// Returns the offsets that a truncation has dropped, up to the last offset that was acknowledged alone. Call it
+    /// after the truncation.
     pub(crate) fn take_lost_acknowledgements(&self) -> Range<Offset> {
         let end = self.log().end_offset();
         end..Offset(self.contact.acknowledged_alone.fetch_min(end.0, Relaxed))
     }
 
-    /// Returns true if this broker leads as far as it knows, but misses both the voters and an in-sync follower.
+    /// Returns true if this broker is the leader as far as it knows, but has lost contact with both the voters and an
+    /// in-sync follower.
     pub fn is_cut_off(&self) -> bool {
         self.contact.is_cut_off.load(Relaxed)
     }
@@ -72,7 +76,7 @@ impl Partition {
         }
     }
 
-    /// Returns nothing if this broker does not lead.
+    /// Returns the followers in the ISR; empty if this broker is not the leader.
     pub(crate) fn in_sync_followers(&self) -> Vec<InSyncFollower> {
         let Role::Leader { leader, .. } = &*self.role.read() else { return Vec::new() };
         let leader = leader.lock();

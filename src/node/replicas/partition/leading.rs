@@ -51,8 +51,8 @@ pub enum LeaderAppendError {
 }
 
 impl Partition {
-    /// Waits for a turn at the log's disk. A task holds it while it changes the log as the leader. Returns `None` if
-    /// the leadership ends first, so that the change is rejected.
+    /// Waits for a turn at the log's disk. A task holds the turn while it changes the log as the leader. Returns `None`
+    /// if the leadership ends first; the change must then be rejected.
     pub async fn write_turn(&self) -> Option<Turn> {
         if let Some(turn) = self.try_write_turn() {
             return Some(turn);
@@ -110,7 +110,8 @@ impl Partition {
         let log = self.log();
         log.set_mirrored_tail(false).map_err(|error| LeaderAppendError::Log(error.into()))?;
         let appended = log.append_as_leader(validated, current, now).map_err(LeaderAppendError::Log)?;
-        // The log's end may be further on, at records that need a sync. Those must not be committed yet.
+        // Use the end of this append, not the end of the log. Later records may need a sync, and must not be committed
+        // yet.
         let end = appended.last_offset.plus(1);
         let needs_sync = log.needs_sync(end);
         let mut acknowledged = None;
@@ -137,7 +138,7 @@ impl Partition {
         Ok(LeaderAppend { appended, acknowledged, acks, needs_sync, leader_term: *leader_term })
     }
 
-    /// Acknowledges the records below `end` before they are committed, unless a successor might lack them.
+    /// Acknowledges the records below `end` before they are committed, unless the next leader might lack them.
     fn acknowledge_early(
         &self,
         leader: &Mutex<Leader>,
@@ -149,12 +150,14 @@ impl Partition {
             let leader = leader.lock();
             (leader.has_followers(), leader.is_replicated(end))
         };
-        // The topic is claimed even if the ISR has the records: a follower may join it with only the committed ones.
+        // `has_lease` claims the topic, so call it even if the ISR already has the records. A follower may still join
+        // the ISR with only the committed records.
         let is_safe = !has_followers || self.has_lease() || is_replicated;
         // With acks=0 there is no response to hold back.
         let is_done = is_safe || acks == Acks::None;
         if is_done {
-            // Either a handover sees this offset, or the check below sees the handover.
+            // Store the offset before checking for a handover. Then either the handover sees this offset, or the check
+            // below sees the handover.
             acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
         }
         if self.refuses_writes(acks) {
@@ -178,8 +181,8 @@ impl Partition {
         }
     }
 
-    /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync, or `None` while one with
-    /// acks=1 has no lease and a follower lacks its records.
+    /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync. Returns `None` while an
+    /// acks=1 append must wait, because this broker has no lease and a follower lacks the records.
     pub(crate) fn acknowledged_alone(
         &self,
         end_offset: Offset,
@@ -200,8 +203,8 @@ impl Partition {
         match &*self.role.read() {
             Role::Leader { leader, leader_term: current, .. } if *current == leader_term && !self.is_suspended() => {
                 let outcome = leader.lock().acknowledged(end_offset);
-                // The records are in the log, so an error makes a producer without idempotence store them twice. That is
-                // worth it only if this broker has probably been replaced.
+                // The records are already in the log, so after an error a producer without idempotence stores them
+                // twice. That risk is worth taking only if this broker has probably been replaced as the leader.
                 if outcome.is_none() && self.sends_clients_away() {
                     return Some(Err(ErrorCode::NotLeaderOrFollower));
                 }

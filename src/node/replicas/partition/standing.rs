@@ -1,4 +1,4 @@
-//! How far a replica on a stalled disk has got in handing over its leadership. `handovers.rs` moves it along.
+//! The stages in which a replica on a stalled disk hands over its leadership. `handovers.rs` advances the stage.
 //!
 //! ```text
 //! Serving <--> Draining --> Leaving --> Away --> Serving
@@ -11,11 +11,12 @@ use super::{Acks, Partition, Role};
 /// The stage of a handover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// There is none.
+    /// No handover is in progress.
     Serving,
     /// The leader waits for its followers to fetch all that it has acknowledged. The controller knows nothing yet.
     Draining,
-    /// The controller may have been told, and may elect a successor at any moment. Only the metadata can end this.
+    /// The controller may have been told, and may elect a new leader at any moment. Only a change of the metadata ends
+    /// this stage.
     Leaving,
     /// The metadata shows the replica as offline.
     Away,
@@ -32,7 +33,7 @@ impl Partition {
         self.standing.store(standing as usize, SeqCst);
     }
 
-    /// Returns true if every replica in the ISR has all records that were acknowledged without waiting for it.
+    /// Returns true if every replica in the ISR has all records that were acknowledged without waiting for the ISR.
     pub(crate) fn is_drained(&self) -> bool {
         match &*self.role.read() {
             Role::Leader { acknowledged_early, .. } => acknowledged_early.load(SeqCst) <= self.log().high_watermark().0,
@@ -40,20 +41,22 @@ impl Partition {
         }
     }
 
-    /// Returns true if a consumer may read here although this broker does not lead. One that stayed with a replica
-    /// that cannot write would wait in vain.
+    /// Returns true if consumers may read from this replica although it is not the leader. A consumer that stayed with
+    /// a replica that cannot write would wait in vain for new records.
     pub(crate) fn keeps_up(&self) -> bool {
         let is_serving = !self.is_suspended() && self.standing() == Standing::Serving;
         is_serving && !self.log.load().disk().is_stalled() && !self.waits_for_room()
     }
 
-    /// Returns true if the leader takes no such write, although `role` does not say so.
+    /// Returns true if the leader refuses writes with these `acks`, even though `role` still says that it is the
+    /// leader.
     pub(super) fn refuses_writes(&self, acks: Acks) -> bool {
-        // A successor would lack a record that is acknowledged before it is replicated.
+        // During a handover, the next leader would lack a record that is acknowledged before it is replicated.
         if self.is_handing_over() && acks != Acks::All {
             return true;
         }
-        // Refusing acks=0 closes the connection, which drops the records for other partitions too.
+        // A cut-off leader still accepts acks=0. Refusing such a write closes the connection, which drops the records
+        // for other partitions too.
         if self.is_cut_off() && acks != Acks::None {
             return true;
         }

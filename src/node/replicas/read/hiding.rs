@@ -21,14 +21,15 @@ use storage::log::{Boundary, Log, ReadSize};
 use super::{Batches, Pending, Purpose, Read, Reads, Records, Wanted, local};
 use crate::partition::Partition;
 
-/// The most reads of one search: enough for over 60,000 empty batches, or for 64 segments. The consumer then gets the
-/// last of those batches alone, and its next fetch goes on from there.
+/// The maximum number of reads in one search: enough for over 60,000 empty batches, or for 64 segments. At this limit
+/// the consumer gets the last empty batch alone, and its next fetch continues from there.
 const MAX_SEARCH_READS: usize = 64;
-/// Most searches end after a few batches, so the first read is small. Each further one is twice as large, up to the limit.
+/// Most searches end after a few batches, so the first read is small. Each further read is twice as large, up to the
+/// limit.
 const FIRST_SEARCH_BYTES: usize = 1 << 10;
 const MAX_SEARCH_BYTES: usize = 64 << 10;
 
-/// The most that [`is_used_up`] decompresses.
+/// The maximum number of bytes that [`is_used_up`] decompresses.
 const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
 
 /// The batches that a consumer must not get.
@@ -76,8 +77,8 @@ enum AfterHidden {
 }
 
 impl Reads {
-    /// As [`Reads::read`], but begins after any `hidden` batches, and ends before the next one. Also returns the offset
-    /// at which the read has begun.
+    /// As [`Reads::read`], but begins after any `hidden` batches, and ends before the next hidden batch. Also returns
+    /// the offset at which the read has begun.
     pub(crate) fn read_without(&self, hidden: Hidden, partition: &Arc<Partition>, wanted: &Wanted) -> (Offset, Read) {
         let from = wanted.offsets.start;
         let wanted_from = |start| Wanted { offsets: start..wanted.offsets.end, ..*wanted };
@@ -114,7 +115,7 @@ impl Reads {
         let boundaries = match self.boundaries(partition, &records.batches, examined_upto) {
             Ok(Some(boundaries)) => boundaries,
             Ok(None) => return BeforeHidden::Read(Read::Pending(Pending::Disk)),
-            // The batches before the damage must be served, and the damage has been reported.
+            // Ignore the error. The batches before the damage must still be served, and the damage has been reported.
             Err(_) => return BeforeHidden::Read(Read::Batches(records)),
         };
         let Some(shown) = boundaries.iter().position(|batch| hidden.contains(batch)) else {
@@ -140,7 +141,8 @@ impl Reads {
         for _ in 0..MAX_SEARCH_READS {
             let records = match self.read(partition, &search) {
                 Read::Batches(records) => records,
-                // With the stop record hidden, no empty batch before it would take the consumer to the end.
+                // The log ends with a hidden stop record. Sending an earlier empty batch would not take the consumer to
+                // the end of the log, so send nothing.
                 Read::AtEnd if is_after_stop_record => return AfterHidden::Nothing(search.offsets.start),
                 Read::AtEnd => break,
                 other => return AfterHidden::Unknown(other),
@@ -166,8 +168,8 @@ impl Reads {
     }
 }
 
-/// Returns true if compaction has removed all records from `from` on from this one batch. Returns false if that cannot be
-/// found out quickly.
+/// Returns true if compaction has removed all of this batch's records at or after the offset `from`. Returns false if
+/// that cannot be found out quickly.
 ///
 /// Suppose that only record 10 is left of a batch with the offsets 10 to 12. After that record, rskafka fetches offset 11.
 /// If the response had only the same batch, rskafka would fetch offset 11 for ever.
