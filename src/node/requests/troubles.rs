@@ -1,13 +1,13 @@
-//! Tells tools of this node's lasting failures and warnings.
+//! Reports this node's lasting failures and warnings to tools.
 
 use host::troubles::Trouble;
 use wire::own_fields::{self, NodeTrouble, NodeTroubles, TaggedFields};
 
-/// The number of failures of a kind that are told. One cause often affects all partitions.
+/// The maximum number of failures of one kind that are reported. One cause often affects all partitions.
 const OF_A_KIND: usize = 3;
 
-/// Adds the failures to the fields of a response, if those of the request ask for them. The client must have the right
-/// to describe the cluster.
+/// Adds the failures to the tagged fields of a response, if the request's tagged fields ask for them. The caller must
+/// have checked that the client may describe the cluster.
 pub fn answer(request: &TaggedFields, response: &mut TaggedFields) {
     if !own_fields::is_requested::<NodeTroubles>(request) {
         return;
@@ -18,7 +18,7 @@ pub fn answer(request: &TaggedFields, response: &mut TaggedFields) {
         ..Default::default()
     };
     let mut lasting = host::troubles::lasting();
-    // Each partition's `RemoteLog` tells of these.
+    // Leave out failures of remote storage. The `RemoteLog` field of each partition reports them.
     lasting.retain(|failure| failure.kind != Trouble::Tier);
     for of_kind in lasting.chunk_by(|a, b| a.kind == b.kind) {
         let is_warning = of_kind.iter().all(|failure| failure.kind.is_warning());
