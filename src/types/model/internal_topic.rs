@@ -11,12 +11,12 @@ pub enum InternalTopic {
     ShareState,
     /// The segments in remote storage.
     RemoteLogMetadata,
-    /// The schema registry. Without one in the brokers, it is a topic like any other.
+    /// The schemas of the schema registry. If the brokers run no registry, this is an ordinary topic.
     Schemas,
 }
 
 impl InternalTopic {
-    /// Those of Apache Kafka.
+    /// The internal topics that Apache Kafka has too.
     pub const ALL: [Self; 4] = [Self::Offsets, Self::Transactions, Self::ShareState, Self::RemoteLogMetadata];
 
     /// The replication factor that internal topics should have, given enough brokers. It is Kafka's default for them.
@@ -50,7 +50,7 @@ impl InternalTopic {
         }
     }
 
-    /// Returns the setting of a broker that gives it its replication factor.
+    /// Returns the broker setting that determines this topic's replication factor.
     pub const fn replication_factor_key(self) -> &'static str {
         match self {
             Self::Offsets | Self::Schemas => "offsets.topic.replication.factor",
@@ -60,17 +60,17 @@ impl InternalTopic {
         }
     }
 
-    /// Returns the one of [`Self::ALL`] with this name.
+    /// Returns the topic in [`Self::ALL`] that has this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|topic| topic.name() == name)
     }
 
-    /// Returns the number of replicas that it should have in a cluster with this many registered brokers.
+    /// Returns the number of replicas that this topic should have in a cluster with this many registered brokers.
     pub fn expected_replicas(self, brokers: usize) -> usize {
         if self == Self::Schemas && brokers < Self::REPLICAS { 1 } else { Self::REPLICAS.min(brokers) }
     }
 
-    /// Returns true if only coordinators write to it. Kafka's protocol calls only those topics internal.
+    /// Returns true if only coordinators write to this topic. Kafka's protocol calls only those topics internal.
     pub fn has_coordinators(self) -> bool {
         !matches!(self, Self::RemoteLogMetadata | Self::Schemas)
     }

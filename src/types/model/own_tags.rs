@@ -1,8 +1,9 @@
 //! The tags of all fields that Ottla adds to Kafka's messages and records (KIP-482). Apache Kafka ignores them.
 //!
-//! Other releases read these numbers, also from disk, so never change or reuse one. Each is far above Kafka's own tags,
-//! which count up from 0, and has one meaning in all messages; a test in `wire::own_fields` checks both. A request asks
-//! for a field of its response with the same tag, unless the table has a tag for each.
+//! Other releases read these numbers, also from disk, so never change or reuse a tag. Each tag is far above Kafka's own
+//! tags, which count up from 0, and has the same meaning in all messages; a test in `wire::own_fields` checks both. To
+//! ask for a field in a response, a request carries the tag of that field, unless the table has separate tags for the
+//! request and the response.
 
 macro_rules! own_tags {
     ($($name:ident = $tag:literal, $about:literal;)*) => {
