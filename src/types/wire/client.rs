@@ -61,7 +61,8 @@ impl ClientRequest for BrokerHeartbeatRequest {
         if self.cordoned_log_dirs.is_some() { 2 } else { Self::VERSION }
     }
 
-    /// A controller without v2 cannot cordon directories. It learns of them after its upgrade, from the next heartbeat.
+    /// A controller without v2 cannot cordon directories, so leave them out. After its upgrade, the controller learns
+    /// of them from the next heartbeat.
     fn downgraded(&self, version: i16) -> Option<Self> {
         (version < self.version()).then(|| Self { cordoned_log_dirs: None, ..self.clone() })
     }

@@ -29,7 +29,7 @@ pub struct Session {
     pub protocol: SecurityProtocol,
     /// The principal of the client.
     pub principal: KafkaPrincipal,
-    /// The groups in its token.
+    /// The groups that the client's token names.
     pub groups: UserGroups,
     /// True if the client authenticated with a delegation token.
     pub is_token_authenticated: bool,
@@ -45,7 +45,7 @@ pub struct Session {
     pub is_own: bool,
     /// Number of partitions that this connection's delayed fetches are waiting on.
     pub delayed_partitions: Arc<AtomicUsize>,
-    /// What the client has met on a leader that is cut off.
+    /// Tracks this connection's requests to partitions whose leader is cut off from its cluster.
     pub stale_leader: Arc<crate::StaleLeader>,
     /// The port of the client's connection; 0 if it is unknown.
     pub port: u16,
@@ -55,7 +55,7 @@ pub struct Session {
     pub is_follower: Arc<AtomicBool>,
     /// The batches that the client has yet to retry.
     pub rejected_batches: Arc<crate::RejectedBatches>,
-    /// What ends the share sessions that the connection has opened. It is dropped with the connection.
+    /// A guard that ends the share sessions that the connection has opened. It is dropped with the connection.
     pub share_sessions: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
 
@@ -108,7 +108,7 @@ pub fn java_address(address: IpAddr) -> String {
 }
 
 crate::schema! {
-    /// The groups of a principal. A controller that does not know the field grants none of their rights.
+    /// The groups of a principal. A controller that does not know this field grants none of the groups' rights.
     message PrincipalGroups versions 0-0, flexible 0+ {
         names: Vec<String>, 0+;
         are_one_text: bool, 0+, tag 0;
@@ -147,10 +147,12 @@ pub fn encode_principal(session: &Session) -> Result<Bytes, String> {
     Ok(bytes.freeze())
 }
 
-/// A version of the principal with the layout of version 0.
+/// A special version number of an encoded principal, with the same layout as version 0. Only controllers that
+/// understand groups accept it.
 const ONLY_WITH_GROUPS: i16 = 0x4f00;
 
-/// Changes an encoded principal, so that a controller that would ignore its groups refuses it.
+/// Changes the version of an encoded principal, so that a controller that would ignore the principal's groups rejects
+/// it instead.
 pub fn insist_on_groups(principal: &[u8]) -> Bytes {
     [&ONLY_WITH_GROUPS.to_be_bytes(), principal.get(2..).unwrap_or_default()].concat().into()
 }

@@ -1,4 +1,4 @@
-//! What a connection has met on a leader that is cut off from its cluster.
+//! Tracks a connection's requests to a leader that is cut off from its cluster.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
@@ -7,12 +7,14 @@ use model::Timestamp;
 
 const NEVER: i64 = i64::MIN;
 
-/// The requests of one connection that were in vain: cut-off partitions refused them, or had nothing to read.
+/// The requests of one connection that were *in vain*: they went to cut-off partitions, which refused them or had
+/// nothing to read.
 #[derive(Debug)]
 pub struct StaleLeader {
-    /// True once a write was refused while the broker was alone.
+    /// True once a write was refused while the broker was alone, that is, cut off and without any follower that fetches
+    /// from it.
     pub was_refused: AtomicBool,
-    /// The uptime of the first such request since the connection was last served.
+    /// The uptime of the first request that was in vain since the connection was last served.
     in_vain_since: AtomicI64,
     waiting_writes: AtomicUsize,
 }
@@ -28,7 +30,8 @@ impl Default for StaleLeader {
 }
 
 impl StaleLeader {
-    /// Notes a request that was in vain. Those from before `cut_off_since` belong to an earlier cut, and are forgotten.
+    /// Notes a request that was in vain. Requests from before `cut_off_since` belong to an earlier loss of contact, and
+    /// are forgotten.
     pub fn note_in_vain(&self, cut_off_since: Timestamp, now: Timestamp) {
         if self.in_vain_since.load(Relaxed) < cut_off_since.0 {
             self.in_vain_since.store(now.0, Relaxed);

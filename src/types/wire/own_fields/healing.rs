@@ -10,19 +10,20 @@ use crate::schema;
 pub const DIGESTS: usize = 32;
 
 schema! {
-    /// Marks the Fetch request of a broker that repairs its replica. It needs CLUSTER_ACTION, and gets checked batches
-    /// from any replica, up to the log end offset.
+    /// Marks the Fetch request of a broker that repairs its replica. Such a request needs CLUSTER_ACTION. Any replica
+    /// may answer it, with checked batches up to the log end offset.
     message RepairFetch versions 0-0, flexible 0+ {}
 
-    /// An empty field of a partition in a Fetch response to a follower, whose log ends in a gap that compaction has
-    /// left before a later epoch (`storage/log/divergence.rs`). Ottla 0.4.0 also orders a truncation to the gap's start.
+    /// An empty field that marks a partition in a Fetch response to a follower. It says that the follower's log ends in
+    /// a gap that compaction has left before a later epoch (`storage/log/divergence.rs`). A leader that runs Ottla
+    /// 0.4.0 also orders a truncation to the gap's start.
     message CompactedTail versions 0-0, flexible 0+ {}
 
     /// Asks for [`ReplicaReports`], in a DescribeLogDirs request.
     message ReplicaQuery versions 0-0, flexible 0+ {
-        /// The replicas; if empty, those that are damaged or have been repaired.
+        /// The replicas to report on. An empty list asks for those that are damaged or have been repaired.
         partitions: Vec<PartitionId>, 0+;
-        /// If above 0, asks for the producers that the first partition has below this offset. Needs CLUSTER_ACTION.
+        /// If above 0, asks for the state of the first partition's producers below this offset. Needs CLUSTER_ACTION.
         producers_below: Offset, 0+;
     }
 
@@ -38,7 +39,8 @@ schema! {
     message ReplicaReports versions 0-0, flexible 0+ {
         /// The replicas whose logs are open.
         replicas: Vec<ReplicaReport>, 0+;
-        /// A producer snapshot; empty if none was asked for, or if the replica is not sure of it.
+        /// A producer snapshot; empty if none was asked for, or if the replica is not sure that its snapshot is
+        /// correct.
         producers: Bytes, 0+;
     }
 
@@ -49,7 +51,7 @@ schema! {
         stretches: Vec<DroppedOffsets>, 0+;
     }
 
-    /// Offsets whose records a partition goes on without.
+    /// A range of offsets whose records a partition has dropped.
     struct DroppedOffsets {
         /// The name of the topic.
         topic: String, 0+;
@@ -57,7 +59,7 @@ schema! {
         partition: PartitionIndex, 0+;
         /// The first offset.
         first: Offset, 0+;
-        /// The last one; -1 if the broker cannot tell how many there were, if any.
+        /// The last offset; -1 if the broker cannot tell how many records were dropped, if any.
         last: Offset, 0+;
         /// When they were dropped.
         timestamp: Timestamp, 0+;
@@ -67,7 +69,7 @@ schema! {
     struct ReplicaReport {
         /// The name of the topic.
         name: String, 0+;
-        /// What the log has.
+        /// The offsets and epochs that the log has.
         log: LogExtent, 0+;
         /// The first offset on the disk.
         local_start: Offset, 0+;
@@ -75,21 +77,21 @@ schema! {
         compacted_upto: Offset, 0+;
         /// True if `cleanup.policy` has `compact`.
         is_compacted: bool, 0+;
-        /// True while damage is being examined whose extent is not in `holes` yet.
+        /// True while the replica is examining damage whose extent is not in `holes` yet.
         is_suspect: bool, 0+;
-        /// True if no other replica has led the partition since this one did.
+        /// True if no other replica has led the partition since this replica did.
         was_last_leader: bool, 0+;
         /// The first few stretches of missing records.
         holes: Vec<MissingOffsets>, 0+;
         /// The number of repairs since the broker started.
         repairs: i32, 0+;
-        /// The time of the last one.
+        /// The time of the last repair.
         last_repair: Timestamp, 0+;
         /// The latest check that was ordered.
         verification: Verification, 0+;
     }
 
-    /// What a log has, for a comparison with other replicas.
+    /// The offsets and epochs that a log has, for a comparison with other replicas.
     struct LogExtent {
         /// The partition.
         id: PartitionId, 0+;
@@ -103,13 +105,13 @@ schema! {
         end: Offset, 0+;
         /// The last few leader epochs that have records, oldest first.
         epochs: Vec<EpochStart>, 0+;
-        /// True if the log was opened without records that it had taken for committed.
+        /// True if the log, when it was opened, lacked records that it had considered committed.
         was_cut: bool, 0+;
         /// True if the log is empty because its records were set aside.
         was_emptied: bool, 0+, tag 0;
         /// Why the log starts where it does, as a [`LogExtent::origin_code`]; 0 from a release that does not tell.
         origin: i8, 0+, tag 1;
-        /// The offset that a short log once reached; otherwise 0.
+        /// If the log has lost records at its end, the offset that it once reached; otherwise 0.
         lost_end: i64, 0+, tag 2;
         /// See [`model::LogSummary::intact_min_isr`]; 0 for none.
         intact_min_isr: i32, 0+, tag 3;
@@ -131,15 +133,15 @@ schema! {
         from: Offset, 0+;
         /// The offset after the last one.
         upto: Offset, 0+;
-        /// True if all other replicas have been asked for them in vain.
+        /// True if all other replicas have been asked for these records, without success.
         is_lost: bool, 0+;
-        /// True while the replica expects them from a file that its disk has refused to read.
+        /// True while the replica expects to recover these records from a file that its disk has failed to read.
         expects_salvage: bool, 0+, tag 0;
     }
 
     /// A check of all segments of a replica.
     struct Verification {
-        /// The id of its order; 0 if there has been none.
+        /// The id of the order that started the check; 0 if no check has been ordered.
         id: i64, 0+;
         /// The size of the log when it was ordered.
         total_bytes: i64, 0+;
@@ -151,7 +153,8 @@ schema! {
         failure: String, 0+;
         /// The number of segments that were damaged.
         damaged_segments: i32, 0+;
-        /// A hash of the batches that begin in each of [`DIGESTS`] equal parts of the order's offsets.
+        /// The order's range of offsets is divided into [`DIGESTS`] equal parts. This list has one hash for each part,
+        /// over the batches that begin in it.
         digests: Vec<i64>, 0+;
     }
 
@@ -177,8 +180,8 @@ schema! {
         error_code: i16, 0+;
     }
 
-    /// What the controller needs to heal the cluster, in a BrokerHeartbeat request. An empty one in a
-    /// BrokerRegistration request announces it.
+    /// What the controller needs to know in order to heal the cluster, in a BrokerHeartbeat request. A broker announces
+    /// that it sends this field by putting an empty one into its BrokerRegistration request.
     message BrokerState versions 0-0, flexible 0+ {
         /// The replicas whose partitions have no leader.
         leaderless: Vec<LogExtent>, 0+;
@@ -192,21 +195,24 @@ schema! {
 
     /// The replicas that the controller adds to internal topics, in a ListPartitionReassignments response.
     message ReplicaHealing versions 0-0, flexible 0+ {
-        /// The topics to which it adds replicas, each with the number that it aims for.
+        /// The topics to which the controller adds replicas, each with the target number of replicas.
         topics: Vec<WantedReplicas>, 0+;
         /// The brokers that can take a replica.
         brokers: Vec<i32>, 0+;
     }
 
-    /// Replicas that must not be trusted, in a BrokerHeartbeat request. A broker also sends it to get [`Rulings`].
+    /// A broker's *doubts*, in a BrokerHeartbeat request: its report of replicas that may lack committed records. A
+    /// broker also sends this field to get [`Rulings`].
     message Doubts versions 0-0, flexible 0+ {
-        /// Its own replicas that are short, but in sync or eligible.
+        /// The sender's own replicas that have lost records, although they are in the ISR or are eligible leader
+        /// replicas.
         short: Vec<PartitionId>, 0+;
-        /// Its followers whose leaders lack committed records.
+        /// The sender's follower replicas that object to a truncation, because their leaders lack committed records.
         objections: Vec<LogExtent>, 0+;
     }
 
-    /// The answer to [`Doubts`]. A controller that understands those puts it into each response to a broker of Ottla.
+    /// The controller's answer to [`Doubts`]. A controller that understands doubts puts this field into each heartbeat
+    /// response to an Ottla broker.
     message Rulings versions 0-0, flexible 0+ {
         /// The followers that keep their records. All other objections of the request are overruled.
         upheld: Vec<PartitionId>, 0+;
@@ -214,11 +220,11 @@ schema! {
         starts: Vec<RequiredStart>, 0+;
     }
 
-    /// The log start offset of another replica.
+    /// The log start offset of another replica, up to which a replica must delete records before it is elected.
     struct RequiredStart {
         /// The partition.
         id: PartitionId, 0+;
-        /// The leader epoch in which it has no leader.
+        /// The leader epoch in which the partition has no leader.
         leader_epoch: LeaderEpoch, 0+;
         /// The offset.
         start: Offset, 0+;
@@ -260,7 +266,7 @@ impl LogExtent {
     /// Returns what an election compares.
     pub fn summary(&self) -> model::LogSummary {
         let origins = [Origin::New, Origin::Trimmed, Origin::Skipped];
-        // The two flags do not say how much is lost.
+        // The two flags do not say how much is lost, so assume at least one record.
         let is_short = self.was_cut || self.was_emptied;
         model::LogSummary {
             start: self.start,

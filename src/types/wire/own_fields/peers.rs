@@ -1,4 +1,4 @@
-//! Whether nodes reach each other at their addresses.
+//! The fields with which nodes find out whether they reach each other at their addresses.
 
 use model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicId, own_tags};
 
@@ -6,8 +6,8 @@ use super::OwnField;
 use crate::schema;
 
 schema! {
-    /// Asks, in an ApiVersions request, that a controller compare the cluster and node ids with its own, as a broker does
-    /// (KIP-1242). The response has it if the controller has done so.
+    /// In an ApiVersions request, asks a controller to compare the cluster and node ids with its own, as a broker does
+    /// (KIP-1242). The response has this field too if the controller has compared them.
     message IdentityCheck versions 0-0, flexible 0+ {}
 
     /// The SCRAM credential with which a broker logs in to the others, in a DescribeCluster response.
@@ -18,16 +18,19 @@ schema! {
         mechanism: i8, 0+;
     }
 
-    /// Part of the Fetch requests of a broker that is shutting down, and of its responses to followers.
+    /// Says that the sender is shutting down. A broker adds this field to its Fetch requests, and to its responses to
+    /// followers.
     message StoppingBroker versions 0-0, flexible 0+ {}
 
-    /// Part of each BrokerHeartbeat request.
+    /// The brokers that the sender has not reached yet. Each BrokerHeartbeat request has this field.
     message UnreachedBrokers versions 0-0, flexible 0+ {
-        /// The registrations after the sender's own, and up to its metadata offset, that it has yet to reach.
+        /// The epochs of those brokers. Only registrations after the sender's own, and up to its metadata offset, are
+        /// considered.
         epochs: Vec<BrokerEpoch>, 0+;
     }
 
-    /// Says, in a BrokerHeartbeat response, that another broker has yet to reach this one.
+    /// In a BrokerHeartbeat response, says that some other broker has not yet reached the broker that sent the
+    /// heartbeat.
     message AwaitsPeers versions 0-0, flexible 0+ {}
 
     /// Tells a controller, in an ApiVersions request, that a broker runs.
@@ -36,14 +39,14 @@ schema! {
         broker_id: NodeId, 0+;
         /// The broker's incarnation.
         broker_epoch: BrokerEpoch, 0+;
-        /// The topics whose records it acknowledges alone, and so must keep leading until its session expires. The id
-        /// zero stands for all topics.
+        /// The broker's *claims*: the topics whose records it acknowledges without waiting for its followers. It must
+        /// therefore stay their leader until its session expires. The id zero stands for all topics.
         claims: Vec<TopicId>, 0+, tag 0;
-        /// Rises whenever they change.
+        /// Increases whenever the claims change.
         claims_version: i64, 0+, tag 1;
-        /// The leaders that it can neither fetch from nor connect to.
+        /// The leaders that the broker can neither fetch from nor connect to.
         lost_leaders: Vec<NodeId>, 0+, tag 2;
-        /// True if one of its disks has stalled.
+        /// True if one of the broker's disks has stalled.
         has_stalled_disk: bool, 0+, tag 3;
     }
 
@@ -55,13 +58,14 @@ schema! {
         leader_epoch: LeaderEpoch, 0+;
         /// The brokers whose pings have stopped.
         missed: Vec<MissedPings>, 0+;
-        /// This controller's `ottla.broker.silence.timeout.ms`; -1 if it has none, and 0 if its release does not tell.
+        /// This controller's `ottla.broker.silence.timeout.ms`; -1 if it has no such timeout, and 0 if its release does
+        /// not send this field.
         silence_timeout_ms: i64, 0+, tag 0;
         /// The newest version of the sender's claims that this controller honours; -1 if the sender is fenced.
         claims_version: i64, 0+, tag 1;
         /// The last metadata offset that this controller has applied.
         metadata_offset: Offset, 0+, tag 2;
-        /// The brokers that this controller hears, and that cannot replicate.
+        /// The brokers whose pings reach this controller, and that report that they cannot replicate.
         complaints: Vec<Complaint>, 0+, tag 3;
     }
 
@@ -81,9 +85,9 @@ schema! {
         broker_id: NodeId, 0+;
         /// The incarnation that has pinged last.
         broker_epoch: BrokerEpoch, 0+;
-        /// For how long the controller has listened since.
+        /// How long the controller has been listening since the last ping.
         silent_ms: i64, 0+;
-        /// See [`Ping::claims`]. Only other controllers are told.
+        /// See [`Ping::claims`]. The claims are sent only to other controllers.
         claims: Vec<TopicId>, 0+, tag 0;
     }
 }

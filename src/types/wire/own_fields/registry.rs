@@ -1,4 +1,5 @@
-//! Requests to the schema registry over Kafka's protocol: those of the tools, and writes on their way to the leader.
+//! Requests to the schema registry over Kafka's protocol. The tools send them, and brokers use them to forward writes
+//! to the leader.
 
 use bytes::Bytes;
 use model::{UserGroups, own_tags};
@@ -8,7 +9,8 @@ use super::OwnField;
 use crate::schema;
 
 schema! {
-    /// An HTTP request, in a DescribeCluster request. An empty one in a broker's registration says that it takes them.
+    /// An HTTP request, carried in a DescribeCluster request. A broker announces that it accepts such calls by putting
+    /// an empty one into its registration.
     message RegistryCall versions 0-0, flexible 0+ {
         /// The method.
         method: String, 0+;
@@ -22,7 +24,7 @@ schema! {
         address: String, 0+;
         /// The `client.id` of a tool, for the audit log.
         client_id: String, 0+, tag 0;
-        /// The groups of `user`. They are ignored when that is.
+        /// The groups of `user`. They are ignored whenever `user` is ignored.
         groups: Vec<String>, 0+, tag 1;
         /// See [`UserGroups::are_one_text`].
         are_groups_one_text: bool, 0+, tag 2;
@@ -42,7 +44,7 @@ schema! {
         has_schemas: bool, 0+, tag 0;
     }
 
-    /// Takes the place of the answer if a broker does not let the sender call in a client's name.
+    /// Sent instead of the answer if a broker does not allow the sender to call on behalf of a client.
     message IgnoredRegistryCall versions 0-0, flexible 0+ {
         /// The only listener on which the broker takes such calls. Empty if the sender lacks ClusterAction.
         inter_broker_listener: String, 0+;

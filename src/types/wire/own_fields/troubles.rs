@@ -10,7 +10,8 @@ schema! {
     message NodeTroubles versions 0-0, flexible 0+ {
         /// The first few failures of each kind.
         troubles: Vec<NodeTrouble>, 0+;
-        /// The same for what has not failed yet. A tool that does not know the tag skips them, and so does not fail.
+        /// The same for warnings, which announce what has not failed yet. A tool that does not know this tag skips the
+        /// warnings, and so does not treat them as failures.
         warnings: Vec<NodeTrouble>, 0+, tag 0;
         /// True if a listener has had no keys to verify OAuth tokens with, so that its clients cannot log in.
         lacks_oauth_keys: bool, 0+, tag 1;
