@@ -141,7 +141,8 @@ fn play(count: i32, row: &Row) {
     (row.undo)(&mut site);
     site.start_all();
     site.await_whole("the replicas are in sync after the undoing");
-    assert_eq!(site.lost(), [&(0, 0, String::new()); 0], "{count} nodes");
+    let lost = site.lost();
+    assert!(lost.is_empty(), "{count} nodes have lost {lost:?}");
     assert_eq!(site.write(), PARTITIONS, "{count} nodes");
     for node in &site.nodes {
         let names = [node.list("/srv"), node.list(A), node.list(B)].concat();
