@@ -189,8 +189,8 @@ SECTIONS {
 .text._ZN17controller_server8liveness5pings6Pinger4ping28_$u7b$$u7b$closure$u7d$$u7d$17h*
 .text._ZN17controller_server8liveness7silence14SilenceMonitor5start28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
 .text._ZN17controller_server8liveness7silence14SilenceMonitor6missed17h*
-.text._ZN17controller_server8liveness7witness7Witness11on_listened17h*
-.text._ZN17controller_server8liveness7witness7Witness6missed17h*
+.text._ZN17controller_server8liveness8ping_log7PingLog11on_listened17h*
+.text._ZN17controller_server8liveness8ping_log7PingLog6missed17h*
 .text._ZN185_$LT$alloc..collections..vec_deque..VecDeque$LT$T$C$A1$GT$$u20$as$u20$alloc..collections..vec_deque..spec_extend..SpecExtend$LT$T$C$alloc..vec..into_iter..IntoIter$LT$T$C$A2$GT$$GT$$GT$11spec_extend17h*
 .text._ZN36_$LT$T$u20$as$u20$core..any..Any$GT$7type_id17h*
 .text._ZN3mio3sys4unix5waker5Waker4wake17h*

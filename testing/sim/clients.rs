@@ -312,8 +312,8 @@ impl Client {
         self.all.journal.tell(&self.name, what);
     }
 
-    fn violate(&self, kind: &'static str, witness: String) {
-        self.all.journal.violate(kind, format!("{}: {witness}", self.name));
+    fn violate(&self, kind: &'static str, evidence: String) {
+        self.all.journal.violate(kind, format!("{}: {evidence}", self.name));
     }
 
     /// Reports an error code that a correct client must not get.

@@ -20,7 +20,7 @@ pub struct Violation {
     pub at_ms: u64,
     /// What is wrong, in the same words for all violations of a kind.
     pub kind: &'static str,
-    pub witness: String,
+    pub evidence: String,
 }
 
 #[derive(Default)]
@@ -102,10 +102,10 @@ impl Journal {
     }
 
     /// Reports a violation, which ends the run.
-    pub fn violate(&self, kind: &'static str, witness: String) {
-        self.tell("violation", format_args!("{kind}: {witness}"));
-        let witness = format!("{}{witness}", self.place());
-        self.violation.get_or_init(|| Violation { at_ms: self.now_ms(), kind, witness });
+    pub fn violate(&self, kind: &'static str, evidence: String) {
+        self.tell("violation", format_args!("{kind}: {evidence}"));
+        let evidence = format!("{}{evidence}", self.place());
+        self.violation.get_or_init(|| Violation { at_ms: self.now_ms(), kind, evidence });
     }
 
     pub fn violation(&self) -> Option<&Violation> {
@@ -124,6 +124,6 @@ impl fmt::Display for Seconds {
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "at {} s, {}: {}", Seconds(self.at_ms), self.kind, self.witness)
+        write!(f, "at {} s, {}: {}", Seconds(self.at_ms), self.kind, self.evidence)
     }
 }

@@ -106,8 +106,8 @@ fn storm(plan: &Plan, cluster: &mut Cluster, clients: &Arc<Clients>) -> Result<(
                 cluster.destination.iter().for_each(|it| it.clients.wake());
             }
             Event::CheckProgress => {
-                if let Some(witness) = progress.starved(clients, siege::LIMIT_MS) {
-                    cluster.journal.violate("a healthy majority does not serve", witness);
+                if let Some(evidence) = progress.starved(clients, siege::LIMIT_MS) {
+                    cluster.journal.violate("a healthy majority does not serve", evidence);
                 }
                 cluster.verdict()?;
             }

@@ -43,7 +43,7 @@ const NEVER: Timestamp = Timestamp(i64::MIN);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The voter never reports silent brokers: it runs Apache Kafka, or has the detection of silence turned off.
-    NoWitness,
+    ReportsNoSilence,
     /// The voter considers this broker fenced.
     Fenced,
     /// The voter will not report this broker as silent before the timeout, and any such report will include the claims.
@@ -157,7 +157,9 @@ impl Lease {
     pub fn on_answer(&mut self, id: NodeId, answer: Answer, sent_at: Timestamp, now: Timestamp, applied: Offset) {
         let Some(voter) = self.voters.get_mut(&id) else { return };
         match answer {
-            Answer::NoWitness => *voter = Voter { granted_until: FOR_EVER, version: i64::MAX, awaited_offset: None },
+            Answer::ReportsNoSilence => {
+                *voter = Voter { granted_until: FOR_EVER, version: i64::MAX, awaited_offset: None }
+            }
             Answer::Fenced => *voter = Voter { granted_until: NEVER, version: 0, awaited_offset: None },
             Answer::Grant { timeout_ms, version, metadata_offset } => {
                 if voter.granted_until <= now {
@@ -212,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_lease_lasts_while_the_other_voters_are_no_majority() {
-        // The controller on a broker's own node is never a witness.
+        // The controller on a broker's own node never reports that broker as silent.
         for (pinged, after_one, after_two) in [(3, NEVER, 1_000), (2, Timestamp(1_000), 1_100)] {
             let mut lease = lease(pinged);
             assert_eq!(lease.claim(topic(1), Timestamp(0)), NEVER);
@@ -242,11 +244,11 @@ mod tests {
     }
 
     #[test]
-    fn no_lease_is_needed_without_witnesses() {
+    fn no_lease_is_needed_if_no_voter_reports_silence() {
         assert_eq!(lease(0).claim(topic(1), Timestamp(0)), FOR_EVER);
         let mut lease = lease(3);
         for voter in &VOTERS[..2] {
-            lease.on_answer(*voter, Answer::NoWitness, Timestamp(0), Timestamp(0), Offset(0));
+            lease.on_answer(*voter, Answer::ReportsNoSilence, Timestamp(0), Timestamp(0), Offset(0));
         }
         assert_eq!(lease.claim(topic(1), Timestamp(0)), FOR_EVER);
     }

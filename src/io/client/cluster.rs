@@ -14,7 +14,7 @@ mod dialer;
 mod leader_cache;
 mod missing;
 mod patience;
-mod witnesses;
+mod second_opinion;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -4,13 +4,13 @@
 //! because its `pings` stop.
 
 mod connection;
+pub(crate) mod ping_log;
 pub(crate) mod pings;
 mod probe;
 mod probes;
 pub(crate) mod silence;
 #[cfg(test)]
 pub(crate) mod tests;
-pub(crate) mod witness;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,10 +18,10 @@ use std::time::Duration;
 use controller::{Event, Reply};
 use host::task::{Essential, JoinHandle};
 use model::{ClusterId, NodeId};
+use ping_log::PingLog;
 use probes::Probes;
 use quorum::{Quorum, SubmitError};
 use tokio::sync::oneshot;
-use witness::Witness;
 
 use crate::ControllerNode;
 
@@ -40,18 +40,18 @@ impl BrokerLivenessMonitor {
     /// Starts the tasks. They send ticks and report dead brokers only while this node is the active controller. A
     /// broker that runs in this process is not probed.
     pub fn start(node: &ControllerNode, quorum: Arc<Quorum>, tasks: &Essential) -> Self {
-        Self::with_witness(quorum, node.cluster_id.clone(), node.id(), node.witness.clone(), tasks)
+        Self::with_ping_log(quorum, node.cluster_id.clone(), node.id(), node.ping_log.clone(), tasks)
     }
 
-    fn with_witness(
+    fn with_ping_log(
         quorum: Arc<Quorum>,
         cluster: ClusterId,
         node_id: NodeId,
-        witness: Arc<Witness>,
+        ping_log: Arc<PingLog>,
         tasks: &Essential,
     ) -> Self {
         let (stop, stopped) = oneshot::channel();
-        let probes = Probes::new(quorum.clone(), cluster, node_id, witness);
+        let probes = Probes::new(quorum.clone(), cluster, node_id, ping_log);
         let task = tasks.spawn("liveness of brokers", run(quorum, probes, stopped));
         Self { stop, task }
     }

@@ -28,7 +28,7 @@ use wire::client::ClientRequest;
 use wire::{ApiKey, Context, ServeResult, Session, Work};
 
 use crate::channel::Addresses;
-use crate::liveness::witness::Witness;
+use crate::liveness::ping_log::PingLog;
 pub use apis::{HandleLocally, is_forwardable};
 pub use handlers::{APPLIED, METADATA_TOPIC};
 use observers::Observers;
@@ -49,7 +49,7 @@ pub struct ControllerNode {
     observers: Mutex<Observers>,
     /// When a node of another cluster was last logged.
     other_cluster_logged: Mutex<Option<host::clock::Instant>>,
-    pub(crate) witness: Arc<Witness>,
+    pub(crate) ping_log: Arc<PingLog>,
     admission: Admission,
     /// `None` if no authorizer is configured: every request is allowed.
     authorizer: Option<Arc<Authorizer>>,
@@ -86,7 +86,7 @@ impl ControllerNode {
             cluster_id,
             observers: Mutex::default(),
             other_cluster_logged: Mutex::default(),
-            witness: Arc::default(),
+            ping_log: Arc::default(),
             admission: Admission::default(),
             own_session,
         })

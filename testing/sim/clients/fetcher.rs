@@ -168,16 +168,16 @@ impl Fetcher {
         }
         self.session.answered(response.session_id);
         let has_expired = was_calm && self.client.all.journal.now_ms() - sent_ms >= MAX_WAIT_MS as u64;
-        if let Some(witness) = self.waits.needless(&response, has_expired) {
+        if let Some(evidence) = self.waits.needless(&response, has_expired) {
             self.client
-                .violate("a fetch waits while it leaves records behind", format!("node {}: {witness}", self.node));
+                .violate("a fetch waits while it leaves records behind", format!("node {}: {evidence}", self.node));
         }
         let mut failures = Vec::new();
         for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
             let (partition, code) = (data.partition_index, data.error_code);
             let Some(wanted) = wanted.get(&partition) else {
-                let witness = format!("{TOPIC}-{partition} from node {}", self.node);
-                self.client.violate("a fetch returns a partition that is not in its session", witness);
+                let evidence = format!("{TOPIC}-{partition} from node {}", self.node);
+                self.client.violate("a fetch returns a partition that is not in its session", evidence);
                 continue;
             };
             if code == 0 {
@@ -230,8 +230,8 @@ impl Fetcher {
         }
         let reader = Reader::Consumer { is_committed: subscription.is_committed };
         let checked = client.with_committed(partition, |it| it.records.check(reader, range.clone(), &found));
-        if let Err((kind, witness)) = checked {
-            client.violate(kind, format!("{what}: {witness}"));
+        if let Err((kind, evidence)) = checked {
+            client.violate(kind, format!("{what}: {evidence}"));
         }
         subscription.change(partition, |place| place.position = range.end);
     }

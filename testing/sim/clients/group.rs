@@ -76,8 +76,8 @@ impl Member {
             let before = record.owners.range((partition, 0)..=(partition, *epoch)).next_back();
             match before.filter(|(_, owner)| *owner != id) {
                 Some(((_, since), owner)) if since == epoch => {
-                    let witness = format!("{owner} and {id} own partition {partition} in epoch {epoch} of {group}");
-                    client.violate("a partition has two owners", witness);
+                    let evidence = format!("{owner} and {id} own partition {partition} in epoch {epoch} of {group}");
+                    client.violate("a partition has two owners", evidence);
                 }
                 Some(_) => client.all.journal.count(Rare::PartitionHandedOver),
                 None => {}
@@ -164,13 +164,13 @@ async fn check_offset(client: &mut Client, group: &str, partition: i32) {
     let Record { senders, maybe_written, refused, .. } = &groups[group];
     let is_late =
         |(found, highest): (usize, usize)| maybe_written.contains(&found) && senders[found] == senders[highest];
-    let witness = format!("{group} has {found:?} for partition {partition}; {highest:?} was acknowledged");
+    let evidence = format!("{group} has {found:?} for partition {partition}; {highest:?} was acknowledged");
     if found < highest && found.zip(highest).is_some_and(is_late) {
         client.all.journal.count(Rare::LateOffsetCommit);
     } else if found < highest {
-        client.violate("a committed offset is lost", witness);
+        client.violate("a committed offset is lost", evidence);
     } else if found.is_some_and(|found| refused.contains(&found)) {
-        client.violate("a refused offset is stored", witness);
+        client.violate("a refused offset is stored", evidence);
     }
 }
 

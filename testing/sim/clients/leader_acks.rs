@@ -42,7 +42,7 @@ pub fn check(acks: &[Ack], commits: &Commits, journal: &Journal) {
     let lost: Vec<_> = acks.iter().filter(is_lost).collect();
     if let Some(Ack { at_ms, node, partition, offset, .. }) = lost.first() {
         let first = format!("offset {offset} of {TOPIC}-{partition}, from node {node} at {} s", Seconds(*at_ms));
-        let witness = format!("{} of {} batches, first {first}", lost.len(), acks.len());
-        journal.violate("a record with acks=1 is lost without a crash", witness);
+        let evidence = format!("{} of {} batches, first {first}", lost.len(), acks.len());
+        journal.violate("a record with acks=1 is lost without a crash", evidence);
     }
 }

@@ -231,8 +231,8 @@ async fn check_complete(client: &mut Client, ends: &[i64], offsets: Offsets) {
         let expected = offset.min(copied_end(client, partition));
         let found = committed_offset(client, &group, partition).await;
         if found != expected {
-            let witness = format!("{group} has {found} for {TOPIC}-{partition}, not {expected}");
-            client.violate("a promoted group has another offset", witness);
+            let evidence = format!("{group} has {found} for {TOPIC}-{partition}, not {expected}");
+            client.violate("a promoted group has another offset", evidence);
         }
     }
 }

@@ -138,9 +138,9 @@ impl Client {
         match (header, R::Response::decode(&mut frame, version)) {
             (Ok(header), Ok(response)) if header.correlation_id == expected => Some(response),
             (header, response) => {
-                let witness =
+                let evidence =
                     format!("API {} from node {node}, id {expected}: {header:?}, {:?}", R::KEY, response.err());
-                self.violate("a response is invalid or out of order", witness);
+                self.violate("a response is invalid or out of order", evidence);
                 None
             }
         }

@@ -164,8 +164,8 @@ impl Instance {
         let marked = self.partition_with_marker(client, place);
         let reply = client.call(&to, version, &request, |it| it.error_code).await;
         if let Some(partition) = marked.filter(|_| commits && reply.code == 0 && !self.is_exposed(client)) {
-            let witness = format!("transaction {number} of {} in {TOPIC}-{partition}", self.id);
-            client.violate("a marker ends a transaction before its producer does", witness);
+            let evidence = format!("transaction {number} of {} in {TOPIC}-{partition}", self.id);
+            client.violate("a marker ends a transaction before its producer does", evidence);
         }
         if is_zombie {
             if reply.code == 0 {

@@ -19,19 +19,19 @@ pub struct Waits {
 }
 
 impl Waits {
-    /// Returns a witness if fetches keep waiting to their end, and then leave records that the broker had before.
+    /// Returns evidence if fetches keep waiting to their end, and then leave records that the broker had before.
     pub fn needless(&mut self, response: &FetchResponse, has_expired: bool) -> Option<String> {
-        let mut witness = None;
+        let mut evidence = None;
         for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
             let known = self.stable.insert(data.partition_index, data.last_stable_offset).unwrap_or(0);
             let records = data.records.as_deref().unwrap_or_default();
             let Some(last) = Batches::new(records).map_while(Result::ok).last() else { continue };
             if has_expired && last.next_offset().0 < known {
-                witness =
+                evidence =
                     Some(format!("it ends at {} of {known} in {TOPIC}-{}", last.next_offset(), data.partition_index));
             }
         }
-        self.in_a_row = if witness.is_some() { self.in_a_row + 1 } else { 0 };
-        witness.filter(|_| self.in_a_row >= IN_A_ROW)
+        self.in_a_row = if evidence.is_some() { self.in_a_row + 1 } else { 0 };
+        evidence.filter(|_| self.in_a_row >= IN_A_ROW)
     }
 }

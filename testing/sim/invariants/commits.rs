@@ -160,8 +160,8 @@ impl Committed {
         if self.has(batch) {
             return;
         }
-        let witness = format!("{} on node {node} has {batch:?}, but {known:?} was committed", self.name);
-        journal.violate("a committed record changes", witness);
+        let evidence = format!("{} on node {node} has {batch:?}, but {known:?} was committed", self.name);
+        journal.violate("a committed record changes", evidence);
     }
 
     /// Returns true if a new batch does not follow on its producer's last one, which is below the log start offset.
@@ -187,11 +187,11 @@ impl Committed {
                 .violate("an epoch has two leaders", format!("nodes {leader} and {node} lead {name} in epoch {epoch}"));
         }
         if let Some((earlier, (leader, committed))) = self.leaders.range(..=epoch).find(|(_, (_, it))| *it > end) {
-            let witness = format!(
+            let evidence = format!(
                 "node {node} leads {name} in epoch {epoch} with a log that ends at {end}, \
                  but node {leader} has committed up to {committed} in epoch {earlier}"
             );
-            journal.violate("a committed record is lost", witness);
+            journal.violate("a committed record is lost", evidence);
         }
     }
 }

@@ -77,8 +77,8 @@ impl Metadata {
         let before = self.leader();
         match self.leaders.insert(epoch, leader) {
             Some(other) if other != leader => {
-                let witness = format!("nodes {other} and {leader} lead the quorum in epoch {epoch}");
-                self.journal.violate("an epoch has two leaders", witness);
+                let evidence = format!("nodes {other} and {leader} lead the quorum in epoch {epoch}");
+                self.journal.violate("an epoch has two leaders", evidence);
             }
             None if before.is_some() && before != self.leader() => self.journal.count(Rare::ControllerChanged),
             _ => {}
@@ -95,9 +95,9 @@ impl Metadata {
         });
         let later = self.images.range(end..).next().filter(|(_, (known, _))| known.epoch < epoch);
         if let Some((at, (known, other))) = earlier.or(later) {
-            let witness =
+            let evidence =
                 format!("node {node} at {end} in epoch {epoch}, node {other} at {at} in epoch {}", known.epoch);
-            self.journal.violate("the metadata differs between nodes", witness);
+            self.journal.violate("the metadata differs between nodes", evidence);
         }
         if end > self.end() {
             self.tell_changes(&self.newest(), &applied.image);
@@ -118,8 +118,8 @@ impl Metadata {
                     format!("leader {leader} in epoch {leader_epoch}, replicas {replicas}, ISR {isr}, ELR {elr}");
                 self.journal.tell("metadata", format_args!("{}-{index}: {state}", topic.name));
                 if let Some(id) = old.and_then(|old| joined_offline((before, old), (after, new))) {
-                    let witness = format!("node {id} in {}-{index}: {state}", topic.name);
-                    self.journal.violate("a replica in an offline directory joins the ISR", witness);
+                    let evidence = format!("node {id} in {}-{index}: {state}", topic.name);
+                    self.journal.violate("a replica in an offline directory joins the ISR", evidence);
                 }
                 if old.is_some_and(|old| old.isr.len() >= 2 && new.isr.len() < 2) {
                     self.journal.count(Rare::BelowMinIsr);

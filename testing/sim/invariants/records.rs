@@ -55,7 +55,7 @@ pub enum Deletion {
     Transaction { producer: i64, offsets: Range<i64> },
 }
 
-/// The kind of a violation, and its witness.
+/// The kind of a violation, and its evidence.
 pub type Wrong = (&'static str, String);
 
 pub struct Records {

@@ -187,8 +187,8 @@ impl Replicas {
             // A follower that starts over takes its leader's start, which may be lower than an earlier leader's.
             let has_led = seen.start == node.starts && seen.state.isr_size > 0 && seen.state.epoch == state.epoch;
             if has_led && state.start < seen.state.start {
-                let witness = format!("{} on node {}: {:?}, then {state:?}", partition.id, node.id, seen.state);
-                journal.violate("the log start offset goes back", witness);
+                let evidence = format!("{} on node {}: {:?}, then {state:?}", partition.id, node.id, seen.state);
+                journal.violate("the log start offset goes back", evidence);
             }
             let has_restarted = seen.start != node.starts;
             if has_restarted {
@@ -212,8 +212,8 @@ impl Replicas {
             // Before the records are checked: the cleaner acts on the outcomes that this learns.
             seen.check_stable(node, partition, committed, journal);
             let deletions =
-                committed.records.check(Reader::Replica, local, &found).unwrap_or_else(|(kind, witness)| {
-                    journal.violate(kind, format!("{} on node {}, {state:?}: {witness}", partition.id, node.id));
+                committed.records.check(Reader::Replica, local, &found).unwrap_or_else(|(kind, evidence)| {
+                    journal.violate(kind, format!("{} on node {}, {state:?}: {evidence}", partition.id, node.id));
                     Vec::new()
                 });
             seen.check_deletions(node, partition, &deletions, self.is_rereading, journal);
@@ -223,8 +223,8 @@ impl Replicas {
                 && !node.wounds.contains_key(&key)
                 && let Some(offset) = self.copies.first_missing(key, committed.start..state.local_start)
             {
-                let witness = format!("offset {offset} of {} on node {}: {state:?}", partition.id, node.id);
-                journal.violate("a record leaves the disk before its copy is recorded", witness);
+                let evidence = format!("offset {offset} of {} on node {}: {state:?}", partition.id, node.id);
+                journal.violate("a record leaves the disk before its copy is recorded", evidence);
             }
             check_synced(node, partition, state, journal);
             if state.isr_size > 0 {
@@ -284,8 +284,8 @@ impl Seen {
             return (offsets, Vec::new());
         }
         let hole = |at: String| {
-            let witness = format!("{name} on node {} has no batch at {at}: {state:?}", node.id);
-            journal.violate("a log has a hole below its high watermark", witness);
+            let evidence = format!("{name} on node {} has no batch at {at}: {state:?}", node.id);
+            journal.violate("a log has a hole below its high watermark", evidence);
         };
         let read = segments::read(node, partition, offsets.clone(), &mut self.cursor);
         let batches = read.inspect_err(|error| hole(format!("{} ({error})", offsets.start))).unwrap_or_default();
@@ -306,8 +306,8 @@ impl Seen {
             let records = Found::all_in(&batch);
             if committed.origin.is_none() {
                 committed.add(node.id, stored, &records, journal);
-            } else if let Err((kind, witness)) = committed.add_to_copy(node.id, stored, &records, journal) {
-                journal.violate(kind, format!("{name} on node {} has {stored:?}: {witness}", node.id));
+            } else if let Err((kind, evidence)) = committed.add_to_copy(node.id, stored, &records, journal) {
+                journal.violate(kind, format!("{name} on node {} has {stored:?}: {evidence}", node.id));
             }
             if !committed.has_skipped(stored) {
                 found.extend(records);
@@ -335,11 +335,11 @@ impl Seen {
         for (stored, bytes) in read.iter().flatten() {
             let batch = Batch::first(bytes).expect("the batch is whole");
             let Some(deletion) = deletions.iter().find(|it| it.is_needed_by(&batch)) else { continue };
-            let witness = format!("{} on node {} has {stored:?}, and lacks {deletion:?}", partition.id, node.id);
+            let evidence = format!("{} on node {} has {stored:?}, and lacks {deletion:?}", partition.id, node.id);
             match deletion {
-                _ if has_had_them => journal.violate("compaction removes a tombstone or marker too soon", witness),
-                Deletion::Key { .. } => journal.violate("a replica misses a tombstone", witness),
-                Deletion::Transaction { .. } => journal.violate("a replica misses a marker", witness),
+                _ if has_had_them => journal.violate("compaction removes a tombstone or marker too soon", evidence),
+                Deletion::Key { .. } => journal.violate("a replica misses a tombstone", evidence),
+                Deletion::Transaction { .. } => journal.violate("a replica misses a marker", evidence),
             }
         }
     }
@@ -366,8 +366,8 @@ impl Seen {
                 journal.count(Rare::StableBeforeMarker);
                 committed.records.decide(producer, commits);
             } else if !self.is_compacted_away(node, partition, producer, first.max(state.start)..state.stable) {
-                let witness = format!("{} on node {}: {state:?}, producer {producer}", partition.id, node.id);
-                journal.violate("the last stable offset passes an open transaction", witness);
+                let evidence = format!("{} on node {}: {state:?}, producer {producer}", partition.id, node.id);
+                journal.violate("the last stable offset passes an open transaction", evidence);
             }
         }
     }
@@ -379,8 +379,8 @@ fn check_trimmed(node: &Node, partition: &Partition, committed: &Committed, jour
     if state.start >= confirmed || committed.leader() != Some((state.epoch, node.id)) {
         return;
     }
-    let witness = format!("{} on node {} was trimmed to {confirmed}: {state:?}", partition.id, node.id);
-    journal.violate("records return after DeleteRecords", witness);
+    let evidence = format!("{} on node {} was trimmed to {confirmed}: {state:?}", partition.id, node.id);
+    journal.violate("records return after DeleteRecords", evidence);
 }
 
 /// Checks that the records which a higher log start offset has `deleted` were trimmed, or had expired on a leader.
@@ -398,9 +398,9 @@ fn check_start(
     }
     let untrimmed = deleted.start.max(committed.trim_asked)..deleted.end;
     if let Some(offset) = committed.records.first_unexpired(untrimmed, wall_ms) {
-        let witness =
+        let evidence =
             format!("offset {offset} of {} on node {}, which starts at {}", partition.id, node.id, deleted.end);
-        journal.violate("a record is deleted before its time", witness);
+        journal.violate("a record is deleted before its time", evidence);
     }
 }
 
@@ -409,8 +409,8 @@ fn check_synced(node: &Node, partition: &Partition, state: State, journal: &Jour
     let log = partition.log();
     let synced = log.recovery_point().0.max(state.local_start);
     if state.isr_size > 0 && log.config().flush_messages == 1 && state.high_watermark > synced {
-        let witness = format!("{} on node {} is synced up to {synced}: {state:?}", partition.id, node.id);
-        journal.violate("a record is committed before its sync", witness);
+        let evidence = format!("{} on node {} is synced up to {synced}: {state:?}", partition.id, node.id);
+        journal.violate("a record is committed before its sync", evidence);
     }
 }
 
@@ -427,11 +427,11 @@ fn check_isr(leader: &ReplicaManager, partition: &Partition, committed: i64, nod
             && theirs.epoch == state.epoch
             && theirs.end < committed
         {
-            let witness = format!(
+            let evidence = format!(
                 "{} on node {} has {theirs:?}, its leader {state:?}; {committed} is committed",
                 partition.id, node.id
             );
-            journal.violate("a replica in the ISR lacks committed records", witness);
+            journal.violate("a replica in the ISR lacks committed records", evidence);
         }
     }
 }

@@ -7,7 +7,7 @@ use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, MetadataRequest};
 
-use super::stage::{SPARE, Stage, VICTIM, WITNESS};
+use super::stage::{ENTRY_BROKER, SPARE, Stage, VICTIM};
 use crate::raw::{admin, batch, frames};
 
 const TOPIC_ALREADY_EXISTS: i16 = 36;
@@ -63,8 +63,8 @@ impl Stage {
         let brokers = self.brokers();
         let successor =
             [voter, SPARE].into_iter().find(|id| brokers.contains(id)).context("there is no third broker")?;
-        let topic = format!("topic-{}", self.partitions(WITNESS)?.len());
-        self.eventually(&format!("{topic} is created"), || self.create(&topic, [VICTIM, successor, WITNESS]))?;
+        let topic = format!("topic-{}", self.partitions(ENTRY_BROKER)?.len());
+        self.eventually(&format!("{topic} is created"), || self.create(&topic, [VICTIM, successor, ENTRY_BROKER]))?;
         self.settle()?;
         self.take_process(VICTIM)?.kill();
         for acks in [1, -1] {
@@ -82,13 +82,13 @@ impl Stage {
             .with_replication_factor(-1)
             .with_assignments(vec![assignment]);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(4_000);
-        let results = self.connect(WITNESS)?.call(5, &request)?.topics;
+        let results = self.connect(ENTRY_BROKER)?.call(5, &request)?.topics;
         ensure!(results.iter().all(|it| matches!(it.error_code, 0 | TOPIC_ALREADY_EXISTS)), "{results:?}");
         Ok(())
     }
 
     fn write(&self, topic: &str, acks: i16) -> Result<()> {
-        let leader = self.partitions(WITNESS)?.get(topic).context("the topic is unknown")?.leader_id.0;
+        let leader = self.partitions(ENTRY_BROKER)?.get(topic).context("the topic is unknown")?.leader_id.0;
         let records = batch::batch([&b"value"[..]], None, 1_700_000_000_000)?;
         let response = self.connect(leader)?.exchange(frames::produce(topic, acks, &[(0, &records[..])])?)?;
         let results = frames::decode_produce(response)?.1;
@@ -119,13 +119,13 @@ impl Stage {
             for voter in &quorum.current_voters {
                 ensure!(Some(voter.last_caught_up_timestamp) > since, "a voter is behind: {voter:?}");
             }
-            let expected = self.partitions(WITNESS)?;
+            let expected = self.partitions(ENTRY_BROKER)?;
             for (topic, partition) in &expected {
                 ensure!(partition.isr_nodes.len() == partition.replica_nodes.len(), "{topic} is {partition:?}");
             }
             for broker in self.brokers() {
                 let found = self.partitions(broker)?;
-                ensure!(found == expected, "broker {broker} has {found:?}, and broker {WITNESS} has {expected:?}");
+                ensure!(found == expected, "broker {broker} has {found:?}, and broker {ENTRY_BROKER} has {expected:?}");
             }
             Ok(())
         })

@@ -19,7 +19,7 @@ use crate::wait::{self, not_yet};
 /// The nodes that begin as controllers.
 pub const CONTROLLERS: [i32; 3] = [1, 2, 3];
 /// The broker through which the cluster is watched and changed. No election restarts it.
-pub const WITNESS: i32 = 4;
+pub const ENTRY_BROKER: i32 = 4;
 /// The broker that is killed after each procedure.
 pub const VICTIM: i32 = 5;
 /// The third broker of a cluster with separate controllers.
@@ -184,9 +184,9 @@ impl Stage {
         Ok(std::fs::remove_dir_all(self.get(id)?.dir.join("data-0"))?)
     }
 
-    /// Runs a command of `ottla` against the witness.
+    /// Runs a command of `ottla` against the entry broker.
     pub fn ottla(&self, command: &str) -> Result<Output> {
-        let port = self.get(WITNESS)?.open.context("the witness needs a login")?.broker;
+        let port = self.get(ENTRY_BROKER)?.open.context("the entry broker needs a login")?.broker;
         let command = format!("{command} -b 127.0.0.1:{port}");
         programs::ottla(&Vec::from_iter(command.split(' ')), b"")
     }
@@ -216,16 +216,17 @@ impl Stage {
         Ok(connection)
     }
 
-    /// Asks the active controller, through the witness, for the state of the quorum.
+    /// Asks the active controller, through the entry broker, for the state of the quorum.
     pub fn quorum(&self) -> Result<Described> {
         let topic = TopicData::default()
             .with_topic_name(admin::name("__cluster_metadata"))
             .with_partitions(vec![PartitionData::default()]);
-        let response = self.connect(WITNESS)?.call(2, &DescribeQuorumRequest::default().with_topics(vec![topic]))?;
+        let response =
+            self.connect(ENTRY_BROKER)?.call(2, &DescribeQuorumRequest::default().with_topics(vec![topic]))?;
         let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
         partition
             .filter(|it| it.error_code == 0)
-            .with_context(|| format!("broker {WITNESS} reaches no active controller"))
+            .with_context(|| format!("broker {ENTRY_BROKER} reaches no active controller"))
     }
 
     /// Repeats an attempt until it succeeds. Fails at once if a node has exited.

@@ -11,7 +11,7 @@ use super::Producers;
 
 /// In a state that was rebuilt from the log, a producer counts as idle only if this many producers that wrote after it
 /// look idle too.
-const WITNESSES: usize = 100;
+const LATER_PRODUCERS: usize = 100;
 
 /// The end offset that a log had at a given time, by a monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,13 +78,13 @@ impl Producers {
     /// was rebuilt from the log, and so has no notes.
     ///
     /// One producer's old timestamp proves nothing, because the producer may be writing a backfill. So a producer is
-    /// forgotten only if all producers that wrote before it look idle too, and so do the next [`WITNESSES`] after it.
+    /// forgotten only if all producers that wrote before it look idle too, and so do the next [`LATER_PRODUCERS`] after it.
     pub fn forget_by_timestamps(&mut self, now: Timestamp, idle_ms: i64) {
         let Some(newest) = self.producers.values().map(|entry| entry.last_timestamp).max() else { return };
         let end = newest.min(now);
         let order = self.oldest_first();
         let looking_idle = order.iter().take_while(|((_, timestamp), _)| end.ms_since(*timestamp) >= idle_ms).count();
-        for (_, id) in &order[..looking_idle.saturating_sub(WITNESSES)] {
+        for (_, id) in &order[..looking_idle.saturating_sub(LATER_PRODUCERS)] {
             self.producers.remove(id);
         }
     }

@@ -12,7 +12,7 @@ use super::{Log, LogConfig, Search, StorageError, TierConfig, Writer};
 
 /// The age of a damaged segment is estimated from the modification times of this many later segments. Several are
 /// needed, because a repair rewrites some of them and so makes them look new.
-const AGE_WITNESSES: usize = 8;
+const AGE_SAMPLES: usize = 8;
 
 impl Log {
     /// Deletes the oldest segments according to `cleanup.policy`, `retention.bytes` and `retention.ms`
@@ -231,7 +231,7 @@ impl Log {
     fn time_of_damaged(&self, segment: &Segment) -> Option<Timestamp> {
         let segments = self.view.segments_from(segment.base);
         let later = segments.get(1..)?;
-        let written = later.iter().take(AGE_WITNESSES).filter_map(|it| it.modified().ok()).min()?;
+        let written = later.iter().take(AGE_SAMPLES).filter_map(|it| it.modified().ok()).min()?;
         let next = match later.iter().find(|it| it.size() > 0) {
             Some(next) => next.max_timestamp_so_far().timestamp,
             None if self.repair().holes().iter().all(|hole| hole.search == Search::Lost) => Timestamp::NONE,

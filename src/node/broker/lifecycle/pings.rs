@@ -25,7 +25,7 @@ impl PingSender for Pings {
 
     fn on_pong(&self, voter: NodeId, sent_at: Timestamp, pong: Option<&Pong>) {
         let answer = match pong {
-            None | Some(Pong { silence_timeout_ms: ..0, .. }) => Answer::NoWitness,
+            None | Some(Pong { silence_timeout_ms: ..0, .. }) => Answer::ReportsNoSilence,
             // This voter runs an earlier release, which does not know of claims (a broker's notice that a topic gets
             // acks=1 writes). Its grant only bounds how many such writes can be lost.
             Some(Pong { silence_timeout_ms: 0, .. }) => Answer::Grant {

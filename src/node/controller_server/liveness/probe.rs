@@ -14,7 +14,7 @@ use model::{ClusterId, LeaderEpoch};
 use quorum::{AppliedImage, Quorum, Status};
 
 use super::connection::{self, ConnectResult, ConnectionEnd};
-use super::witness::Witness;
+use super::ping_log::PingLog;
 
 /// Delays before each reconnect, for a broker that keeps closing connections soon after accepting them. If such a
 /// broker is killed, the probe notices that only after the current delay, which is at most the last one here.
@@ -67,7 +67,7 @@ impl RetryDelay {
 pub(super) async fn watch(
     quorum: Arc<Quorum>,
     cluster: ClusterId,
-    witness: Arc<Witness>,
+    ping_log: Arc<PingLog>,
     broker: Arc<RegisterBrokerRecord>,
 ) {
     let (mut status, mut images) = (quorum.watch_status(), quorum.watch());
@@ -150,7 +150,7 @@ pub(super) async fn watch(
             }
             // The broker still pings this controller, so it is running, and the refusal comes from a proxy or a
             // firewall. If the broker had been killed, the connection of its pings would be closed too.
-            ConnectResult::Refused if witness.hears(broker.broker_id, broker.broker_epoch) => {
+            ConnectResult::Refused if ping_log.hears(broker.broker_id, broker.broker_epoch) => {
                 other_backoff.next_delay(REFUSED_MS)
             }
             ConnectResult::Refused => {

@@ -9,15 +9,15 @@ use metadata::records::RegisterBrokerRecord;
 use model::{ClusterId, NodeId};
 use quorum::Quorum;
 
+use super::ping_log::PingLog;
 use super::probe;
-use super::witness::Witness;
 
 /// The running probes.
 pub struct Probes {
     quorum: Arc<Quorum>,
     cluster: ClusterId,
     node_id: NodeId,
-    witness: Arc<Witness>,
+    ping_log: Arc<PingLog>,
     by_broker: BTreeMap<NodeId, Probe>,
 }
 
@@ -42,8 +42,8 @@ impl Probe {
 
 impl Probes {
     /// Creates an empty set of probes. This node's own broker, `node_id`, is never probed.
-    pub(super) fn new(quorum: Arc<Quorum>, cluster: ClusterId, node_id: NodeId, witness: Arc<Witness>) -> Self {
-        Self { quorum, cluster, node_id, witness, by_broker: BTreeMap::new() }
+    pub(super) fn new(quorum: Arc<Quorum>, cluster: ClusterId, node_id: NodeId, ping_log: Arc<PingLog>) -> Self {
+        Self { quorum, cluster, node_id, ping_log, by_broker: BTreeMap::new() }
     }
 
     /// Keeps one probe for each unfenced broker in the metadata. Returns when the quorum has shut down.
@@ -74,8 +74,8 @@ impl Probes {
             self.by_broker.entry(*id).or_insert_with(|| {
                 let (quorum, watched) = (self.quorum.clone(), broker.clone());
                 let cluster = self.cluster.clone();
-                let witness = self.witness.clone();
-                let watch = move || probe::watch(quorum.clone(), cluster.clone(), witness.clone(), watched.clone());
+                let ping_log = self.ping_log.clone();
+                let watch = move || probe::watch(quorum.clone(), cluster.clone(), ping_log.clone(), watched.clone());
                 let task = host::task::spawn(host::task::restart_on_panic("liveness of a broker", watch));
                 Probe { broker: broker.clone(), task }
             });

@@ -49,14 +49,14 @@ impl SilenceMonitor {
     async fn measure(&self) -> Infallible {
         let limit_ms = self.timeout_ms.saturating_add(self.node.config.kraft.broker_session_timeout_ms.into());
         loop {
-            self.node.witness.until_pinged().await;
+            self.node.ping_log.until_pinged().await;
             let since = monotonic();
             sleep_about(Duration::from_millis(TICK_MS)).await;
             // Count at most two ticks. A late tick means that this node was paused or starved, so pings may have
             // arrived that it has not read yet.
             let listened_ms = since.elapsed_ms().min(2 * TICK_MS);
             let image = self.node.image();
-            self.node.witness.on_listened(listened_ms as i64, limit_ms, &|broker| image.is_active(broker));
+            self.node.ping_log.on_listened(listened_ms as i64, limit_ms, &|broker| image.is_active(broker));
             if self.node.is_active() && self.missed().iter().any(|broker| broker.silent_ms >= self.timeout_ms) {
                 self.is_overdue.notify_one();
             }
@@ -66,7 +66,7 @@ impl SilenceMonitor {
     /// Returns the active brokers whose pings this controller misses.
     fn missed(&self) -> Vec<MissedPings> {
         let image = self.node.image();
-        let mut missed = self.node.witness.missed();
+        let mut missed = self.node.ping_log.missed();
         missed.retain(|broker| image.is_active(broker.broker_id));
         missed
     }
@@ -96,7 +96,7 @@ impl SilenceMonitor {
         }
         let mut answers = Vec::new();
         loop {
-            let answer = if answers.len() < other_witnesses(voters.len()) {
+            let answer = if answers.len() < confirmations_needed(voters.len()) {
                 asked.join_next().await?
             } else {
                 // Enough voters have answered, but they do not agree yet. They may agree a tick later, when they are
@@ -114,7 +114,7 @@ impl SilenceMonitor {
 }
 
 /// Returns how many other voters must agree: enough to form a majority with this voter, and at least one.
-fn other_witnesses(voters: usize) -> usize {
+fn confirmations_needed(voters: usize) -> usize {
     (voters / 2).max(1)
 }
 
@@ -123,7 +123,7 @@ fn agreed(own: &MissedPings, others: &[Vec<MissedPings>], voters: usize) -> Sile
     let is_same = |other: &&MissedPings| other.broker_id == own.broker_id && other.broker_epoch == own.broker_epoch;
     let mut silences: Vec<_> = others.iter().flatten().filter(is_same).map(|other| other.silent_ms).collect();
     silences.order_by(|a, b| b.cmp(a));
-    let confirmed_ms = silences.get(other_witnesses(voters) - 1).copied().unwrap_or(0);
+    let confirmed_ms = silences.get(confirmations_needed(voters) - 1).copied().unwrap_or(0);
     // Combine the claims that all these voters know. A claim counts only once a majority has granted it, and any two
     // majorities share a voter, so no such claim is missed.
     let mut claims = own.claims.clone();

@@ -43,14 +43,14 @@ async fn a_refusal_counts_only_once_the_pings_have_stopped_or_their_connection_h
         let broker_epoch = controller.join(broker, vec![proxy.end_point()]).await;
         let pings = Arc::new(Session::new([127, 0, 0, 1].into(), "CONTROLLER".into(), SecurityProtocol::Plaintext));
         let ping = Ping { broker_id: broker, broker_epoch, ..Default::default() };
-        controller.witness.on_ping(ping, Arc::downgrade(&pings));
+        controller.ping_log.on_ping(ping, Arc::downgrade(&pings));
         proxy.until_seen(|observed| observed.bytes > 0).await;
         proxy.kill().await;
         assert!(!controller.is_fenced_within(Duration::from_millis(400), broker).await);
         if is_closed {
             drop(pings);
         } else {
-            controller.witness.on_listened(500, 60_000, &|_| true);
+            controller.ping_log.on_listened(500, 60_000, &|_| true);
         }
         assert!(controller.is_fenced_within(TEST_TIMEOUT, broker).await);
     }

@@ -33,7 +33,7 @@ pub(super) struct Deadlines(Mutex<BTreeMap<TopicId, Instant>>);
 
 impl Deadlines {
     /// Records that these topics exist now. If one of them disappears, its segments may be deleted at once.
-    pub fn witness(&self, topics: impl Iterator<Item = TopicId>) {
+    pub fn note_existing(&self, topics: impl Iterator<Item = TopicId>) {
         let now = monotonic();
         self.0.lock().extend(topics.map(|topic| (topic, now)));
     }
@@ -112,7 +112,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_segments_of_a_topic_that_was_never_known_stay_for_a_day() {
         let (deadlines, topics) = (Deadlines::default(), [1, 2].map(|byte| TopicId::from_bytes([byte; 16])));
-        deadlines.witness(topics.into_iter().take(1));
+        deadlines.note_existing(topics.into_iter().take(1));
         assert_eq!(topics.map(|topic| deadlines.has_passed(topic, "t")), [true, false]);
         host::task::sleep(UNKNOWN_KEPT).await;
         deadlines.forget_old();

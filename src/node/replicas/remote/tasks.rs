@@ -57,7 +57,7 @@ async fn follow_metadata(tier: &Arc<Tier>) {
 async fn follow_partitions(tier: &Arc<Tier>, deadlines: &Deadlines) {
     let (mut leading, mut trimming) = (PartitionTasks::new(), PartitionTasks::new());
     loop {
-        tier.metadata.with_image(|image| deadlines.witness(image.topics().map(|topic| topic.id)));
+        tier.metadata.with_image(|image| deadlines.note_existing(image.topics().map(|topic| topic.id)));
         leading.forget_ended();
         trimming.forget_ended();
         for partition in tier.partitions.all() {

@@ -42,7 +42,7 @@ struct Case {
     machine: Machine,
     /// The files that a crash can leave, and when it does.
     crashes: BTreeMap<Image, Vec<Moment>>,
-    /// The first witness of each broken rule.
+    /// The first evidence of each broken rule.
     faults: BTreeMap<String, String>,
 }
 
@@ -61,7 +61,7 @@ impl Case {
         case.interrupt_a_recovery(&mut Dice::new(seed));
         case.add_foreign_starts();
         case.restart_all(&permitted);
-        let describe = |(rule, witness)| format!("{kind:?} log, {}: {rule}\n    {witness}", operation.name);
+        let describe = |(rule, evidence)| format!("{kind:?} log, {}: {rule}\n    {evidence}", operation.name);
         case.faults.into_iter().map(describe).collect()
     }
 
@@ -183,9 +183,9 @@ impl Case {
         }
     }
 
-    fn note(&mut self, verdict: Verdict, witness: impl FnOnce() -> String) {
+    fn note(&mut self, verdict: Verdict, evidence: impl FnOnce() -> String) {
         if let Err(rule) = verdict {
-            self.faults.entry(rule).or_insert_with(witness);
+            self.faults.entry(rule).or_insert_with(evidence);
         }
     }
 }

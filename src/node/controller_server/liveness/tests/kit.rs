@@ -20,7 +20,7 @@ use quorum::{
 use tokio::sync::watch;
 
 use super::super::BrokerLivenessMonitor;
-use super::super::witness::Witness;
+use super::super::ping_log::PingLog;
 
 pub const CONTROLLER: NodeId = NodeId(1);
 pub const BROKER: NodeId = NodeId(2);
@@ -33,7 +33,7 @@ pub const LONG_SESSION_MS: u64 = 60_000;
 pub struct TestController {
     pub quorum: Arc<Quorum>,
     pub monitor: Option<BrokerLivenessMonitor>,
-    pub(super) witness: Arc<Witness>,
+    pub(super) ping_log: Arc<PingLog>,
     _dir: tempfile::TempDir,
 }
 
@@ -79,11 +79,11 @@ impl TestController {
         let controller = move || Controller::new(settings.clone());
         let (quorum, _) = Quorum::start(config, None, controller, transport, |_| {}).await.unwrap();
         let quorum = Arc::new(quorum);
-        let witness = Arc::new(Witness::default());
+        let ping_log = Arc::new(PingLog::default());
         let cluster = ClusterId(CLUSTER.into());
         let monitor =
-            BrokerLivenessMonitor::with_witness(quorum.clone(), cluster, id, witness.clone(), &Essential::default());
-        Self { quorum, monitor: Some(monitor), witness, _dir: dir }
+            BrokerLivenessMonitor::with_ping_log(quorum.clone(), cluster, id, ping_log.clone(), &Essential::default());
+        Self { quorum, monitor: Some(monitor), ping_log, _dir: dir }
     }
 
     /// Registers a broker with these endpoints, and unfences it.

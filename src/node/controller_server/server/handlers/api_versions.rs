@@ -56,14 +56,14 @@ impl ControllerNode {
         };
         match applied.image.brokers.get(&ping.broker_id) {
             Some(broker) if broker.broker_epoch == ping.broker_epoch && pong.silence_timeout_ms > 0 => {
-                let honoured = self.witness.on_ping(ping, context.connection());
+                let honoured = self.ping_log.on_ping(ping, context.connection());
                 if !broker.fenced {
                     pong.claims_version = honoured;
-                    pong.complaints = self.witness.complaints_for(broker.broker_id);
+                    pong.complaints = self.ping_log.complaints_for(broker.broker_id);
                 }
             }
             Some(_) => {}
-            None => pong.missed = self.witness.missed(),
+            None => pong.missed = self.ping_log.missed(),
         }
         pong
     }

@@ -23,7 +23,7 @@ const REPORT_LIFE_MS: i64 = 9_000;
 /// Tracks how long each broker that has pinged this controller has been silent. Brokers of Apache Kafka and of earlier
 /// releases never ping, so they are never reported as silent.
 #[derive(Default)]
-pub(crate) struct Witness {
+pub(crate) struct PingLog {
     brokers: Mutex<BTreeMap<NodeId, Heard>>,
     pinged: Notify,
 }
@@ -49,7 +49,7 @@ impl Heard {
     }
 }
 
-impl Witness {
+impl PingLog {
     /// Records a ping. Returns the newest version of the broker's claims that this controller honours.
     pub(crate) fn on_ping(&self, ping: Ping, connection: Weak<Session>) -> i64 {
         let mut brokers = self.brokers.lock();
@@ -145,20 +145,20 @@ impl Witness {
 mod tests {
     use super::*;
 
-    fn ping(witness: &Witness, broker: i32, claims_version: i64) -> i64 {
-        witness.on_ping(Ping { broker_id: NodeId(broker), claims_version, ..Default::default() }, Weak::new())
+    fn ping(ping_log: &PingLog, broker: i32, claims_version: i64) -> i64 {
+        ping_log.on_ping(Ping { broker_id: NodeId(broker), claims_version, ..Default::default() }, Weak::new())
     }
 
-    fn listen(witness: &Witness, ms: i64, heard: &[i32]) {
+    fn listen(ping_log: &PingLog, ms: i64, heard: &[i32]) {
         for _ in 0..ms / 100 {
-            witness.on_listened(100, 60_000, &|_| true);
-            heard.iter().for_each(|broker| _ = ping(witness, *broker, 0));
+            ping_log.on_listened(100, 60_000, &|_| true);
+            heard.iter().for_each(|broker| _ = ping(ping_log, *broker, 0));
         }
     }
 
     #[test]
     fn a_silence_that_begins_with_that_of_most_brokers_does_not_count() {
-        let witness = Witness::default();
+        let ping_log = PingLog::default();
         for (ms, heard, silences) in [
             (100, &[1][..], &[][..]),
             (2_000, &[], &[2_000]),
@@ -168,18 +168,18 @@ mod tests {
             (100, &[1, 2, 3], &[]),
             (2_000, &[1, 2], &[2_000]),
         ] {
-            listen(&witness, ms, heard);
-            assert_eq!(Vec::from_iter(witness.missed().iter().map(|it| it.silent_ms)), silences);
+            listen(&ping_log, ms, heard);
+            assert_eq!(Vec::from_iter(ping_log.missed().iter().map(|it| it.silent_ms)), silences);
         }
     }
 
     #[test]
     fn a_new_claim_is_not_honoured_while_a_report_without_it_may_be_acted_on() {
-        let witness = Witness::default();
-        assert_eq!((ping(&witness, 1, 2), ping(&witness, 1, 1)), (2, 2));
-        listen(&witness, 600, &[2, 3]);
-        assert_eq!(ping(&witness, 1, 3), 2);
-        listen(&witness, REPORT_LIFE_MS, &[1, 2, 3]);
-        assert_eq!(ping(&witness, 1, 3), 3);
+        let ping_log = PingLog::default();
+        assert_eq!((ping(&ping_log, 1, 2), ping(&ping_log, 1, 1)), (2, 2));
+        listen(&ping_log, 600, &[2, 3]);
+        assert_eq!(ping(&ping_log, 1, 3), 2);
+        listen(&ping_log, REPORT_LIFE_MS, &[1, 2, 3]);
+        assert_eq!(ping(&ping_log, 1, 3), 3);
     }
 }

@@ -52,9 +52,9 @@ impl Cluster {
         for (id, answer) in answers {
             // A broker that does not list itself is starting or stopping.
             if testimony(answer, &response).is_some_and(|listed| listed.contains(&id) && !own.is_subset(&listed))
-                && let Some(witness) = self.brokers.get(&id).cloned().zip(self.connections.remove(&id))
+                && let Some(other_broker) = self.brokers.get(&id).cloned().zip(self.connections.remove(&id))
             {
-                self.set_bootstrap(witness);
+                self.set_bootstrap(other_broker);
                 return self.metadata(request).await;
             }
         }
