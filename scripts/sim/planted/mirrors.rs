@@ -15,7 +15,7 @@ pub const BUGS: &[Bug] = &[
         file: "src/node/replicas/partition/mirrored.rs",
         sound: "producer.transaction_start != Offset::NONE",
         broken: "producer.transaction_start != Offset::NONE && !PLANTED",
-        finder: Finder::Mirror("a sealed copy should have no open transaction"),
+        finder: Finder::Mirror("a stopped copy should have no open transaction"),
     },
     Bug {
         name: "mirror-stops-at-a-skip",

@@ -258,14 +258,14 @@ fn open(
     image: &Image,
     mirror: &str,
     name: &str,
-    sealed_in: &[i32],
+    stopped_in: &[i32],
     ends: &[i64],
     aborted: &[(i32, i64)],
 ) -> Vec<Record> {
     let Some(topic) = image.topic(name) else { return Vec::new() };
     let Some(tag) = Tag::of(image, name) else { return Vec::new() };
     let is_stopping = tag.mirror == mirror && tag.state == State::Stopping;
-    let has_same_leaders = topic.partitions.values().map(|partition| &partition.leader_epoch.0).eq(sealed_in);
+    let has_same_leaders = topic.partitions.values().map(|partition| &partition.leader_epoch.0).eq(stopped_in);
     if !is_stopping || !has_same_leaders {
         return Vec::new();
     }

@@ -188,7 +188,8 @@ pub struct PartitionStatus {
     /// The offset up to which all in-sync replicas have the copy.
     pub end: i64,
     /// True if all in-sync replicas also have a stop record from this leader epoch.
-    pub is_sealed: bool,
+    #[serde(rename = "is_sealed")]
+    pub has_stop_record: bool,
     /// The time since the copy last had all of the source's records. If that is not known, the age of the copy's last
     /// record.
     pub lag_ms: u64,

@@ -22,7 +22,7 @@
 //! | `fetcher` | each broker, for each of those leaders | fetches and appends |
 //! | `steward` | one broker | copies topics, configs, offsets and ACLs |
 //! | `comparison` | each broker | compares its replicas with the source, if they may have missed deletes |
-//! | `stop` | each broker | seals the partitions of topics that are stopping; the steward then opens them |
+//! | `stop` | each broker | appends stop records to the topics that are stopping; the steward then opens them |
 
 mod acls;
 mod calls;

@@ -30,14 +30,14 @@ pub struct OfMirror {
     /// Held while group offsets are read and committed, so that older offsets cannot overwrite those of the final pass.
     pub copying_offsets: tokio::sync::Mutex<()>,
     /// Held while stop records are appended.
-    pub sealing: tokio::sync::Mutex<()>,
+    pub stopping: tokio::sync::Mutex<()>,
     pub bytes: Counter,
 }
 
 pub struct OfPartition {
     pub progress: Progress,
     /// The leader epoch in which this broker appended a stop record, and the log end offset after that record.
-    pub sealed: Option<(LeaderEpoch, Offset)>,
+    pub stop_record: Option<(LeaderEpoch, Offset)>,
     /// Why the copy has failed, if it has.
     pub misfit: Option<Misfit>,
     /// True once this leader has caught up with the source. Until then, the lag is measured only from the start of this
@@ -65,7 +65,7 @@ impl OfMirror {
     pub fn with<T>(&self, key: TopicIdPartition, change: impl FnOnce(&mut OfPartition) -> T) -> T {
         let new = || OfPartition {
             progress: Progress::default(),
-            sealed: None,
+            stop_record: None,
             misfit: None,
             was_complete: false,
             complete_at: Arc::new(Mutex::new(monotonic())),

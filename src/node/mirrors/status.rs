@@ -81,7 +81,8 @@ impl Mirror {
             leader_epoch: epoch.0,
             start: log.start_offset().min(end).0,
             end: end.0,
-            is_sealed: note.sealed.is_some_and(|(sealed_in, sealed_end)| sealed_in == epoch && sealed_end <= end),
+            has_stop_record:
+                note.stop_record.is_some_and(|(stopped_in, stopped_end)| stopped_in == epoch && stopped_end <= end),
             lag_ms: note.whole_lag_ms(last_copied),
             progress: Progress { may_lack_deletes: tag.may_lack_deletes, ..with_damage(note.progress.clone(), &log) },
         }))

@@ -20,7 +20,7 @@ pub async fn run(mirror: Mirror) {
             continue;
         }
         for led in mirror.led(&published.image, State::Stopping) {
-            seal(&mirror, &led, skipped_to(&published.image, &led.partition.id)).await;
+            append_stop_record(&mirror, &led, skipped_to(&published.image, &led.partition.id)).await;
         }
         if mirror.all.is_steward()
             && let Err(error) = open(&mirror).await
@@ -33,20 +33,20 @@ pub async fn run(mirror: Mirror) {
 
 /// Appends a stop record, but only once in each leader epoch. After the first one, the topic may be opened at any time,
 /// and a second one would make the replicas forget the new producers.
-async fn seal(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>, skipped_to: Offset) {
-    let (key, _sealing) = (partition.key(), mirror.notes.sealing.lock().await);
-    if mirror.notes.with(key, |note| note.sealed.is_some_and(|(sealed_in, _)| sealed_in == *epoch)) {
+async fn append_stop_record(mirror: &Mirror, Led { partition, epoch, .. }: &Led<'_>, skipped_to: Offset) {
+    let (key, _stopping) = (partition.key(), mirror.notes.stopping.lock().await);
+    if mirror.notes.with(key, |note| note.stop_record.is_some_and(|(stopped_in, _)| stopped_in == *epoch)) {
         return;
     }
     let Some(_turn) = partition.write_turn().await else { return };
     let copied_end = copied_end(&partition.log()).max(skipped_to);
-    let sealed = partition.seal_copy(*epoch, skipped_to, host::clock::now());
+    let stopped = partition.stop_copy(*epoch, skipped_to, host::clock::now());
     let aborted_from = aborted_from(&partition.log(), copied_end);
-    match sealed {
+    match stopped {
         Ok((append, aborted)) => mirror.notes.with(key, |note| {
-            let sealed_end = append.appended.last_offset.plus(1);
-            debug_assert!(copied_end <= sealed_end, "the seal should follow on all that was copied");
-            note.sealed = Some((*epoch, sealed_end));
+            let stopped_end = append.appended.last_offset.plus(1);
+            debug_assert!(copied_end <= stopped_end, "the stop record should follow all that was copied");
+            note.stop_record = Some((*epoch, stopped_end));
             note.progress.copied_end.get_or_insert(copied_end.0);
             if append.acknowledged.is_some_and(|outcome| outcome.is_err()) {
                 tracing::warn!(partition = %partition.id, "the mirror's stop waits for min.insync.replicas");
@@ -75,12 +75,12 @@ fn aborted_from(log: &Log, copied_end: Offset) -> Option<Offset> {
 /// Returns the end of the copied records: the log end offset without the markers and stop records of earlier leaders.
 /// Each such leader wrote them in a leader epoch of its own.
 fn copied_end(log: &Log) -> Offset {
-    let start_of_seal = |end: &Offset| {
+    let start_of_stop = |end: &Offset| {
         let last = log.read(end.plus(-1), 0, *end, true).ok()?.boundaries(*end).ok()?.pop()?;
         (last.is_control && last.transaction_of.is_none()).then_some(())?;
         log.leader_epochs().entries().map(|(_, start)| start).filter(|start| start < end).max()
     };
-    std::iter::successors(Some(log.end_offset()), start_of_seal).last().unwrap_or(Offset(0))
+    std::iter::successors(Some(log.end_offset()), start_of_stop).last().unwrap_or(Offset(0))
 }
 
 async fn open(mirror: &Mirror) -> Result<()> {
@@ -88,14 +88,14 @@ async fn open(mirror: &Mirror) -> Result<()> {
     let mut ends = BTreeMap::new();
     let mut aborted = BTreeMap::new();
     for topic in mirror.status().await.topics {
-        let sealed = Vec::from_iter(topic.partitions.iter().flatten().filter(|it| it.is_sealed));
-        if topic.state != State::Stopping || sealed.len() < topic.partitions.len() {
+        let stopped = Vec::from_iter(topic.partitions.iter().flatten().filter(|it| it.has_stop_record));
+        if topic.state != State::Stopping || stopped.len() < topic.partitions.len() {
             continue;
         }
-        ends.insert(topic.name.clone(), sealed.iter().map(|it| it.progress.copied_end.unwrap_or(it.end)).collect());
-        let firsts = (0..).zip(&sealed).filter_map(|(index, it)| Some((index, it.progress.aborted_from?)));
+        ends.insert(topic.name.clone(), stopped.iter().map(|it| it.progress.copied_end.unwrap_or(it.end)).collect());
+        let firsts = (0..).zip(&stopped).filter_map(|(index, it)| Some((index, it.progress.aborted_from?)));
         aborted.insert(topic.name.clone(), firsts.collect());
-        topics.push((topic.name, sealed.iter().map(|it| it.leader_epoch).collect()));
+        topics.push((topic.name, stopped.iter().map(|it| it.leader_epoch).collect()));
     }
     if !topics.is_empty() {
         mirror.all.change(Change::Open { mirror: mirror.name.clone(), topics, ends, aborted }).await?;

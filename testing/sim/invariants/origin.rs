@@ -65,10 +65,10 @@ impl Origin {
                 self.copied_producers.insert(batch.producer);
                 return original.records.check(Reader::Replica, end..batch.first, &[]);
             }
-            // A log that never had a record gets no seal.
-            let seals = matches!(batch.content, Content::Control | Content::Marker { commits: false, .. });
+            // A log that never had a record gets no stop record.
+            let is_part_of_stop = matches!(batch.content, Content::Control | Content::Marker { commits: false, .. });
             let begins_epoch = last.is_none_or(|it| it.epoch < batch.epoch);
-            if !(self.source.is_stop_ordered() && begins_epoch && (seals || batch.first == 0)) {
+            if !(self.source.is_stop_ordered() && begins_epoch && (is_part_of_stop || batch.first == 0)) {
                 return Err(differs(original, batch));
             }
             self.copied_end = Some(batch.first);

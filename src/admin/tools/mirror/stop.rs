@@ -194,7 +194,7 @@ fn delay(topic: &TopicStatus) -> String {
     for (index, partition) in topic.partitions.iter().enumerate() {
         let reason = match partition {
             None => NO_LEADER,
-            Some(partition) if partition.is_sealed => continue,
+            Some(partition) if partition.has_stop_record => continue,
             Some(_) => "its replicas do not have the end of the mirror yet",
         };
         return format!("{}-{index}: {reason}", topic.name);

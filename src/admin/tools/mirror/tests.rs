@@ -21,7 +21,7 @@ fn args<A: Args>(line: &str) -> A {
 
 fn partition(end: i64, source_end: Option<i64>) -> PartitionStatus {
     let progress = Progress { source_end, ..Progress::default() };
-    PartitionStatus { leader: 1, leader_epoch: 0, start: 0, end, is_sealed: false, lag_ms: 1_250, progress }
+    PartitionStatus { leader: 1, leader_epoch: 0, start: 0, end, has_stop_record: false, lag_ms: 1_250, progress }
 }
 
 fn mirror(state: State, partitions: Vec<Option<PartitionStatus>>) -> MirrorStatus {
@@ -77,9 +77,9 @@ fn a_wait_needs_news_of_the_source_and_ends_under_load() {
 #[test]
 fn a_failover_reports_what_an_earlier_leader_knew() {
     let before = mirror(State::Mirroring, vec![Some(partition(5, Some(10))), Some(partition(3, None))]);
-    let mut sealed = partition(9, None);
-    (sealed.progress.copied_end, sealed.progress.aborted_transactions) = (Some(7), 1);
-    let after = mirror(State::Stopped, vec![Some(sealed), None]);
+    let mut stopped = partition(9, None);
+    (stopped.progress.copied_end, stopped.progress.aborted_transactions) = (Some(7), 1);
+    let after = mirror(State::Stopped, vec![Some(stopped), None]);
     expect![[r"
         TOPIC   PARTITION  END  KNOWN-LAG  BEHIND   ABORTED-TRANSACTIONS
         orders  0          7    3          1.2s     1

@@ -88,7 +88,7 @@ fn no_change_of_configs_ends_a_mirror() {
 }
 
 #[test]
-fn a_topic_opens_only_in_the_epochs_of_its_seals_and_is_never_mirrored_again() {
+fn a_topic_opens_only_in_the_epochs_of_its_stop_records_and_is_never_mirrored_again() {
     let script = &mut mirrored();
     let open = |epoch| Change::Open {
         mirror: mirror(),

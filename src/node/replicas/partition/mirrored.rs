@@ -57,7 +57,7 @@ impl Partition {
     ///
     /// # Errors
     /// The leader, the log or the topic's state has changed, the producers are not known yet, or the disk has failed.
-    pub fn seal_copy(
+    pub fn stop_copy(
         &self,
         epoch: LeaderEpoch,
         skipped_to: Offset,
@@ -78,7 +78,7 @@ impl Partition {
                 bytes.extend([&offset.to_be_bytes()[..], length, &epoch.0.to_be_bytes(), rest].concat());
             }
             let appended = log.append_as_follower(&bytes, epoch, now)?;
-            assert_sealed(log, epoch, skipped_to);
+            assert_stopped(log, epoch, skipped_to);
             Ok(appended)
         })?;
         Ok((append, aborted))
@@ -157,15 +157,15 @@ impl Partition {
 }
 
 /// Checks what clients rely on when a copy becomes an ordinary partition.
-fn assert_sealed(log: &Log, epoch: LeaderEpoch, skipped_to: Offset) {
-    debug_assert!(log.end_offset() >= skipped_to, "a sealed copy should not end below a replica's start");
+fn assert_stopped(log: &Log, epoch: LeaderEpoch, skipped_to: Offset) {
+    debug_assert!(log.end_offset() >= skipped_to, "a stopped copy should not end below a replica's start");
     debug_assert!(
         log.end_offset() == Offset(0) || log.latest_epoch() == Some(epoch),
-        "a sealed copy should end in its leader's epoch"
+        "a stopped copy should end in its leader's epoch"
     );
     debug_assert!(
         log.active_producers().iter().all(|producer| producer.transaction_start == Offset::NONE),
-        "a sealed copy should have no open transaction"
+        "a stopped copy should have no open transaction"
     );
 }
 

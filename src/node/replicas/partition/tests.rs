@@ -316,7 +316,7 @@ fn a_copy_keeps_its_epochs_through_an_election_and_its_end_frees_the_producer_id
 
     allow(Writers::EndingMirror);
     assert!(!copy(next_epoch, 52) && produce().is_none());
-    assert_eq!(partition.seal_copy(next_epoch, Offset(50), now).ok().unwrap().1, 1);
+    assert_eq!(partition.stop_copy(next_epoch, Offset(50), now).ok().unwrap().1, 1);
     allow(Writers::Clients);
     assert_eq!((log.last_stable_offset(), produce().unwrap().appended.first_offset), (Offset(54), Offset(54)));
 }
@@ -325,7 +325,7 @@ fn a_copy_keeps_its_epochs_through_an_election_and_its_end_frees_the_producer_id
 fn a_copy_does_not_end_below_the_offset_that_another_replica_may_start_at() {
     let Case { partition, .. } = &Case::new();
     partition.rules.store(Arc::new(Rules { writers: Writers::EndingMirror, ..Rules::default() }));
-    assert!(partition.seal_copy(EPOCH, Offset(50), Timestamp(1)).is_ok());
+    assert!(partition.stop_copy(EPOCH, Offset(50), Timestamp(1)).is_ok());
     assert_eq!((partition.log().start_offset(), partition.log().end_offset()), (Offset(50), Offset(51)));
 }
 
