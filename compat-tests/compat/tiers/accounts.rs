@@ -13,7 +13,8 @@ use crate::raw::{Connection, admin, reader};
 use crate::wait::eventually;
 
 const TOPIC: &str = "__remote_log_metadata";
-/// `RemoteLogSegmentState.COPY_SEGMENT_FINISHED`. The states of a segment only go up.
+/// Two values of `RemoteLogSegmentState`. The states of a segment only go up.
+const COPY_STARTED: u8 = 0;
 const COPY_FINISHED: u8 = 1;
 const SUFFIXES: [&str; 3] = ["log", "indexes", "rsm-manifest"];
 
@@ -41,8 +42,25 @@ pub fn settled(
     what: &str,
     holds: impl Fn(&[Segment]) -> bool,
 ) -> Result<Vec<Segment>> {
+    accounted(address, store, what, holds, |_| false)
+}
+
+/// Like [`settled`], for a cluster whose leaders were stopped or killed. The store may also hold the objects of uploads
+/// that are recorded as started, because those are left to retention.
+pub fn settled_after_failures(address: &str, store: &dyn Store) -> Result<Vec<Segment>> {
+    accounted(address, store, "there are some", |all| !all.is_empty(), |segment| segment.state == COPY_STARTED)
+}
+
+fn accounted(
+    address: &str,
+    store: &dyn Store,
+    what: &str,
+    holds: impl Fn(&[Segment]) -> bool,
+    may_have_objects: impl Fn(&Segment) -> bool,
+) -> Result<Vec<Segment>> {
     eventually(&format!("the objects are accounted for, and {what}"), || {
-        let mut segments: Vec<Segment> = read(address)?.into_values().filter(|it| it.state == COPY_FINISHED).collect();
+        let (mut segments, others): (Vec<_>, Vec<_>) =
+            read(address)?.into_values().partition(|it| it.state == COPY_FINISHED);
         segments.sort_by_key(|it| (it.topic.clone(), it.start));
         let objects = store.objects()?;
         let mut left_over: BTreeSet<&String> = objects.keys().filter(|key| !is_mark(key)).collect();
@@ -56,6 +74,9 @@ pub fn settled(
                     segment.stored_bytes = *size;
                 }
             }
+        }
+        for segment in others.iter().filter(|it| may_have_objects(it)) {
+            left_over.retain(|key| !key.contains(&segment.stem));
         }
         ensure!(left_over.is_empty(), "these objects belong to no finished segment: {left_over:?}");
         let ranges: Vec<String> = segments.iter().map(|it| format!("{} {}-{}", it.topic, it.start, it.end)).collect();

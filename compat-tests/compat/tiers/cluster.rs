@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::accounts::settled;
+use super::accounts::settled_after_failures;
 use super::history::History;
 use super::{MIB, Shape, broker_keys};
 use crate::compat::harness::Harness;
@@ -39,7 +39,7 @@ pub fn mixed(harness: &Harness, name: &str) -> Result<String> {
         replace(&mut nodes, &mut history, id)?;
         lead(&mut history, retried, id, Shape::SMALL).with_context(|| format!("led by the new broker {id}"))?;
     }
-    let segments = settled(&nodes.server(2)?.node.address(), &store, "there are some", |all| !all.is_empty())?;
+    let segments = settled_after_failures(&nodes.server(2)?.node.address(), &store)?;
     nodes.check_health()?;
     Ok(format!("{} segments, from six leaders", segments.len()))
 }
@@ -72,7 +72,7 @@ pub fn replaced(harness: &Harness, name: &str) -> Result<String> {
         copied.push(history.end() - base);
         lead(&mut history, Some(&first), id, shape).with_context(|| format!("led by the new broker {id}"))?;
     }
-    settled(&nodes.server(1)?.node.address(), &store, "there are some", |all| !all.is_empty())?;
+    settled_after_failures(&nodes.server(1)?.node.address(), &store)?;
     nodes.check_health()?;
     Ok(format!("of {} offsets, the new brokers copied {copied:?}", history.end()))
 }

@@ -1,5 +1,5 @@
 //! Three nodes under kills, pauses, an unclean election and a store that fails at random. No acknowledged record may
-//! be lost, except by that election; no object that is needed may be deleted, and none may be left over.
+//! be lost, except by that election; no object that is needed may be deleted, and none may outlive its topic.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use seed::Dice;
 
-use super::accounts::{Segment, settled};
+use super::accounts::{Segment, settled, settled_after_failures};
 use super::history::{Fetched, History};
 use super::{MIB, Shape, broker_keys};
 use crate::compat::harness::Harness;
@@ -57,7 +57,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         history.verify(0)?;
     }
     let address = nodes.server(1)?.node.address();
-    let segments = settled(&address, &store, "there are some", |all| !all.is_empty())?.len();
+    let segments = settled_after_failures(&address, &store)?.len();
 
     // The topics are deleted while the leader of one of them is down.
     proxy.fail(&Fault::ALL, 15);

@@ -5,6 +5,9 @@
 //!
 //! After an unclean election, the store may have segments whose records are not in the log (see [`lost_history`]). They
 //! may be the only copy of acknowledged records, so they are also kept until their retention ends.
+//!
+//! An unfinished upload stays until its retention ends too, as in Kafka. It only *looks* abandoned: this cluster may be
+//! a clone that was started from a disk snapshot, and the original may have finished that upload since the snapshot.
 
 use std::sync::Arc;
 
@@ -93,13 +96,16 @@ pub fn lost_history<'a>(
     segments: &'a RemoteSegments,
     log: &LeaderLog,
 ) -> impl DoubleEndedIterator<Item = &'a Arc<SegmentMetadata>> {
-    segments.all().filter(|segment| {
-        segment.state == SegmentState::CopyFinished
-            && segment.end_offset >= log.start
-            && newest_epoch(segment) < Some(log.leader_epoch)
-            && log.lineage.last_shared(segment) < Some(log.start)
-            && !is_of_unknown_lineage(segment, log)
-    })
+    segments.all().filter(|segment| segment.state == SegmentState::CopyFinished && is_outside_log(segment, log))
+}
+
+/// Returns true if an earlier leader wrote the segment, and the log has none of its records. A segment that lies wholly
+/// below the log start offset does not count.
+fn is_outside_log(segment: &SegmentMetadata, log: &LeaderLog) -> bool {
+    segment.end_offset >= log.start
+        && newest_epoch(segment) < Some(log.leader_epoch)
+        && log.lineage.last_shared(segment) < Some(log.start)
+        && !is_of_unknown_lineage(segment, log)
 }
 
 /// Returns the segments that no replica needs, and that retention does not keep.
@@ -110,8 +116,9 @@ pub fn deletable(
     only_local_size: u64,
     now: Timestamp,
 ) -> Vec<Arc<SegmentMetadata>> {
-    let mut deletable = Vec::from_iter(segments.all().filter(|segment| is_deletable(segment, segments, log)).cloned());
-    let mut lost = lost_history(segments, log).rev().peekable();
+    let mut deletable = Vec::from_iter(segments.all().filter(|segment| is_deletable(segment, log)).cloned());
+    let undeleted = segments.all().filter(|segment| segment.state != SegmentState::DeleteStarted);
+    let mut lost = undeleted.filter(|segment| is_outside_log(segment, log)).rev().peekable();
     if log.is_fully_replicated && lost.peek().is_some() {
         // Treat the lost segments as older than the whole log. Their size then never causes retention to delete a
         // record of the log.
@@ -121,7 +128,9 @@ pub fn deletable(
             if retention.is_due(segment, newer_bytes, now) {
                 deletable.push(segment.clone());
             }
-            newer_bytes += segment.size;
+            if segment.state == SegmentState::CopyFinished {
+                newer_bytes += segment.size;
+            }
         }
     }
     debug_assert!(
@@ -138,29 +147,13 @@ fn newest_epoch(segment: &SegmentMetadata) -> Option<LeaderEpoch> {
     segment.leader_epochs.last().map(|(epoch, _)| *epoch)
 }
 
-fn is_deletable(segment: &SegmentMetadata, segments: &RemoteSegments, log: &LeaderLog) -> bool {
-    let newest_epoch = newest_epoch(segment);
+/// Returns true if the segment's deletion has begun, or if the log start offset has passed the segment.
+fn is_deletable(segment: &SegmentMetadata, log: &LeaderLog) -> bool {
     if segment.state == SegmentState::DeleteStarted {
         return true;
     }
-    if newest_epoch > Some(log.leader_epoch) {
-        // A later leader wrote it.
-        return false;
-    }
-    if segment.end_offset < log.start {
-        return true;
-    }
-    if segment.state == SegmentState::CopyFinished || is_of_unknown_lineage(segment, log) {
-        return false;
-    }
-    let last_shared = log.lineage.last_shared(segment);
-    let has_other_records = last_shared < Some(segment.end_offset);
-    if has_other_records && !(log.is_fully_replicated && newest_epoch < Some(log.leader_epoch)) {
-        return false;
-    }
-    // The upload is unfinished, but its broker may finish it at any moment. Replicas would then rely on the segment
-    // until they learn of its deletion. So keep it until other segments have its records.
-    last_shared.is_none_or(|last| segments.covers(&log.lineage, segment.start_offset.max(log.start), last))
+    let is_of_later_leader = newest_epoch(segment) > Some(log.leader_epoch);
+    !is_of_later_leader && segment.end_offset < log.start
 }
 
 /// Returns true if the segment covers offsets for which the log knows no leader epoch, so that the two cannot be

@@ -194,18 +194,6 @@ impl RemoteSegments {
         Some(self.live_above(lineage, offset).next()?.first_offset)
     }
 
-    /// Returns true if finished segments have all records of the log from `first` to `last`. Segments that this broker
-    /// failed to find in the store do not count.
-    pub(crate) fn covers(&self, lineage: &Lineage, mut first: Offset, last: Offset) -> bool {
-        while first <= last {
-            match self.find(lineage, first) {
-                Some(found) if self.absent_at(&found.metadata).is_none() => first = found.last_offset.plus(1),
-                _ => return false,
-            }
-        }
-        true
-    }
-
     /// Returns the first offset of the log, from `offset` on, that no finished segment has.
     pub fn first_missing(&self, lineage: &Lineage, mut offset: Offset) -> Offset {
         while let Some(found) = self.find(lineage, offset) {

@@ -86,12 +86,21 @@ fn a_log_that_has_lost_its_epochs_deletes_nothing() {
 }
 
 #[test]
-fn an_unfinished_upload_goes_once_other_segments_have_its_records() {
-    let (mut segments, log) = (three(), leader_log(&[(0, 0)], 0, 20, 50));
+fn an_unfinished_upload_is_left_to_retention() {
+    let (mut segments, log) = (three(), leader_log(&[(0, 0), (1, 50)], 0, 20, 50));
+    // In a clone, the original cluster may have finished either upload.
     segments.apply(Record::Segment(segment(8, 15, 29, &[(0, 15)])));
     segments.apply(Record::Segment(segment(9, 25, 30, &[(0, 25)])));
-    assert_eq!(deleted(&segments, &log), [8]);
+    assert_eq!(deleted(&segments, &log), []);
     assert_eq!(segments.highest_offset(&log.lineage, log.local_start), Some(Offset(29)));
+    assert_eq!(deleted(&segments, &leader_log(&[(0, 0), (1, 50)], 30, 30, 50)), [0, 1, 2, 8]);
+}
+
+#[test]
+fn an_unfinished_upload_of_dropped_records_expires_although_the_log_never_reaches_it() {
+    let (mut segments, log) = (RemoteSegments::default(), leader_log(&[(0, 0), (1, 5)], 0, 0, 5));
+    segments.apply(Record::Segment(segment(8, 10, 19, &[(0, 10)])));
+    assert_eq!([-1, 81, 80].map(|ms| expired(&segments, &log, ms, -1)), [vec![], vec![], vec![8]]);
 }
 
 #[test]

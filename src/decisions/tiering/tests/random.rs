@@ -114,10 +114,10 @@ fn no_record_is_lost_and_no_upload_is_left_over() {
         }
         world.expire(-1, dice);
         world.assert_readable();
-        for segment in world.segments.all() {
-            assert_eq!(segment.state, SegmentState::CopyFinished, "seed {seed}");
-        }
         world.expire(0, dice);
-        assert!(world.segments.is_empty(), "seed {seed}: retention should take lost histories too");
+        assert!(
+            world.segments.is_empty(),
+            "seed {seed}: retention should take lost histories and unfinished uploads too"
+        );
     }
 }

@@ -114,7 +114,7 @@ impl Statuses {
         RemoteStatus {
             is_ready,
             size_bytes: segments.size(),
-            segments: segments.all().len() as u64,
+            segments: segments.all().filter(|it| it.state != SegmentState::CopyStarted).count() as u64,
             copy_lag_segments: uncopied.len() as u64,
             copy_lag_bytes: uncopied.iter().map(|it| it.size).sum(),
             delete_lag_segments: due().count() as u64,

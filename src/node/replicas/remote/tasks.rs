@@ -14,7 +14,8 @@ use super::{deleted_topics, identity, leader_task, reclaim, trim};
 /// How often new metadata is read and new leaderships are noticed, unless the task interval is shorter.
 const TICK: Duration = Duration::from_secs(1);
 
-/// Runs until `stop`. An upload or deletion that is cut off is recorded as started, so a later leader cleans up.
+/// Runs until `stop`. An upload or deletion that is cut off is recorded as started. So a later leader completes the
+/// deletion, and removes the upload when its retention ends.
 pub(super) async fn run(tier: Arc<Tier>, stop: StopSignal) {
     let deadlines = Deadlines::default();
     tokio::select! {
