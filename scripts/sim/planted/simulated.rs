@@ -67,6 +67,7 @@ pub const BUGS: &[Bug] = &[
         broken: "metrics.copy_bytes.add(segment.size);
             if let Some((epoch, _)) = segment.leader_epochs.last().filter(|_| PLANTED) {
                 partition.log().set_highest_remote_offset(*epoch, segment.end_offset);
+                let _ = partition.log().delete_uploaded(segment.end_offset.plus(1), now());
             }",
         finder: Finder::Cluster("before its copy is recorded"),
     },

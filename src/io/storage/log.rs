@@ -129,6 +129,8 @@ pub struct Log {
     readers: Readers,
     /// The last record that is known to be in remote storage: its leader epoch and offset.
     highest_remote: Mutex<Option<(LeaderEpoch, Offset)>>,
+    /// See [`Log::take_local_expiry`].
+    local_expiry: Mutex<Option<Offset>>,
     is_leading: AtomicBool,
     /// See [`Log::ask_for_retention`].
     is_retention_urgent: AtomicBool,

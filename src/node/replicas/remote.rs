@@ -14,6 +14,7 @@ mod lag;
 mod leader_task;
 mod leadership;
 mod link;
+mod local_retention;
 mod metadata_partition;
 mod metadata_reader;
 mod metadata_topic;

@@ -280,6 +280,7 @@ impl Log {
             compaction: CompactionState::new(options.cleaner_checkpoint),
             readers: Default::default(),
             highest_remote: Mutex::new(None),
+            local_expiry: Mutex::new(None),
             is_leading: AtomicBool::new(false),
             is_retention_urgent: AtomicBool::new(false),
             source_start: 0.into(),

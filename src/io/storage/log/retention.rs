@@ -19,8 +19,8 @@ impl Log {
     /// (`deleteRetentionSizeBreachedSegments`, `deleteRetentionMsBreachedSegments`). Stops at the high watermark. Rolls
     /// a new segment if none would remain. Returns the number of deleted segments.
     ///
-    /// A tiered log applies `local.retention.bytes` and `local.retention.ms` instead, only to segments that are in
-    /// remote storage, and keeps its log start offset.
+    /// A tiered log applies `local.retention.bytes` and `local.retention.ms` instead, and keeps its log start offset.
+    /// This call only notes which of its segments have expired; see [`Log::take_local_expiry`].
     ///
     /// Only a leader's retention moves the log start offset. A follower deletes only what lies below the start offset
     /// that its leader has sent, so a wrong clock or setting on a follower loses no record.
@@ -39,7 +39,10 @@ impl Log {
         }
         let deleted = self.delete_before_start(now)?;
         match config.tier {
-            Some(tier) if !tier.is_copy_disabled => Ok(deleted + self.delete_copied(tier, now)?),
+            Some(tier) if !tier.is_copy_disabled => {
+                self.note_local_expiry(tier, now)?;
+                Ok(deleted)
+            }
             _ if is_follower || !config.delete => Ok(deleted),
             _ => {
                 self.expire(&config, now)?;
@@ -159,21 +162,54 @@ impl Log {
         self.expire_up_to(&mut writer, start, &reason)
     }
 
-    /// Deletes the segments that exceed the local retention and are in remote storage; returns their number.
-    fn delete_copied(&self, tier: TierConfig, now: Timestamp) -> Result<usize, StorageError> {
+    /// Notes the end of the segments that exceed the local retention and are believed to be in remote storage.
+    fn note_local_expiry(&self, tier: TierConfig, now: Timestamp) -> Result<(), StorageError> {
+        let mut writer = self.writer.lock();
+        self.check(&writer)?;
+        let Some(expired) = self.expired_below(tier.local_retention_bytes, tier.local_retention_ms, now)? else {
+            return Ok(());
+        };
+        let end = expired.min(self.uploaded_end());
+        if self.view.segments().get(1).is_some_and(|second| second.base <= end) {
+            *self.local_expiry.lock() = Some(end);
+        }
+        self.roll_if_all_expired(&mut writer, expired, now)
+    }
+
+    /// Returns the offset below which the last retention check wants to delete local segments, once for each check. The
+    /// caller asks the remote store whether it still has those records, and then calls [`Log::delete_locally_expired`].
+    /// Does not block.
+    pub fn take_local_expiry(&self) -> Option<Offset> {
+        self.local_expiry.lock().take()
+    }
+
+    /// Deletes the segments below `confirmed` that exceed the local retention and are in remote storage. Returns their
+    /// number.
+    pub fn delete_locally_expired(&self, confirmed: Offset, now: Timestamp) -> Result<usize, StorageError> {
+        let Some(tier) = self.config().tier.filter(|tier| !tier.is_copy_disabled) else { return Ok(0) };
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let Some(expired) = self.expired_below(tier.local_retention_bytes, tier.local_retention_ms, now)? else {
             return Ok(0);
         };
-        let copied = self.highest_remote_offset().plus(1).min(self.recovery_point());
-        let deleted = self.delete_below(&mut writer, expired.min(copied), now)?;
-        // Roll if the whole log has expired. Only sealed segments are uploaded, so the records of an idle partition
-        // would otherwise stay on the disk.
-        if expired == self.end_offset() && self.segment_count() == 1 {
-            self.roll_at(&mut writer, expired, now)?;
-        }
+        let end = confirmed.min(expired).min(self.uploaded_end());
+        let deleted = self.delete_below(&mut writer, end, now)?;
+        self.roll_if_all_expired(&mut writer, expired, now)?;
         Ok(deleted)
+    }
+
+    /// Rolls if the active segment is the only one, and has expired. Only sealed segments are uploaded, so the records
+    /// of an idle partition would otherwise stay on the disk.
+    fn roll_if_all_expired(&self, writer: &mut Writer, expired: Offset, now: Timestamp) -> Result<(), StorageError> {
+        if expired == self.end_offset() && self.segment_count() == 1 {
+            self.roll_at(writer, expired, now)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the end of the records that are both synced and believed to be in remote storage.
+    fn uploaded_end(&self) -> Offset {
+        self.highest_remote_offset().plus(1).min(self.recovery_point())
     }
 
     /// Deletes the segments below `offset` that are in remote storage, whatever the local retention, and removes their
@@ -185,7 +221,7 @@ impl Log {
         self.flush_sealed()?;
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        let uploaded = self.highest_remote_offset().plus(1).min(self.recovery_point()).min(self.high_watermark());
+        let uploaded = self.uploaded_end().min(self.high_watermark());
         let deleted = self.delete_below(&mut writer, offset.min(uploaded), now)?;
         drop(writer);
         self.remove_due_files(Timestamp(i64::MAX))?;

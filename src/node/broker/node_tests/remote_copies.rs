@@ -172,3 +172,34 @@ async fn what_is_still_on_the_disk_outlives_a_lost_store_and_is_copied_again() {
     assert_eq!(files_in(tiered.store.path()).len(), 3 + 1);
     tiered.pair.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn local_retention_keeps_what_an_older_copy_of_the_store_lacks_until_it_is_uploaded_again() {
+    let tiered = Tiered::empty(None).await;
+    tiered.until_copied(tiered.seal_one()).await;
+    let older = files_in(tiered.store.path());
+    let (_, last) = (tiered.seal_one(), tiered.seal_one());
+    tiered.until_copied(last).await;
+    for object in files_in(tiered.store.path()).iter().filter(|object| !older.contains(object)) {
+        fs::remove_file(object).unwrap();
+    }
+
+    tiered.retain_from(Offset(1)).await;
+    let finished =
+        || tiered.segments(&tiered.pair.leader).all().filter(|it| it.state == SegmentState::CopyFinished).count();
+    until("both segments are uploaded again", || finished() == 5).await;
+    tiered.until_copied(last).await;
+    tiered.retain_from(last.plus(1)).await;
+    tiered.pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn local_retention_goes_on_while_the_store_is_down() {
+    let (tiered, away) = (Tiered::empty(None).await, tempfile::tempdir().unwrap());
+    let uploaded = tiered.seal_one();
+    tiered.until_copied(uploaded).await;
+    fs::rename(&tiered.store, &away).unwrap();
+    tiered.seal_one();
+    tiered.retain_from(uploaded.plus(1)).await;
+    tiered.pair.stop().await;
+}

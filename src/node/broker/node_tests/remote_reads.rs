@@ -62,8 +62,18 @@ impl Tiered {
         }
         log.set_high_watermark(log.end_offset());
         until("three segments are copied", || log.highest_remote_offset() == Offset(LOCAL_START - 1)).await;
-        assert_eq!(log.enforce_retention(host::clock::now()).unwrap(), 3);
+        tiered.retain_from(Offset(LOCAL_START)).await;
         tiered
+    }
+
+    /// Repeats the leader's retention check until it has deleted the local segments below `offset`.
+    pub async fn retain_from(&self, offset: Offset) {
+        let log = self.replica(&self.pair.leader).log();
+        until("local retention deletes", || {
+            log.enforce_retention(host::clock::now()).unwrap();
+            log.local_start_offset() == offset
+        })
+        .await;
     }
 
     pub fn replica(&self, running: &Running) -> Arc<Partition> {
@@ -189,8 +199,7 @@ async fn a_fetch_passes_over_remote_segments_that_have_only_empty_batches() {
     tiered.append(EMPTY_SEGMENTS);
     log.set_high_watermark(log.end_offset());
     until("the segments are copied", || log.highest_remote_offset() == Offset(EMPTY_SEGMENTS - 1)).await;
-    log.enforce_retention(host::clock::now()).unwrap();
-    assert_eq!(log.local_start_offset(), Offset(EMPTY_SEGMENTS));
+    tiered.retain_from(Offset(EMPTY_SEGMENTS)).await;
 
     assert_eq!(content(&tiered.fetch(&tiered.pair.leader, 0, 1 << 20).await).0, [EMPTY_SEGMENTS]);
     assert_eq!(replica.metrics.remote.fetch_requests.get(), EMPTY_SEGMENTS as u64, "each segment should be read once");

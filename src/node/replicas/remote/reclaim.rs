@@ -8,11 +8,10 @@ use std::time::Duration;
 use model::Offset;
 use storage::log::SealedSegment;
 use storage::space::Volume;
-use tiering::{Lineage, Sighting};
 
 use super::error::TierError;
 use super::tier::Tier;
-use super::{identity, stored};
+use super::{identity, trim};
 use crate::partition::Partition;
 
 /// The time between two rounds. It is longer than the time between two measurements of a disk, so that the same
@@ -61,16 +60,10 @@ async fn reclaim(tier: &Tier, volume: &Arc<Volume>) {
 /// since the upload. Returns true if the local segment was deleted.
 async fn delete_if_stored(tier: &Tier, partition: &Partition, segment: SealedSegment) -> Result<bool, TierError> {
     let log = partition.log();
-    let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
     let mut offset = log.local_start_offset();
     while offset < segment.next_base {
-        let found = tier.topic.segments(partition.topic_id, partition.id.partition)?.find(&lineage, offset);
-        let Some(remote) = found else { return Ok(false) };
-        if !tier.store.has(&stored(&remote.metadata)).await? {
-            tier.topic.set_sighting(&remote.metadata.id, Sighting::Absent(host::clock::uptime()));
-            return Ok(false);
-        }
-        offset = remote.last_offset.plus(1);
+        let Some(end) = trim::look_again(tier, partition, offset).await? else { return Ok(false) };
+        offset = end;
     }
     match host::task::blocking(move || log.delete_uploaded(segment.next_base, host::clock::now())).await? {
         Ok(0) => Ok(false),

@@ -9,7 +9,7 @@ use replication::follower::TopicIdPartition;
 
 use super::deleted_topics::Deadlines;
 use super::tier::Tier;
-use super::{deleted_topics, identity, leader_task, reclaim, trim};
+use super::{deleted_topics, identity, leader_task, local_retention, reclaim, trim};
 
 /// How often new metadata is read and new leaderships are noticed, unless the task interval is shorter.
 const TICK: Duration = Duration::from_secs(1);
@@ -54,19 +54,29 @@ async fn follow_metadata(tier: &Arc<Tier>) {
 }
 
 /// Keeps one task running for each tiered partition that this broker leads. Keeps another for each replica whose
-/// recorded copies have not yet been seen in the store.
+/// recorded copies have not yet been seen in the store, and a third for each whose local retention is due.
 async fn follow_partitions(tier: &Arc<Tier>, deadlines: &Deadlines) {
-    let (mut leading, mut trimming) = (PartitionTasks::new(), PartitionTasks::new());
+    let mut leading = PartitionTasks::new();
+    let mut trimming = PartitionTasks::new();
+    let mut expiring = PartitionTasks::new();
     loop {
         tier.metadata.with_image(|image| deadlines.note_existing(image.topics().map(|topic| topic.id)));
         leading.forget_ended();
         trimming.forget_ended();
+        expiring.forget_ended();
         for partition in tier.partitions.all() {
             let (key, log) = ((partition.topic_id, partition.id.partition), partition.log());
             let segments = tier.topic.segments(key.0, key.1).ok();
             if segments.as_ref().is_some_and(|segments| trim::advance(&partition, segments).is_some()) {
                 let tier = tier.clone();
                 trimming.ensure(key, move || trim::run(tier.clone(), key));
+            }
+            if !expiring.running.contains(&key)
+                && let Some(expired) = log.take_local_expiry()
+            {
+                let tier = tier.clone();
+                let partition = partition.clone();
+                expiring.ensure(key, move || local_retention::run(tier.clone(), partition.clone(), expired));
             }
             let has_tier = log.is_tiered() || segments.is_some_and(|it| !it.is_empty());
             if has_tier && partition.is_leader() {

@@ -12,6 +12,7 @@ use storage::log::Log;
 use tiering::{Lineage, RemoteSegments};
 
 use super::link::ClusterLink;
+use super::local_retention::LastLooks;
 use super::metadata_topic::MetadataTopic;
 use super::status::Statuses;
 use crate::metadata_cache::MetadataCache;
@@ -33,6 +34,7 @@ pub(super) struct Tier {
     pub deleters: Slots,
     /// Limits the partitions whose copies are being looked for.
     pub lookups: Slots,
+    pub last_looks: LastLooks,
     /// The id with which this broker has tried to claim its store. The lock lets one task claim at a time.
     pub candidate: tokio::sync::Mutex<Option<Uuid>>,
 }
@@ -54,6 +56,7 @@ impl Tier {
             copiers: Slots::default(),
             deleters: Slots::default(),
             lookups: Slots::default(),
+            last_looks: LastLooks::default(),
             candidate: tokio::sync::Mutex::default(),
             metadata,
             partitions,

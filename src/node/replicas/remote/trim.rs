@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use host::troubles::Trouble;
 use model::{LeaderEpoch, Offset};
+use remote_storage::{ErrorKind, StoreError};
 use replication::follower::TopicIdPartition;
 use tiering::{Lineage, RemoteSegments, SegmentMetadata, Sighting};
 use tracing::warn;
@@ -50,6 +51,32 @@ pub(super) fn advance(partition: &Partition, segments: &RemoteSegments) -> Optio
     // has seen a complete copy after the gap.
     let next = segments.next_start(&lineage, end).filter(|_| !partition.is_leader())?;
     (segments.seen_end(&lineage, next) > next).then_some(Obstacle::Gap(end, next))
+}
+
+/// Asks the store whether it still has the log's record at `offset`. If so, returns the end of the remote segment that
+/// has the record. Call this just before a local segment is deleted, because the store may have lost objects since
+/// this broker last saw them, for example by being put back to an older copy.
+pub(super) async fn look_again(
+    tier: &Tier,
+    partition: &Partition,
+    offset: Offset,
+) -> Result<Option<Offset>, TierError> {
+    let log = partition.log();
+    let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
+    let found = tier.topic.segments(partition.topic_id, partition.id.partition)?.find(&lineage, offset);
+    let Some(remote) = found else { return Ok(None) };
+    match tier.store.has(&stored(&remote.metadata)).await {
+        Ok(true) => Ok(Some(remote.last_offset.plus(1))),
+        Ok(false) | Err(StoreError { kind: ErrorKind::Corrupt, .. }) => {
+            warn!(
+                partition = %partition.id, first = %remote.metadata.start_offset, last = %remote.metadata.end_offset,
+                "the remote store does not have a segment that was uploaded; the local segment stays"
+            );
+            tier.topic.note_loss(&remote.metadata.id);
+            Ok(None)
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Keeps trying to remove a replica's obstacle. Ends when there is no obstacle, or the replica is gone.

@@ -351,7 +351,7 @@ fn the_producer_state_of_a_lost_first_snapshot_comes_from_the_tier() {
         in_memory(|| {
             let (good, mut log) = (filled("/good"), filled("/tiered"));
             log.set_highest_remote_offset(LeaderEpoch(2), Offset(13));
-            assert_eq!(log.enforce_retention(NOW).unwrap(), 2);
+            assert_eq!(super::tiered::retain_locally(&log), 2);
             also.into_iter().chain(["snapshot"]).for_each(|it| flip(&format!("/tiered/{:020}.{it}", 14).into(), 0));
             if restart == Restart::Killed {
                 log = open("/tiered", restart);

@@ -20,6 +20,12 @@ pub(super) fn tiered() -> LogConfig {
     LogConfig { tier: Some(tier), index_interval_bytes: 1, ..small() }
 }
 
+/// Runs local retention as a broker does whose store has all that was uploaded. Returns the number of deleted segments.
+pub(super) fn retain_locally(log: &Log) -> usize {
+    log.enforce_retention(NOW).unwrap();
+    log.take_local_expiry().map_or(0, |end| log.delete_locally_expired(end, NOW).unwrap())
+}
+
 /// Returns a log with segments at 0, 3 and 6, in the epochs 0, 1 and 2, and an empty one at 9.
 fn filled(dir: &tempfile::TempDir) -> Log {
     let log = unclean(dir, tiered());
@@ -38,7 +44,7 @@ fn filled(dir: &tempfile::TempDir) -> Log {
 fn offloaded(dir: &tempfile::TempDir) -> Log {
     let log = filled(dir);
     log.set_highest_remote_offset(LeaderEpoch(1), Offset(5));
-    assert_eq!(log.enforce_retention(NOW).unwrap(), 2);
+    assert_eq!(retain_locally(&log), 2);
     log
 }
 
@@ -50,14 +56,25 @@ fn offsets(log: &Log) -> [i64; 3] {
 fn local_retention_deletes_only_what_is_copied_from_this_history() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
-    assert_eq!(log.enforce_retention(NOW).unwrap(), 0);
+    assert_eq!(retain_locally(&log), 0);
     log.set_highest_remote_offset(LeaderEpoch(0), Offset(5));
-    assert_eq!(log.enforce_retention(NOW).unwrap(), 0, "offset 5 of this log has epoch 1");
+    assert_eq!(retain_locally(&log), 0, "offset 5 of this log has epoch 1");
     log.set_highest_remote_offset(LeaderEpoch(1), Offset(4));
-    assert_eq!(log.enforce_retention(NOW).unwrap(), 1);
+    assert_eq!(retain_locally(&log), 1);
     assert_eq!((offsets(&log), log.epoch_at(Offset(0))), ([0, 3, 9], Some(LeaderEpoch(0))));
     let read = log.read(Offset(2), 100, log.end_offset(), true);
     assert!(matches!(read, Err(ReadError::OutOfRange { start: Offset(3), .. })), "{read:?}");
+}
+
+#[test]
+fn local_retention_deletes_only_what_the_caller_has_confirmed() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = filled(&dir);
+    log.set_highest_remote_offset(LeaderEpoch(1), Offset(5));
+    assert_eq!((log.enforce_retention(NOW).unwrap(), offsets(&log)), (0, [0, 0, 9]));
+    assert_eq!([log.take_local_expiry(), log.take_local_expiry()], [Some(Offset(6)), None]);
+    assert_eq!((log.delete_locally_expired(Offset(5), NOW).unwrap(), offsets(&log)), (1, [0, 3, 9]));
+    assert_eq!((log.delete_locally_expired(Offset(9), NOW).unwrap(), offsets(&log)), (1, [0, 6, 9]));
 }
 
 #[test]
@@ -65,7 +82,7 @@ fn the_active_segment_is_rolled_for_its_copy() {
     let dir = tempfile::tempdir().unwrap();
     let log = unclean(&dir, tiered());
     append(&log, &["x"]);
-    assert_eq!(log.enforce_retention(NOW).unwrap(), 0);
+    assert_eq!(retain_locally(&log), 0);
     assert_eq!(log.sealed_segments(Offset(0)).len(), 1);
 }
 
@@ -169,7 +186,7 @@ fn a_replica_of_a_compacted_log_has_an_epoch_for_each_offset_and_keeps_its_start
     let data = log.segment_data(Offset(0), NOW).unwrap().unwrap();
     assert_eq!(data.leader_epochs.earliest(), Some((LeaderEpoch(2), Offset(0))));
     log.set_highest_remote_offset(LeaderEpoch(2), Offset(7));
-    log.enforce_retention(NOW).unwrap();
+    retain_locally(&log);
     drop(log);
     assert_eq!(offsets(&unclean(&dir, tiered())), [0, 8, 8]);
 }

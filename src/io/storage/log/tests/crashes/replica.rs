@@ -205,7 +205,7 @@ impl Replica {
     pub(super) fn offload(&self, base: i64) {
         let last = Offset(base - 1);
         self.log.set_highest_remote_offset(self.log.epoch_at(last).unwrap(), last);
-        self.log.enforce_retention(NOW).unwrap();
+        crate::log::tests::tiered::retain_locally(&self.log);
         assert_eq!(self.log.local_start_offset(), Offset(base));
     }
 
