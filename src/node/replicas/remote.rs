@@ -15,6 +15,7 @@ mod leader_task;
 mod leadership;
 mod link;
 mod local_retention;
+mod mark_renewal;
 mod metadata_partition;
 mod metadata_reader;
 mod metadata_topic;
