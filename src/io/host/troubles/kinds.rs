@@ -119,7 +119,8 @@ troubles! {
     Tier "tier" DEGRADED "cannot use remote storage for", RETRIES;
     TierRead "tier_read" DEGRADED "cannot read, as a follower, the remote segments of", RETRIES;
     TierStore "tier_store" DEGRADED "neither copies nor frees its disk, because it cannot identify the store",
-        "mount the share, or correct the store's URL or credentials; see \"The cluster's store\" in docs/tiered-storage.md";
+        "mount the share, or correct the store's URL or credentials; a new URL or key needs a restart of the broker; \
+         see \"The cluster's store\" in docs/tiered-storage.md";
     TierMetadata "tier_metadata" DEGRADED "cannot free its disk of tiered segments, because it cannot read", RETRIES;
     TierTrim "tier_trim" DEGRADED "cannot free its disk of the tiered segments of",
         "see that all brokers reach the same store, or let this broker lead the partition: a leader copies what is missing";
