@@ -9,6 +9,7 @@ use host::sync::{Mutex, Sharded};
 use host::task::BoxFuture;
 use mirrors::Mirrors;
 use model::NodeId;
+use replicas::remote::MetadataReader;
 use replicas::{Alarm, DelayedFetchLimit, MetadataCache, Published, ReplicaManager};
 use replication::fetch_sessions::FetchSessions;
 use requests::admission::LONG_REQUEST_ENTRIES;
@@ -97,7 +98,20 @@ impl ApiRequestHandler for Node {
     }
 
     fn throttle_time(&self, context: &Context, size: usize) -> Option<ThrottleTime> {
-        self.quotas.throttle_time(context, size)
+        let throttle_time = self.quotas.throttle_time(context, size)?;
+        if self.is_read_by_broker(context) { None } else { Some(throttle_time) }
+    }
+}
+
+impl Node {
+    /// Returns true if another broker sent this request to read `_schemas` or `__remote_log_metadata`. Such a broker
+    /// reads as a consumer does, but client quotas must not apply to it. Otherwise busy applications that share a
+    /// default quota with the brokers would stop the schema registry and tiered storage.
+    pub(crate) fn is_read_by_broker(&self, context: &Context) -> bool {
+        MetadataReader::has_client_id(context.client_id())
+            && matches!(context.key(), ApiKey::Fetch | ApiKey::ListOffsets)
+            && *context.session().listener == *self.config().listeners.inter_broker
+            && self.security.may_replicate(context)
     }
 }
 

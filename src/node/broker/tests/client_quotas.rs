@@ -162,6 +162,23 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_brokers_own_reads_of_internal_topics_are_not_throttled() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(&dir).await;
+    let mut admin = Client::connect(node.addresses()[0], "admin").await;
+    assert_eq!(admin.create(7, "a").await, (0, 0));
+    admin.send(9, &produce(1, 15)).await;
+    for (id, is_throttled) in
+        [("broker-2-schemas", false), ("broker-2-remote-log-metadata", false), ("broker-2-orders", true)]
+    {
+        admin.set_quota(id, "consumer_byte_rate", 1_000.0).await;
+        let (bytes, throttle_ms) = Client::connect(node.addresses()[0], id).await.fetch().await;
+        assert_eq!((bytes == 0, throttle_ms > 0), (is_throttled, is_throttled), "{id}");
+    }
+    node.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn controller_mutations_above_the_quota_are_rejected_or_throttled() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir).await;

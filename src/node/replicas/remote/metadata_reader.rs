@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Address, ChannelBuilder, Pool};
+use host::clock::monotonic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
+use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest};
 use kafka_protocol::protocol::StrBytes;
 use model::{ErrorCode, InternalTopic, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 use storage::log::ReadError;
@@ -77,6 +78,14 @@ impl MetadataReader {
         Self { topic, metadata, partitions, pool }
     }
 
+    /// Returns true for the `client.id` of a reader on any broker, such as `broker-2-schemas`.
+    pub fn has_client_id(client_id: &str) -> bool {
+        let Some((broker, name)) = client_id.strip_prefix("broker-").and_then(|it| it.split_once('-')) else {
+            return false;
+        };
+        broker.parse::<i32>().is_ok() && matches!(name, "schemas" | "remote-log-metadata")
+    }
+
     /// Returns the start or the end offset of the partition. The end offset is above every write that was acknowledged
     /// before this call (KIP-207).
     pub async fn offset(&self, source: Source, bound: Bound) -> Result<Offset, PartitionError> {
@@ -126,7 +135,7 @@ impl MetadataReader {
         });
         let topic = FetchTopic::default().with_topic_id(first.topic_id.0).with_partitions(partitions.collect());
         let request = FetchRequest::default().with_max_bytes(8 * READ_BYTES as i32).with_topics(vec![topic]);
-        let response = self.call(first.leader, &request).await;
+        let response = self.fetch(first.leader, &request).await;
         let read = |(source, _): &(Source, Position)| match &response {
             Err(error) => Read::Failed(error.clone().into()),
             Ok(response) => {
@@ -136,6 +145,23 @@ impl MetadataReader {
             }
         };
         wanted.iter().map(read).collect()
+    }
+
+    /// Sends a fetch. A leader that runs Apache Kafka or an earlier release applies its client quotas to this reader,
+    /// and leaves the partitions out of a throttled response. In that case, waits as told and asks again.
+    async fn fetch(&self, leader: NodeId, request: &FetchRequest) -> Result<FetchResponse, LinkError> {
+        let deadline = monotonic().plus(TIMEOUT);
+        loop {
+            let response = self.call(leader, request).await?;
+            if response.throttle_time_ms <= 0 || !response.responses.is_empty() {
+                return Ok(response);
+            }
+            let pause = Duration::from_millis(response.throttle_time_ms.unsigned_abs().into());
+            if monotonic().plus(pause) > deadline {
+                return Err(ErrorCode::ThrottlingQuotaExceeded.into());
+            }
+            host::task::sleep(pause).await;
+        }
     }
 
     async fn read_locally(&self, source: Source, position: Position) -> Result<Read, PartitionError> {
