@@ -73,6 +73,10 @@ impl RemoteSegments {
                 }
             }
         }
+        if self.is_empty() {
+            // An emptied B-tree keeps its last node, which adds up to 2 kB for each partition.
+            *self = Self { deleted_end: self.deleted_end, ..Self::default() };
+        }
         debug_assert_eq!(self.by_end.len(), self.ends.len(), "each segment should be found by its end and by its id");
         debug_assert!(self.abandoned.len() <= self.ends.len(), "a deleted segment should be forgotten");
     }

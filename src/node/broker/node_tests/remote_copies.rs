@@ -184,12 +184,10 @@ async fn local_retention_keeps_what_an_older_copy_of_the_store_lacks_until_it_is
         fs::remove_file(object).unwrap();
     }
 
-    tiered.retain_from(Offset(1)).await;
-    let finished =
-        || tiered.segments(&tiered.pair.leader).all().filter(|it| it.state == SegmentState::CopyFinished).count();
-    until("both segments are uploaded again", || finished() == 5).await;
-    tiered.until_copied(last).await;
+    // Another record pushes all three segments out of `local.retention.bytes`.
+    tiered.append(0);
     tiered.retain_from(last.plus(1)).await;
+    assert_eq!(files_in(tiered.store.path()).len(), 3 * 3 + 1, "the store should have all three segments again");
     tiered.pair.stop().await;
 }
 
@@ -201,5 +199,20 @@ async fn local_retention_goes_on_while_the_store_is_down() {
     fs::rename(&tiered.store, &away).unwrap();
     tiered.seal_one();
     tiered.retain_from(uploaded.plus(1)).await;
+    tiered.pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_emptied_partition_is_remembered_until_its_topic_is_deleted() {
+    let tiered = Tiered::empty(None).await;
+    let last = tiered.seal_one();
+    tiered.until_copied(last).await;
+    tiered.replica(&tiered.pair.leader).delete_records(last.plus(1)).unwrap().unwrap();
+    let segments = || tiered.segments(&tiered.pair.leader);
+    until("the remote segment is deleted", || segments().is_empty()).await;
+    assert_ne!(*segments(), RemoteSegments::default(), "a new leader needs to know how far segments were deleted");
+    let topics = vec![controller::TopicRef { name: None, id: tiered.topic }];
+    decide(&tiered.pair.leader, Event::DeleteTopics(controller::DeleteTopics { topics })).await;
+    until("the partition is forgotten", || *segments() == RemoteSegments::default()).await;
     tiered.pair.stop().await;
 }

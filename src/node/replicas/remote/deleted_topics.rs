@@ -58,6 +58,7 @@ pub(super) async fn run(tier: &Tier, deadlines: &Deadlines) {
     loop {
         host::task::sleep(tier.interval()).await;
         deadlines.forget_old();
+        forget_emptied(tier).await;
         let before = std::mem::take(&mut seen);
         for (topic, index, metadata_leader) in tier.topic.all() {
             let Some(segments) = tier.topic.segments(topic, index).ok().filter(|_| is_gone(tier, topic)) else {
@@ -84,6 +85,19 @@ pub(super) async fn run(tier: &Tier, deadlines: &Deadlines) {
             }
         }
     }
+}
+
+/// Frees the memory of the deleted topics' partitions whose remote segments are all gone.
+async fn forget_emptied(tier: &Tier) {
+    let mut deleted = tier.topic.emptied_topics();
+    deleted.retain(|topic| is_gone(tier, *topic));
+    // A topic is also missing while this broker is behind the cluster's metadata, so catch up and look again. After a
+    // failure, the next round does so.
+    if deleted.is_empty() || tier.link.catch_up().await.is_err() {
+        return;
+    }
+    deleted.retain(|topic| is_gone(tier, *topic));
+    tier.topic.forget_emptied(&deleted);
 }
 
 async fn delete_all(tier: &Tier, topic: TopicId, index: PartitionIndex) -> Result<(), TierError> {

@@ -27,8 +27,8 @@ pub(super) struct MetadataPartition {
     pub position: Position,
     /// True once the partition has been read to its end.
     pub is_ready: bool,
-    /// The segments of each tiered partition. An entry stays even when its last segment is gone, because it still
-    /// records how far segments were deleted.
+    /// The segments of each tiered partition. An entry stays after its last segment is gone, because it still records
+    /// how far segments were deleted. It is removed once its topic is deleted too.
     pub segments: BTreeMap<(TopicId, PartitionIndex), Arc<RemoteSegments>>,
     /// The first claim of a store, which is the one that counts (`identity.rs`).
     pub claim: Option<StoreClaim>,

@@ -3,7 +3,7 @@
 //! A broker applies a change only when it reads the change back from the topic, even if it has written it itself. So
 //! all brokers see the same changes in the same order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -90,6 +90,24 @@ impl MetadataTopic {
         drop(read);
         let with_leader = |(topic, index)| Some((topic, index, self.source_of(topic, index).ok()?.leader));
         keys.into_iter().filter_map(with_leader).collect()
+    }
+
+    /// Returns the topics that have a partition whose remote segments have all been deleted.
+    pub fn emptied_topics(&self) -> BTreeSet<TopicId> {
+        let mut topics = BTreeSet::new();
+        for ((topic, _), segments) in self.read.lock().values().flat_map(|it| &it.segments) {
+            if segments.is_empty() {
+                topics.insert(*topic);
+            }
+        }
+        topics
+    }
+
+    /// Forgets those partitions of deleted topics that have no remote segment left.
+    pub fn forget_emptied(&self, deleted: &BTreeSet<TopicId>) {
+        for partition in self.read.lock().values_mut() {
+            partition.segments.retain(|(topic, _), segments| !segments.is_empty() || !deleted.contains(topic));
+        }
     }
 
     /// Returns the remote segments of each partition that has at least one finished copy.
