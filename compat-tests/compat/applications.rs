@@ -17,13 +17,16 @@ use super::{Entry, Tier};
 /// on the command line contains "application".
 pub fn entries() -> Vec<Entry> {
     let mut entries = vec![
-        Entry::isolated("application Kafka Streams under kills", word_count::run),
-        Entry::isolated("application Kafka Streams in a streams group under kills", word_count::run).tier(Tier::All),
+        Entry::isolated_with("application Kafka Streams under kills", "classic", word_count::run),
+        Entry::isolated_with("application Kafka Streams in a streams group under kills", "streams", word_count::run)
+            .tier(Tier::All),
         Entry::isolated("application TransactionalMessageCopier under kills", copier::run),
         Entry::shared("application Trogdor", trogdor::run),
         Entry::shared("application Kafka Connect", connect::run).tier(Tier::All),
     ];
-    let copy = |name| Entry::shared(format!("application {name}"), copies::run).tier(Tier::All);
-    entries.extend(copies::names().map(|name| copy(name).needs(&[Need::Java, Need::Kcat, Need::Python])));
+    for (name, program) in copies::APPLICATIONS {
+        let entry = Entry::shared_with(format!("application {name}"), *program, copies::run);
+        entries.push(entry.tier(Tier::All).needs(&[Need::Java, Need::Kcat, Need::Python]));
+    }
     entries
 }

@@ -52,9 +52,9 @@ pub fn entries(options: &Options) -> Vec<Entry> {
             let name = format!("client {} {scenario}", client.name);
             // Scenarios that stop the broker, or need another listener or old logs, get brokers of their own.
             let entry = if matches!(*scenario, "reconnect" | "sasl-ssl" | "mtls" | "history") {
-                Entry::isolated(name, run)
+                Entry::isolated_with(name, (client, *scenario), run)
             } else {
-                Entry::shared(name, run)
+                Entry::shared_with(name, (client, *scenario), run)
             };
             entries.push(entry.tier(tier(client, scenario)).needs(client.program.needs()));
         }
@@ -81,12 +81,7 @@ pub fn write_page(date: &str) -> Result<()> {
     page::replace("clients", &matrix::markdown(date, &outcomes)?)
 }
 
-fn run(harness: &Harness, name: &str) -> Result<String> {
-    let mut words = name.split(' ').skip(1);
-    let mut word = || words.next().unwrap_or_default();
-    let (client, scenario) = (word(), word());
-    let client = CLIENTS.iter().find(|it| it.name == client).with_context(|| format!("no client {client}"))?;
-    let scenario = SCENARIOS.iter().find(|it| **it == scenario).with_context(|| format!("no scenario {scenario}"))?;
+fn run(harness: &Harness, _: &str, (client, scenario): (&'static Client, &'static str)) -> Result<String> {
     let result = run_scenario(harness, client, scenario);
     OUTCOMES.lock().unwrap_or_else(PoisonError::into_inner).insert((client.name, scenario), result.is_ok());
     result

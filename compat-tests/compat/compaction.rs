@@ -28,8 +28,8 @@ pub fn entries() -> Vec<Entry> {
         Entry::isolated("compaction in bounded memory", |harness, name| {
             memory::bounded(harness.options.against, &harness.folder(name)?)
         }),
-        Entry::shared("compaction by LogCompactionTester, none", tester),
-        Entry::shared("compaction by LogCompactionTester, zstd", tester),
+        Entry::shared_with("compaction by LogCompactionTester, none", "none", tester),
+        Entry::shared_with("compaction by LogCompactionTester, zstd", "zstd", tester),
         Entry::isolated("compaction and retention by Kafka of what Ottla wrote", by_kafka::all_work).tier(Tier::All),
         Entry::isolated("compaction by Kafka of corrected offset commits", by_kafka::after_correction).tier(Tier::All),
         Entry::isolated("compaction finds Kafka's headers in the coordinators' batches", by_kafka::same_headers)
@@ -67,8 +67,7 @@ fn same_transactions(harness: &Harness, name: &str) -> Result<String> {
 }
 
 /// Runs Apache Kafka's `LogCompactionTester`: it updates and deletes many keys and verifies the last value of each.
-fn tester(harness: &Harness, name: &str) -> Result<String> {
-    let codec = name.rsplit(' ').next().unwrap_or_default();
+fn tester(harness: &Harness, _: &str, codec: &str) -> Result<String> {
     let layout = Layout::default()
         .with("log.segment.bytes", "1048576")
         .with("log.cleaner.min.cleanable.ratio", "0.01")

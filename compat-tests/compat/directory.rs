@@ -24,36 +24,49 @@ use crate::kit::{Broker, Kind, Layout, Quorum, Stopwatch, programs};
 /// Time limit for a configuration change to reach the broker.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Who writes a directory, who opens it next, and how each of them stops.
+#[derive(Clone, Copy)]
+struct Exchange {
+    writer: Kind,
+    reader: Kind,
+    /// True if the brokers are stopped with SIGTERM, false if they are killed.
+    clean: bool,
+}
+
 pub fn entries(options: &Options) -> Vec<Entry> {
     let (ours, kafka) = (options.against, Kind::Kafka);
     let pairs = if ours == kafka { vec![(kafka, kafka)] } else { vec![(ours, kafka), (kafka, ours)] };
     let mut entries = Vec::new();
-    for (writer, reader) in pairs {
-        let name = format!("directory with a streams group {} to {} and back", writer.name(), reader.name());
-        entries.push(Entry::isolated(name, streams::run).tier(Tier::All));
-        for signal in ["SIGTERM", "SIGKILL"] {
-            for quorum in ["dynamic", "static"] {
-                let name = check_name(writer, reader, quorum, signal);
-                // Earlier releases format directories differently, and at lower feature levels.
-                if ours != kafka && (quorum == "dynamic") == (signal == "SIGKILL") {
-                    entries.push(Entry::isolated(format!("{name}, {}", Release::Second.version()), run));
-                    let with_4_3 = format!("{name}, {}", Release::AllTools.version());
-                    entries.push(Entry::isolated(with_4_3, run).tier(Tier::All));
-                }
-                let tier = if (quorum, signal) == ("dynamic", "SIGKILL") { Tier::Ci } else { Tier::Slice };
-                entries.push(Entry::isolated(name, run).tier(tier));
-            }
-            let way = format!("{} to {} and back, {signal}", writer.name(), reader.name());
-            entries.push(Entry::isolated(format!("directory with groups {way}"), groups::run));
-            entries.push(Entry::isolated(format!("directory with transactions {way}"), transactions::run));
-            // A three-node Kafka cluster is slow, so the slice has only one signal for each direction.
-            let tier = if (writer == kafka) == (signal == "SIGKILL") { Tier::Slice } else { Tier::All };
-            entries.push(Entry::isolated(format!("directory three {way}"), three::run).tier(tier));
-        }
+    for pair @ (writer, reader) in pairs {
         let way = format!("{} to {}", writer.name(), reader.name());
-        let turns = Entry::isolated(format!("directory with a share group {way} and back"), share_groups::take_turns);
-        let mixed = Entry::isolated(format!("cluster mixed, share state from {way}"), share_groups::mixed);
-        entries.extend([turns, mixed].map(|entry| entry.tier(Tier::All)));
+        let name = format!("directory with a streams group {way} and back");
+        entries.push(Entry::isolated_with(name, pair, streams::run).tier(Tier::All));
+        for (signal, clean) in [("SIGTERM", true), ("SIGKILL", false)] {
+            let exchange = Exchange { writer, reader, clean };
+            for (kind, quorum) in [("dynamic", Quorum::Dynamic), ("static", Quorum::Static)] {
+                let name = format!("directory {way} and back, {kind} quorum, {signal}");
+                let with = |release: Release| {
+                    Entry::isolated_with(format!("{name}, {}", release.version()), (exchange, quorum, release), run)
+                };
+                let is_dynamic = quorum == Quorum::Dynamic;
+                // Earlier releases format directories differently, and at lower feature levels.
+                if ours != kafka && is_dynamic != clean {
+                    entries.extend([with(Release::Second), with(Release::AllTools).tier(Tier::All)]);
+                }
+                let tier = if is_dynamic && !clean { Tier::Ci } else { Tier::Slice };
+                entries.push(Entry::isolated_with(name, (exchange, quorum, Release::Judge), run).tier(tier));
+            }
+            let name = |subject: &str| format!("directory {subject} {way} and back, {signal}");
+            entries.push(Entry::isolated_with(name("with groups"), exchange, groups::run));
+            entries.push(Entry::isolated_with(name("with transactions"), exchange, transactions::run));
+            // A three-node Kafka cluster is slow, so the slice has only one signal for each direction.
+            let tier = if (writer == kafka) == clean { Tier::All } else { Tier::Slice };
+            entries.push(Entry::isolated_with(name("three"), exchange, three::run).tier(tier));
+        }
+        let name = format!("directory with a share group {way} and back");
+        entries.push(Entry::isolated_with(name, pair, share_groups::take_turns).tier(Tier::All));
+        let name = format!("cluster mixed, share state from {way}");
+        entries.push(Entry::isolated_with(name, pair, share_groups::mixed).tier(Tier::All));
     }
     if ours != kafka {
         entries.push(Entry::isolated("directory migrated from ZooKeeper", zookeeper::run).tier(Tier::All));
@@ -61,17 +74,9 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     entries
 }
 
-fn check_name(writer: Kind, reader: Kind, quorum: &str, signal: &str) -> String {
-    format!("directory {} to {} and back, {quorum} quorum, {signal}", writer.name(), reader.name())
-}
-
-fn run(harness: &Harness, name: &str) -> Result<String> {
-    let words: Vec<&str> = name.split([' ', ',']).collect();
-    let (writer, reader) = writer_and_reader(name);
-    let quorum = if words.contains(&"dynamic") { Quorum::Dynamic } else { Quorum::Static };
-    let clean = words.contains(&"SIGTERM");
+fn run(harness: &Harness, name: &str, (exchange, quorum, release): (Exchange, Quorum, Release)) -> Result<String> {
+    let Exchange { writer, reader, clean } = exchange;
     let stop_or_kill = |broker: Broker| if clean { broker.stop() } else { Ok(broker.kill()) };
-    let release = Release::of(name);
     let layout = Layout { quorum, dirs: 2, release, ..Layout::default() };
     let node_id = layout.node_id;
     let state_of = |broker: &Broker| state::state(&harness.tools, &broker.address(), node_id);
@@ -96,13 +101,6 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     same(&written, &state_of(&broker)?, "after the second exchange")?;
     broker.stop()?;
     Ok(format!("{} lines of state matched; read {files_read} files", written.lines().count()))
-}
-
-/// Returns the writer and the reader of a check: the words before and after `to` in its name.
-fn writer_and_reader(name: &str) -> (Kind, Kind) {
-    let kind = |word: Option<&str>| if word == Some("kafka") { Kind::Kafka } else { Kind::Ottla };
-    let (writer, reader) = name.split_once(" to ").unwrap_or_default();
-    (kind(writer.rsplit(' ').next()), kind(reader.split(' ').next()))
 }
 
 /// Writes the initial data. It covers topics with and without configs, every codec, keys, headers, tombstones, an

@@ -60,20 +60,48 @@ pub struct Entry {
     pub phase: Phase,
     /// True if the check bounds a time with [`Harness::allow`].
     pub bounds_time: bool,
-    pub run: fn(&Harness, &str) -> Result<String>,
+    pub run: Box<Run>,
 }
+
+/// Runs a check, and returns a remark for the report. The text is the check's name, which also names its folder.
+type Run = dyn Fn(&Harness, &str) -> Result<String> + Send + Sync;
 
 impl Entry {
     /// A check that needs no broker of its own, and may share one with other checks. Unless it says otherwise, it is in
     /// [`Tier::Slice`], and needs Java and kcat.
     pub fn shared(name: impl Into<String>, run: fn(&Harness, &str) -> Result<String>) -> Self {
-        let (tier, needs) = (Tier::Slice, vec![Need::Java, Need::Kcat]);
-        Self { name: name.into(), own_directory: false, tier, needs, phase: Phase::Busy, bounds_time: false, run }
+        Self::shared_with(name, run, |harness, name, run| run(harness, name))
+    }
+
+    /// The same as [`Entry::shared`], for one of several checks that differ in a `scenario`, which is passed to `run`.
+    pub fn shared_with<S: Copy + Send + Sync + 'static>(
+        name: impl Into<String>,
+        scenario: S,
+        run: fn(&Harness, &str, S) -> Result<String>,
+    ) -> Self {
+        Self {
+            name: name.into(),
+            own_directory: false,
+            tier: Tier::Slice,
+            needs: vec![Need::Java, Need::Kcat],
+            phase: Phase::Busy,
+            bounds_time: false,
+            run: Box::new(move |harness, name| run(harness, name, scenario)),
+        }
     }
 
     /// The same as [`Entry::shared`], for a check that starts and stops its own brokers.
     pub fn isolated(name: impl Into<String>, run: fn(&Harness, &str) -> Result<String>) -> Self {
         Self { own_directory: true, ..Self::shared(name, run) }
+    }
+
+    /// The same as [`Entry::shared_with`], for a check that starts and stops its own brokers.
+    pub fn isolated_with<S: Copy + Send + Sync + 'static>(
+        name: impl Into<String>,
+        scenario: S,
+        run: fn(&Harness, &str, S) -> Result<String>,
+    ) -> Self {
+        Self { own_directory: true, ..Self::shared_with(name, scenario, run) }
     }
 
     pub fn tier(self, tier: Tier) -> Self {

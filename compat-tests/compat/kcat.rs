@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use checks::Need;
 
 use super::harness::Harness;
@@ -14,7 +14,7 @@ const CODECS: &[&str] = &["none", "gzip", "snappy", "lz4", "zstd"];
 const FORMAT: &str = "%p %o %k=%s %h %S\\n";
 
 pub fn entries() -> Vec<Entry> {
-    let codecs = CODECS.iter().map(|codec| Entry::shared(format!("kcat round trip {codec}"), round_trip));
+    let codecs = CODECS.iter().map(|codec| Entry::shared_with(format!("kcat round trip {codec}"), *codec, round_trip));
     let others = [
         Entry::shared("kcat list", list),
         Entry::shared("kcat null and tombstone", nulls_and_tombstones),
@@ -44,9 +44,8 @@ fn list(harness: &Harness, _: &str) -> Result<String> {
 }
 
 /// Produces and consumes several batches of records with keys, headers and some empty values.
-fn round_trip(harness: &Harness, name: &str) -> Result<String> {
+fn round_trip(harness: &Harness, _: &str, codec: &str) -> Result<String> {
     let address = &harness.judged()?.address;
-    let codec = name.rsplit(' ').next().context("the check's name should end with a codec")?;
     let topic = format!("k-{codec}");
     let (mut input, mut expected) = (String::new(), String::new());
     for n in 0..500 {

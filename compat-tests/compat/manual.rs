@@ -56,8 +56,9 @@ pub fn entries() -> Vec<Entry> {
         .needs(&[Need::Python, Need::Manual]),
         Entry::isolated("recipe of the manual Kafka Connect", connect).needs(&[Need::Java, Need::Manual]),
     ];
-    for (title, needs, _) in RECIPES {
-        entries.push(Entry::isolated(format!("recipe of the manual {title}"), recipe).needs(needs));
+    for (title, needs, proof) in RECIPES {
+        entries
+            .push(Entry::isolated_with(format!("recipe of the manual {title}"), (title, proof), recipe).needs(needs));
     }
     entries.into_iter().map(|entry| entry.tier(Tier::All)).collect()
 }
@@ -115,8 +116,7 @@ fn connect(harness: &Harness, name: &str) -> Result<String> {
     Ok(format!("{} blocks", blocks.len()))
 }
 
-fn recipe(harness: &Harness, name: &str) -> Result<String> {
-    let (title, _, proof) = RECIPES.into_iter().find(|(title, ..)| name.ends_with(title)).context("no such recipe")?;
+fn recipe(harness: &Harness, name: &str, (title, proof): (&str, &str)) -> Result<String> {
     let folder = harness.folder(name)?;
     let page = read("docs/testing.md")?;
     let section = page.split("\n## ").find(|section| section.lines().next() == Some(title));

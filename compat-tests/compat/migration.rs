@@ -14,13 +14,16 @@ use crate::kit::jars::Release;
 use cluster::{BROKERS, SecureCluster};
 use traffic::Traffic;
 
-const COMBINED: &str = "cluster migration of combined nodes";
-
 pub fn entries() -> Vec<Entry> {
-    let releases = [Release::Judge, Release::Second].map(Release::version);
-    let names = releases.iter().flat_map(|it| [format!("cluster migration, {it}"), format!("{COMBINED}, {it}")]);
-    let entries = names.map(|name| Entry::isolated(name, there_and_back).needs(&[Need::Java]));
-    entries.chain([Entry::isolated("migration with MirrorMaker", mirror::run)]).map(|it| it.tier(Tier::All)).collect()
+    let mut entries = Vec::new();
+    for release in [Release::Judge, Release::Second] {
+        for (name, is_combined) in [("cluster migration", false), ("cluster migration of combined nodes", true)] {
+            let name = format!("{name}, {}", release.version());
+            entries.push(Entry::isolated_with(name, (release, is_combined), there_and_back).needs(&[Need::Java]));
+        }
+    }
+    entries.push(Entry::isolated("migration with MirrorMaker", mirror::run));
+    entries.into_iter().map(|it| it.tier(Tier::All)).collect()
 }
 
 /// Returns the nodes that each step stops together, and the program that it starts on them.
@@ -38,9 +41,9 @@ fn steps(cluster: &SecureCluster) -> Vec<(Vec<i32>, Kind)> {
 }
 
 /// Returns the longest wait of each kind of client in each step.
-fn there_and_back(harness: &Harness, name: &str) -> Result<String> {
-    let (release, dir) = (Release::of(name), harness.folder(name)?);
-    let mut cluster = SecureCluster::start(release, name.starts_with(COMBINED), &dir)?;
+fn there_and_back(harness: &Harness, name: &str, (release, is_combined): (Release, bool)) -> Result<String> {
+    let dir = harness.folder(name)?;
+    let mut cluster = SecureCluster::start(release, is_combined, &dir)?;
     let mut traffic = Traffic::start(release, &cluster.client_file("admin"), &dir)?;
     cluster.settle()?;
     cluster.migrate_check()?;

@@ -15,9 +15,11 @@ use crate::kit::jars::Release;
 use crate::kit::{Cluster, Kind, Layout, programs};
 
 pub fn entries() -> Vec<Entry> {
-    let versions = [Release::Judge, Release::Second, Release::Oldest].map(Release::version);
-    let promotions = versions.map(|it| Entry::isolated(format!("mirror promotion, {it}"), promotion::run));
-    let failovers = versions.map(|it| Entry::isolated(format!("mirror failover, {it}"), failover::run));
+    let releases = [Release::Judge, Release::Second, Release::Oldest];
+    let promotions =
+        releases.map(|it| Entry::isolated_with(format!("mirror promotion, {}", it.version()), it, promotion::run));
+    let failovers =
+        releases.map(|it| Entry::isolated_with(format!("mirror failover, {}", it.version()), it, failover::run));
     let sources = [
         Entry::isolated("mirror source with tokens", unusual::with_tokens),
         Entry::isolated("mirror source without topic ids", unusual::without_ids),

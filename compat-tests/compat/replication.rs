@@ -40,9 +40,6 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const IDLE_TIME: Duration = Duration::from_secs(3);
 const COORDINATOR_NOT_AVAILABLE: i16 = 15;
 
-/// Name suffix of the checks whose nodes encrypt their connections and authenticate to each other.
-const SECURE: &str = "with TLS and logins";
-
 pub fn entries() -> Vec<Entry> {
     vec![
         Entry::isolated("cluster story", |harness, name| run(harness.options.against, &harness.folder(name)?))
@@ -65,20 +62,20 @@ pub fn entries() -> Vec<Entry> {
             balance::add_a_broker(&harness.folder(name)?, &mut Dice::seeded())
         })
         .needs(&[]),
-        Entry::isolated("cluster repairs", repairs).tier(Tier::All),
-        Entry::isolated("cluster repairs from kafka", repairs).tier(Tier::All),
-        Entry::isolated("cluster mixed under ottla", mixed).tier(Tier::Ci),
-        Entry::isolated("cluster mixed under kafka", mixed).tier(Tier::Ci),
-        Entry::isolated(format!("cluster mixed under ottla, {SECURE}"), mixed),
-        Entry::isolated(format!("cluster mixed under ottla, {}", Release::Second.version()), mixed),
-        Entry::isolated(format!("cluster mixed under kafka, {}", Release::Second.version()), mixed),
+        Entry::isolated_with("cluster repairs", Kind::Ottla, repairs).tier(Tier::All),
+        Entry::isolated_with("cluster repairs from kafka", Kind::Kafka, repairs).tier(Tier::All),
+        mixed(Kind::Ottla, Release::Judge, false).tier(Tier::Ci),
+        mixed(Kind::Kafka, Release::Judge, false).tier(Tier::Ci),
+        mixed(Kind::Ottla, Release::Judge, true),
+        mixed(Kind::Ottla, Release::Second, false),
+        mixed(Kind::Kafka, Release::Second, false),
         Entry::isolated("cluster far apart", |harness, name| {
             // Stay within the limit of 10,000 metadata records per request: the topic takes one record, and so does
             // each partition.
             let partitions = if harness.options.all { 9_999 } else { 2_000 };
             far_apart::run(harness.options.against, &harness.folder(name)?, partitions)
         }),
-        Entry::isolated(format!("cluster mixed under kafka, {SECURE}"), mixed).tier(Tier::All),
+        mixed(Kind::Kafka, Release::Judge, true).tier(Tier::All),
         Entry::isolated("cluster voters grow and are replaced", |harness, name| {
             voters::grow_and_replace(&harness.folder(name)?, &mut Dice::seeded())
         })
@@ -87,44 +84,53 @@ pub fn entries() -> Vec<Entry> {
             voters::take_over_and_give_back(&harness.folder(name)?)
         })
         .tier(Tier::All),
-        changed_voters("cluster voters after procedures, from static, combined", procedures),
-        changed_voters("cluster voters after procedures, from static, separate", procedures),
-        changed_voters("cluster voters after procedures, dynamic, combined", procedures),
-        changed_voters("cluster voters after procedures, dynamic, separate", procedures),
-        changed_voters("cluster voters after logins, static", logins),
-        changed_voters("cluster voters after logins, dynamic", logins),
+        changed_voters("cluster voters after procedures, from static, combined", Roles::Combined, from_static),
+        changed_voters("cluster voters after procedures, from static, separate", Roles::Separate, from_static),
+        changed_voters("cluster voters after procedures, dynamic, combined", Roles::Combined, dynamic),
+        changed_voters("cluster voters after procedures, dynamic, separate", Roles::Separate, dynamic),
+        changed_voters("cluster voters after logins, static", Quorum::Static, logins),
+        changed_voters("cluster voters after logins, dynamic", Quorum::Dynamic, logins),
     ]
 }
 
-fn changed_voters(name: &str, run: fn(&Harness, &str) -> Result<String>) -> Entry {
-    Entry::isolated(name, run).tier(Tier::All).needs(&[])
+fn changed_voters<S: Copy + Send + Sync + 'static>(
+    name: &str,
+    scenario: S,
+    run: fn(&Harness, &str, S) -> Result<String>,
+) -> Entry {
+    Entry::isolated_with(name, scenario, run).tier(Tier::All).needs(&[])
 }
 
-fn procedures(harness: &Harness, name: &str) -> Result<String> {
-    let roles = if name.ends_with("combined") { Roles::Combined } else { Roles::Separate };
-    if name.contains("from static") {
-        voters::procedures::from_a_static_quorum(&harness.folder(name)?, roles)
-    } else {
-        voters::procedures::with_a_dynamic_quorum(&harness.folder(name)?, roles)
-    }
+fn from_static(harness: &Harness, name: &str, roles: Roles) -> Result<String> {
+    voters::procedures::from_a_static_quorum(&harness.folder(name)?, roles)
 }
 
-fn logins(harness: &Harness, name: &str) -> Result<String> {
-    let quorum = if name.ends_with("static") { Quorum::Static } else { Quorum::Dynamic };
+fn dynamic(harness: &Harness, name: &str, roles: Roles) -> Result<String> {
+    voters::procedures::with_a_dynamic_quorum(&harness.folder(name)?, roles)
+}
+
+fn logins(harness: &Harness, name: &str, quorum: Quorum) -> Result<String> {
     voters::logins::turn_on(&harness.folder(name)?, quorum)
 }
 
-fn repairs(harness: &Harness, name: &str) -> Result<String> {
-    let third = if name.ends_with("kafka") { Kind::Kafka } else { Kind::Ottla };
+fn repairs(harness: &Harness, name: &str, third: Kind) -> Result<String> {
     rot::flip_and_verify(third, &harness.tools, &harness.folder(name)?, &mut Dice::seeded())
 }
 
-/// Runs two Ottla brokers and one Apache Kafka broker in one cluster, and kills each once.
-fn mixed(harness: &Harness, name: &str) -> Result<String> {
-    let controller = if name.contains("under ottla") { Kind::Ottla } else { Kind::Kafka };
-    let brokers = [Kind::Ottla, Kind::Kafka, Kind::Ottla];
-    let release_and_security = (Release::of(name), name.ends_with(SECURE));
-    mixed::kill_each_broker(controller, &brokers, release_and_security, &harness.folder(name)?, &mut Dice::seeded())
+/// Returns a check that runs two Ottla brokers and one Apache Kafka broker in one cluster, and kills each once. If
+/// `is_secure`, the nodes encrypt their connections and authenticate to each other.
+fn mixed(controller: Kind, release: Release, is_secure: bool) -> Entry {
+    let mut name = format!("cluster mixed under {}", controller.name());
+    if release != Release::Judge {
+        name = format!("{name}, {}", release.version());
+    }
+    if is_secure {
+        name.push_str(", with TLS and logins");
+    }
+    Entry::isolated_with(name, (controller, (release, is_secure)), |harness, name, (controller, setup)| {
+        let brokers = [Kind::Ottla, Kind::Kafka, Kind::Ottla];
+        mixed::kill_each_broker(controller, &brokers, setup, &harness.folder(name)?, &mut Dice::seeded())
+    })
 }
 
 fn run(kind: Kind, dir: &Path) -> Result<String> {

@@ -55,14 +55,6 @@ impl Release {
         }
     }
 
-    /// Returns the release with whose version a check's name ends; [`Release::Judge`] if there is none.
-    pub fn of(check: &str) -> Self {
-        [Self::Second, Self::AllTools, Self::Oldest]
-            .into_iter()
-            .find(|it| check.ends_with(it.version()))
-            .unwrap_or_default()
-    }
-
     /// Returns the options that make either program format a directory that this release can run.
     pub fn format_options(self) -> &'static [&'static str] {
         match self {

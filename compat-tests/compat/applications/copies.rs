@@ -4,7 +4,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use super::super::harness::Harness;
 use super::{output, program};
@@ -16,17 +16,12 @@ const RECORDS: usize = 2000;
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the command that runs an application. The caller adds the bootstrap servers and the input and output topics.
-type Program = fn() -> Result<Command>;
+pub type Program = fn() -> Result<Command>;
 
-const APPLICATIONS: &[(&str, Program)] =
+pub const APPLICATIONS: &[(&str, Program)] =
     &[("Spring", program::spring), ("Flink", program::flink), ("Quix Streams", program::quix)];
 
-pub fn names() -> impl Iterator<Item = &'static str> {
-    APPLICATIONS.iter().map(|(name, _)| *name)
-}
-
-pub fn run(harness: &Harness, name: &str) -> Result<String> {
-    let (_, command) = APPLICATIONS.iter().find(|(it, _)| name.contains(it)).context("no such application")?;
+pub fn run(harness: &Harness, name: &str, command: Program) -> Result<String> {
     let (target, dir, id) = (harness.judged()?, harness.folder(name)?, now_ms());
     let (from, to) = (format!("original-{id}"), format!("copy-{id}"));
     let mut connection = Connection::open(&target.address)?;

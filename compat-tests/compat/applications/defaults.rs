@@ -35,16 +35,15 @@ pub fn entries() -> Vec<Entry> {
             needs.push(Need::FileSystems);
         }
         let name = format!("default clients and a node that {}", failure.text());
-        Entry::isolated(name, run).tier(Tier::All).needs(&needs).in_phase(Phase::Alone)
+        Entry::isolated_with(name, failure, run).tier(Tier::All).needs(&needs).in_phase(Phase::Alone)
     };
     Failure::ALL.map(entry).into()
 }
 
-fn run(harness: &Harness, name: &str) -> Result<String> {
+fn run(harness: &Harness, name: &str, failure: Failure) -> Result<String> {
     if harness.options.against == Kind::Kafka {
         return Ok("Apache Kafka has no schema registry".to_owned());
     }
-    let failure = Failure::ALL.into_iter().find(|it| name.ends_with(it.text())).context("no such failure")?;
     let dir = harness.folder(name)?;
     let (mut java, mut python) = (program::defaults()?, Installed::Python("defaults").command()?);
     let mut stage = Stage::start(&dir, failure)?;

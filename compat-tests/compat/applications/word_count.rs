@@ -38,9 +38,8 @@ const STREAMS_GROUPS: &[(&str, &str)] = &[
     ("group.streams.heartbeat.interval.ms", "1000"),
 ];
 
-pub fn run(harness: &Harness, name: &str) -> Result<String> {
+pub fn run(harness: &Harness, name: &str, protocol: &str) -> Result<String> {
     let dir = harness.folder(name)?;
-    let protocol = if name.contains("streams group") { "streams" } else { "classic" };
     let mut nodes = kills::start_with(harness.options.against, &dir, STREAMS_GROUPS)?;
     let addresses = nodes.address_list();
     let mut connection = Connection::open(addresses.first().context("no nodes")?)?;

@@ -11,7 +11,7 @@ use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{DescribeGroupsRequest, GroupId, OffsetCommitRequest, OffsetFetchRequest};
 use kafka_protocol::protocol::StrBytes;
 
-use super::{create, produce, same, tool, writer_and_reader};
+use super::{Exchange, create, produce, same, tool};
 use crate::compat::dump;
 use crate::compat::harness::Harness;
 use crate::kit::broker::Node;
@@ -42,9 +42,7 @@ const EXPECTED_LINES: &[&str] = &[
 ];
 const OFFSETS: &str = "__consumer_offsets-0";
 
-pub fn run(harness: &Harness, name: &str) -> Result<String> {
-    let (writer, reader) = writer_and_reader(name);
-    let clean = name.contains("SIGTERM");
+pub(super) fn run(harness: &Harness, name: &str, Exchange { writer, reader, clean }: Exchange) -> Result<String> {
     let stop = |broker: Broker| if clean { broker.stop() } else { Ok(broker.kill()) };
     let layout = Layout::default()
         .with("offsets.topic.num.partitions", "1")

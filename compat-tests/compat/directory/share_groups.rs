@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use anyhow::{Result, ensure};
 
-use super::{create, produce, same, tool, writer_and_reader};
+use super::{create, produce, same, tool};
 use crate::compat::harness::Harness;
 use crate::kit::cluster::IDS;
-use crate::kit::{Broker, Layout, topology};
+use crate::kit::{Broker, Kind, Layout, topology};
 
 const GROUP: &str = "workers";
 const TOPIC: &str = "jobs";
@@ -23,8 +23,7 @@ fn layout() -> Layout {
         .with("group.share.heartbeat.interval.ms", "500")
 }
 
-pub fn take_turns(harness: &Harness, name: &str) -> Result<String> {
-    let (writer, reader) = writer_and_reader(name);
+pub fn take_turns(harness: &Harness, name: &str, (writer, reader): (Kind, Kind)) -> Result<String> {
     let mut broker = Broker::start(writer, &harness.folder(name)?, layout())?;
     create(harness, &broker, TOPIC, &[])?;
     start_group(harness, &broker)?;
@@ -44,8 +43,7 @@ pub fn take_turns(harness: &Harness, name: &str) -> Result<String> {
 }
 
 /// The first broker in the name leads the topic and coordinates the group. The second is the share coordinator.
-pub fn mixed(harness: &Harness, name: &str) -> Result<String> {
-    let (leader, coordinator) = writer_and_reader(name);
+pub fn mixed(harness: &Harness, name: &str, (leader, coordinator): (Kind, Kind)) -> Result<String> {
     let nodes = topology::three(&harness.folder(name)?, &layout().with("min.insync.replicas", "1"))?;
     // Controllers of both kinds cannot form a quorum, so the first node is the only one.
     let voters = format!("{}@127.0.0.1:{}", IDS[0], nodes[0].controller_port());

@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::{create, same, writer_and_reader};
+use super::{create, same};
 use crate::compat::applications::{output, word_count};
 use crate::compat::harness::Harness;
-use crate::kit::{Broker, Layout, programs};
+use crate::kit::{Broker, Kind, Layout, programs};
 use crate::raw::Connection;
 use crate::schema::json::call;
 use crate::wait::{self, not_yet};
@@ -17,8 +17,7 @@ use crate::wait::{self, not_yet};
 const TIMEOUT: Duration = Duration::from_secs(120);
 const WORDS: [&str; 5] = ["to", "be", "or", "not", "so"];
 
-pub fn run(harness: &Harness, name: &str) -> Result<String> {
-    let (writer, reader) = writer_and_reader(name);
+pub fn run(harness: &Harness, name: &str, (writer, reader): (Kind, Kind)) -> Result<String> {
     let dir = harness.folder(name)?;
     let layout = Layout::default()
         .with("offsets.topic.num.partitions", "1")

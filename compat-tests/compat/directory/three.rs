@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-use super::{same, writer_and_reader};
+use super::{Exchange, same};
 use crate::compat::harness::Harness;
 use crate::compat::script::sort_isr;
 use crate::compat::{dump, state};
@@ -20,9 +20,7 @@ const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 /// Time limit for followers to catch up and for broker sessions to expire.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-pub fn run(harness: &Harness, name: &str) -> Result<String> {
-    let (writer, reader) = writer_and_reader(name);
-    let clean = name.contains("SIGTERM");
+pub(super) fn run(harness: &Harness, name: &str, Exchange { writer, reader, clean }: Exchange) -> Result<String> {
     // Always check Apache Kafka's files as if after a crash: `Cluster::end` kills two of Kafka's nodes even in a clean
     // shutdown.
     let check_files = |kind: Kind, nodes: &[Node]| -> Result<usize> {

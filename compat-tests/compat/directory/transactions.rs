@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
     DescribeProducersRequest, DescribeTransactionsRequest, OffsetFetchRequest, TransactionalId,
 };
 
-use super::{create, same, writer_and_reader};
+use super::{Exchange, create, same};
 use crate::compat::dump;
 use crate::compat::harness::Harness;
 use crate::kit::broker::Node;
@@ -26,9 +26,7 @@ const IDS: [&str; 3] = ["committed", "aborted", "open"];
 /// Error codes of a coordinator that is not available yet or is loading its transactions.
 const RETRIABLE: [i16; 3] = [14, 15, 16];
 
-pub fn run(harness: &Harness, name: &str) -> Result<String> {
-    let (writer, reader) = writer_and_reader(name);
-    let clean = name.contains("SIGTERM");
+pub(super) fn run(harness: &Harness, name: &str, Exchange { writer, reader, clean }: Exchange) -> Result<String> {
     let stop = |broker: Broker| if clean { broker.stop() } else { Ok(broker.kill()) };
     let layout =
         Layout::default().with("offsets.topic.num.partitions", "1").with("transaction.state.log.num.partitions", "2");

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use super::super::Entry;
 use super::super::harness::Harness;
@@ -18,12 +18,11 @@ const PARTITIONS: i32 = 4;
 const STRATEGIES: &[&str] = &["range", "roundrobin", "cooperative-sticky"];
 
 pub fn entries() -> Vec<Entry> {
-    STRATEGIES.iter().map(|strategy| Entry::shared(format!("groups kcat {strategy}"), share)).collect()
+    STRATEGIES.iter().map(|strategy| Entry::shared_with(format!("groups kcat {strategy}"), *strategy, share)).collect()
 }
 
-fn share(harness: &Harness, name: &str) -> Result<String> {
+fn share(harness: &Harness, name: &str, strategy: &str) -> Result<String> {
     let folder = harness.folder(name)?;
-    let strategy = name.rsplit(' ').next().context("the check's name should end with a strategy")?;
     harness.with_broker("groups", layout(), |target| {
         let topic = format!("kcat-{strategy}");
         admin::create(&mut Connection::open(&target.address)?, &topic, PARTITIONS)?;

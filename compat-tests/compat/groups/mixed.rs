@@ -22,12 +22,14 @@ const ASSIGNORS: &[(&str, &str)] = &[
 ];
 
 pub fn entries() -> Vec<Entry> {
-    ASSIGNORS.iter().map(|(kind, _)| Entry::shared(format!("groups migration {kind}"), migrate)).collect()
+    ASSIGNORS
+        .iter()
+        .map(|(kind, assignor)| Entry::shared_with(format!("groups migration {kind}"), *assignor, migrate))
+        .collect()
 }
 
-fn migrate(harness: &Harness, name: &str) -> Result<String> {
+fn migrate(harness: &Harness, name: &str, assignor: &str) -> Result<String> {
     let folder = harness.folder(name)?;
-    let assignor = ASSIGNORS.iter().find(|(kind, _)| name.ends_with(kind)).map_or("", |(_, assignor)| assignor);
     let topic = name.replace(' ', "-");
     harness.with_broker("groups", layout(), |target| {
         let mut connection = Connection::open(&target.address)?;

@@ -31,12 +31,14 @@ const KINDS: &[(&str, &[&str])] = &[
 ];
 
 pub fn entries() -> Vec<Entry> {
-    KINDS.iter().map(|(kind, _)| Entry::shared(format!("groups VerifiableConsumer {kind}"), run_group)).collect()
+    KINDS
+        .iter()
+        .map(|kind| Entry::shared_with(format!("groups VerifiableConsumer {}", kind.0), *kind, run_group))
+        .collect()
 }
 
-fn run_group(harness: &Harness, name: &str) -> Result<String> {
+fn run_group(harness: &Harness, name: &str, (kind, args): (&str, &'static [&'static str])) -> Result<String> {
     let folder = harness.folder(name)?;
-    let (kind, args) = KINDS.iter().find(|(kind, _)| name.ends_with(kind)).context("no such kind")?;
     harness.with_broker("groups", layout(), |target| {
         let topic = format!("live-{}", kind.replace(' ', "-"));
         let mut connection = Connection::open(&target.address)?;

@@ -20,9 +20,9 @@ const PARTITION: &str = "events-0";
 /// The offset up to which the copy has got when the source is killed, at least.
 const COPIED: i64 = 200;
 
-pub fn run(harness: &Harness, name: &str) -> Result<String> {
+pub fn run(harness: &Harness, name: &str, release: Release) -> Result<String> {
     let dir = harness.folder(name)?;
-    let (source, cluster) = (Source::start(Release::of(name), &dir)?, start_destination(&dir)?);
+    let (source, cluster) = (Source::start(release, &dir)?, start_destination(&dir)?);
     let (new, addresses) = (cluster.addresses(), cluster.address_list());
     let (id, epoch) = admin::producer_id(&mut Connection::open(&addresses[0])?)?;
     let twin = Producer { id, epoch, sequence: 0 };

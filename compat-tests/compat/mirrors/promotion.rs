@@ -23,9 +23,9 @@ use crate::wait::eventually;
 const PARTITIONS: usize = 2;
 const COMPACT: (&str, &str) = ("cleanup.policy", "compact");
 
-pub fn run(harness: &Harness, name: &str) -> Result<String> {
+pub fn run(harness: &Harness, name: &str, release: Release) -> Result<String> {
     let dir = harness.folder(name)?;
-    let (mut source, mut cluster) = (Source::start(Release::of(name), &dir)?, start_destination(&dir)?);
+    let (mut source, mut cluster) = (Source::start(release, &dir)?, start_destination(&dir)?);
     let (old, new) = (source.broker.address(), cluster.addresses());
     let (mut java, mut kcat) = (Applications::start(&dir)?, KcatGroup::default());
     create_topics(source.broker.node())?;

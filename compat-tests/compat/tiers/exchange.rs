@@ -12,8 +12,8 @@ use crate::raw::admin;
 
 const TOPIC: &str = "exchanged";
 
-pub fn run(harness: &Harness, name: &str) -> Result<String> {
-    let (dir, is_compressed) = (harness.folder(name)?, name.ends_with("compressed"));
+pub fn run(harness: &Harness, name: &str, is_compressed: bool) -> Result<String> {
+    let dir = harness.folder(name)?;
     let store = Folder(dir.join("store"));
     let mut keys = [plugin::keys(&store, 200_000)?, plugin::single_node_keys()].concat();
     if is_compressed {
