@@ -93,11 +93,9 @@ impl RemoteSegments {
         self.sightings.clear();
     }
 
-    /// Notes that the store has lost a segment that it once had. The store may have lost others too, so all segments
-    /// that were found there count as unseen again.
-    pub fn note_loss(&mut self, id: Uuid, now: Timestamp) {
+    /// Forgets which segments were found in the store, but not which were absent.
+    pub fn forget_found(&mut self) {
         self.sightings.retain(|_, sighting| *sighting != Sighting::Present);
-        self.set_sighting(id, Sighting::Absent(now));
     }
 
     /// Returns the last time at which this broker failed to find the segment in its store, unless it has found the

@@ -3,8 +3,9 @@
 //! A segment can stay on the disk for days after its upload. If the store was put back to an older copy meanwhile, the
 //! local segment is the only one left. It then stays, and the leader uploads it again.
 //!
-//! If the store does not answer, the segment is deleted all the same, because this broker has seen it in the store
-//! before. Otherwise an outage of the store would fill the disks with segments that are already uploaded.
+//! If the store is down, the segment is deleted all the same, because this broker has seen it in the store before.
+//! Otherwise an outage of the store would fill the disks with segments that are already uploaded. One failed lookup is
+//! no outage: the store counts as down only if it does not answer for the cluster's mark either (`identity.rs`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use remote_storage::{ErrorKind, StoreError};
 
 use super::error::TierError;
 use super::tier::Tier;
-use super::trim;
+use super::{identity, trim};
 use crate::partition::Partition;
 use crate::slots::Slots;
 
@@ -24,8 +25,6 @@ use crate::slots::Slots;
 const AT_ONCE: i32 = 8;
 /// The time after which a lookup counts as unanswered.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// After this many unanswered lookups in a row, the store counts as down.
-const FAILURES_OF_OUTAGE: u32 = 3;
 /// The time for which a store that is down is not asked.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(30);
 
@@ -43,18 +42,30 @@ pub(super) async fn run(tier: Arc<Tier>, partition: Arc<Partition>, expired: Off
 async fn confirm(tier: &Tier, partition: &Partition, expired: Offset) -> Offset {
     let mut confirmed = partition.log().local_start_offset();
     while confirmed < expired {
-        match tier.last_looks.ask(trim::look_again(tier, partition, confirmed)).await {
-            Some(Ok(Some(end))) => confirmed = end,
-            Some(Ok(None)) => break,
-            // The tasks that watch the store and its metadata report such an error.
-            Some(Err(error)) => {
-                tracing::debug!(partition = %partition.id, %error, "expired segments stay on the disk");
+        let segment = trim::look_again(tier, partition, confirmed);
+        match tier.last_looks.ask(segment, identity::check(tier)).await {
+            Look::Found(end) => confirmed = end,
+            Look::Absent => break,
+            Look::Failed => {
+                // `trim::run` then repeats the lookup until it succeeds, and reports a lasting failure to health.
+                tier.topic.forget_found(partition.topic_id, partition.id.partition);
                 break;
             }
-            None => return expired,
+            Look::StoreDown => return expired,
         }
     }
     confirmed.min(expired)
+}
+
+/// The outcome of the lookup that precedes a deletion.
+#[derive(Debug, PartialEq, Eq)]
+enum Look {
+    /// The store has the records up to this offset.
+    Found(Offset),
+    Absent,
+    /// The store is up, but has not said whether it has the segment.
+    Failed,
+    StoreDown,
 }
 
 /// Runs the lookups that precede deletions, and skips them while the store is down. Without that, ten thousand
@@ -62,66 +73,82 @@ async fn confirm(tier: &Tier, partition: &Partition, expired: Offset) -> Offset 
 #[derive(Default)]
 pub(super) struct LastLooks {
     slots: Slots,
-    /// The number of unanswered lookups in a row, and the time of the last one.
-    failures: Mutex<Option<(u32, Instant)>>,
+    /// The time until which the store counts as down.
+    down_until: Mutex<Option<Instant>>,
 }
 
 impl LastLooks {
-    /// Returns the result of a lookup, or `None` if the store does not answer.
-    async fn ask<T>(&self, lookup: impl Future<Output = Result<T, TierError>>) -> Option<Result<T, TierError>> {
+    /// Looks for a segment. Looks for the mark only if the store does not answer for the segment.
+    async fn ask(
+        &self,
+        segment: impl Future<Output = Result<Option<Offset>, TierError>>,
+        mark: impl Future<Output = Result<(), TierError>>,
+    ) -> Look {
         let _slot = self.slots.take(|| AT_ONCE).await;
-        if self.is_store_down() {
-            return None;
+        if self.down_until.lock().is_some_and(|until| monotonic() < until) {
+            return Look::StoreDown;
         }
-        let result = host::task::timeout(PATIENCE, lookup).await;
-        let mut failures = self.failures.lock();
-        match result {
-            Err(_)
-            | Ok(Err(TierError::Store(StoreError { kind: ErrorKind::Timeout | ErrorKind::Unavailable, .. }))) => {
-                let before = failures.map_or(0, |(count, _)| count);
-                *failures = Some((before.saturating_add(1), monotonic()));
-                None
-            }
-            Ok(answer) => {
-                *failures = None;
-                Some(answer)
-            }
+        match answer_to(segment).await {
+            Some(Ok(Some(end))) => return Look::Found(end),
+            Some(Ok(None)) => return Look::Absent,
+            Some(Err(_)) => return Look::Failed,
+            None => {}
         }
+        if answer_to(mark).await.is_some() {
+            return Look::Failed;
+        }
+        let now = monotonic();
+        let before = self.down_until.lock().replace(now.plus(OUTAGE_PAUSE));
+        if before.is_none_or(|until| until <= now) {
+            tracing::info!(
+                "the remote store does not answer; local retention deletes the segments that were seen there"
+            );
+        }
+        Look::StoreDown
     }
+}
 
-    fn is_store_down(&self) -> bool {
-        let Some((count, last)) = *self.failures.lock() else { return false };
-        count >= FAILURES_OF_OUTAGE && monotonic() < last.plus(OUTAGE_PAUSE)
+/// Returns the result of a lookup, or `None` if the store does not answer. A denial is an answer.
+async fn answer_to<T>(lookup: impl Future<Output = Result<T, TierError>>) -> Option<Result<T, TierError>> {
+    match host::task::timeout(PATIENCE, lookup).await.ok()? {
+        Err(TierError::Store(StoreError { kind: ErrorKind::Timeout | ErrorKind::Unavailable, .. })) => None,
+        answer => Some(answer),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::future::{pending, ready};
+
     use super::*;
 
+    fn failure<T>(kind: ErrorKind) -> impl Future<Output = Result<T, TierError>> {
+        ready(Err(StoreError { kind, message: String::new() }.into()))
+    }
+
     #[tokio::test(start_paused = true)]
-    async fn a_store_that_hangs_delays_a_thousand_partitions_by_two_timeouts_at_most() {
+    async fn a_store_that_hangs_delays_a_thousand_partitions_by_two_timeouts() {
         let looks = Arc::new(LastLooks::default());
         let start = monotonic();
         let mut tasks = host::task::JoinSet::new();
         for _ in 0..1_000 {
             let looks = looks.clone();
-            tasks.spawn(async move { looks.ask::<()>(std::future::pending()).await.is_none() });
+            tasks.spawn(async move { looks.ask(pending(), pending()).await });
         }
-        while let Some(is_unanswered) = tasks.join_next().await {
-            assert!(is_unanswered.unwrap());
+        while let Some(look) = tasks.join_next().await {
+            assert_eq!(look.unwrap(), Look::StoreDown);
         }
-        assert!(monotonic().duration_since(start) <= 2 * PATIENCE);
+        assert!(monotonic().duration_since(start) < 3 * PATIENCE);
 
         host::task::sleep(OUTAGE_PAUSE).await;
-        assert!(matches!(looks.ask(async { Ok(7) }).await, Some(Ok(7))), "the store should be asked again");
+        assert_eq!(looks.ask(ready(Ok(Some(Offset(7)))), pending()).await, Look::Found(Offset(7)));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_denial_is_an_answer_and_one_failure_is_no_outage() {
+    async fn a_failed_lookup_is_no_outage_while_the_store_answers() {
         let looks = LastLooks::default();
-        let failure = |kind| async move { Err::<(), _>(StoreError { kind, message: String::new() }.into()) };
-        assert!(looks.ask(failure(ErrorKind::Unavailable)).await.is_none());
-        assert!(looks.ask(failure(ErrorKind::Denied)).await.is_some());
+        assert_eq!(looks.ask(failure(ErrorKind::Unavailable), ready(Ok(()))).await, Look::Failed);
+        assert_eq!(looks.ask(failure(ErrorKind::Denied), pending()).await, Look::Failed);
+        assert_eq!(looks.ask(failure(ErrorKind::Unavailable), failure(ErrorKind::Timeout)).await, Look::StoreDown);
     }
 }

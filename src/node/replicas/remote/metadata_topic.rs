@@ -127,19 +127,19 @@ impl MetadataTopic {
 
     /// Notes whether this broker's store has a segment.
     pub fn set_sighting(&self, id: &SegmentId, sighting: Sighting) {
-        self.change_segments_around(id, |segments| segments.set_sighting(id.id, sighting));
+        self.change(id.topic_id, id.partition.partition, |segments| segments.set_sighting(id.id, sighting));
     }
 
-    /// Notes that the store has lost a segment, so that the partition's other segments are looked for again.
-    pub fn note_loss(&self, id: &SegmentId) {
-        self.change_segments_around(id, |segments| segments.note_loss(id.id, host::clock::uptime()));
+    /// Forgets which of a partition's segments were found in the store, so that they are looked for again.
+    pub fn forget_found(&self, topic: TopicId, index: PartitionIndex) {
+        self.change(topic, index, RemoteSegments::forget_found);
     }
 
-    /// Changes what this broker knows about the segments of the partition to which `id` belongs.
-    fn change_segments_around(&self, id: &SegmentId, change: impl FnOnce(&mut RemoteSegments)) {
-        if let Ok(source) = self.source_of(id.topic_id, id.partition.partition)
+    /// Changes what this broker knows about a partition's segments.
+    fn change(&self, topic: TopicId, index: PartitionIndex, change: impl FnOnce(&mut RemoteSegments)) {
+        if let Ok(source) = self.source_of(topic, index)
             && let Some(partition) = self.read.lock().get_mut(&(source.topic_id, source.index))
-            && let Some(segments) = partition.segments.get_mut(&(id.topic_id, id.partition.partition))
+            && let Some(segments) = partition.segments.get_mut(&(topic, index))
         {
             change(Arc::make_mut(segments));
         }

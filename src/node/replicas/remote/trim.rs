@@ -72,7 +72,9 @@ pub(super) async fn look_again(
                 partition = %partition.id, first = %remote.metadata.start_offset, last = %remote.metadata.end_offset,
                 "the remote store does not have a segment that was uploaded; the local segment stays"
             );
-            tier.topic.note_loss(&remote.metadata.id);
+            tier.topic.set_sighting(&remote.metadata.id, Sighting::Absent(host::clock::uptime()));
+            // The store may have lost the partition's other segments too.
+            tier.topic.forget_found(partition.topic_id, partition.id.partition);
             Ok(None)
         }
         Err(error) => Err(error.into()),
