@@ -98,18 +98,20 @@ impl ApiRequestHandler for Node {
     }
 
     fn throttle_time(&self, context: &Context, size: usize) -> Option<ThrottleTime> {
-        let throttle_time = self.quotas.throttle_time(context, size)?;
-        if self.is_read_by_broker(context) { None } else { Some(throttle_time) }
+        if self.is_exempt_from_quotas(context) {
+            return None;
+        }
+        self.quotas.throttle_time(context, size)
     }
 }
 
 impl Node {
-    /// Returns true if another broker sent this request to read `_schemas` or `__remote_log_metadata`. Such a broker
-    /// reads as a consumer does, but client quotas must not apply to it. Otherwise busy applications that share a
-    /// default quota with the brokers would stop the schema registry and tiered storage.
-    pub(crate) fn is_read_by_broker(&self, context: &Context) -> bool {
+    /// Returns true for a request on one of the connections over which other brokers use `_schemas` and
+    /// `__remote_log_metadata`. Those brokers act as ordinary clients there. If quotas applied, busy applications that
+    /// share a default quota with the brokers would stop the schema registry and tiered storage.
+    pub(crate) fn is_exempt_from_quotas(&self, context: &Context) -> bool {
         MetadataReader::has_client_id(context.client_id())
-            && matches!(context.key(), ApiKey::Fetch | ApiKey::ListOffsets)
+            && matches!(context.key(), ApiKey::Fetch | ApiKey::ListOffsets | ApiKey::Produce)
             && *context.session().listener == *self.config().listeners.inter_broker
             && self.security.may_replicate(context)
     }

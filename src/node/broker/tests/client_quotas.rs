@@ -162,7 +162,7 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_brokers_own_reads_of_internal_topics_are_not_throttled() {
+async fn the_brokers_connections_for_internal_topics_are_not_throttled() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir).await;
     let mut admin = Client::connect(node.addresses()[0], "admin").await;
@@ -174,6 +174,9 @@ async fn a_brokers_own_reads_of_internal_topics_are_not_throttled() {
         admin.set_quota(id, "consumer_byte_rate", 1_000.0).await;
         let (bytes, throttle_ms) = Client::connect(node.addresses()[0], id).await.fetch().await;
         assert_eq!((bytes == 0, throttle_ms > 0), (is_throttled, is_throttled), "{id}");
+        admin.set_quota(id, "producer_byte_rate", 1_000.0).await;
+        let response = Client::connect(node.addresses()[0], id).await.send(9, &produce(1, 15)).await;
+        assert_eq!(response.throttle_time_ms > 0, is_throttled, "{id}");
     }
     node.stop().await.unwrap();
 }

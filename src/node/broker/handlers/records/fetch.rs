@@ -154,7 +154,7 @@ impl Node {
     fn params(&self, context: &Context, request: &FetchRequest) -> FetchParams {
         let replica_id = replica_of(request);
         let is_repair = own_fields::is_requested::<RepairFetch>(&request.unknown_tagged_fields);
-        let has_quota = replica_id < 0 && !is_repair && !self.is_read_by_broker(context);
+        let has_quota = replica_id < 0 && !is_repair && !self.is_exempt_from_quotas(context);
         let quota = if has_quota { self.quotas.max_fetch_bytes(context) } else { i32::MAX };
         let max_bytes = request.max_bytes.min(self.config().fetch.max_bytes).min(quota).max(0);
         FetchParams {
@@ -261,7 +261,7 @@ impl Node {
             partitions.map(|(requested, read)| self.partition_response(requested, params, read)).collect();
         let size = bytes + PARTITION_BYTES * partitions.iter().filter(|it| it.records.is_some()).count();
         if !to_follower
-            && !self.is_read_by_broker(context)
+            && !self.is_exempt_from_quotas(context)
             && let Some(time) = self.quotas.record_fetch(context, size)
         {
             let SessionResponse { error, session_id, .. } = self.fetches.sessions.finish_throttled(session);
