@@ -137,8 +137,9 @@ impl StartError {
             Self::Io(error) => error.kind() == io::ErrorKind::InvalidData || host::fs::is_unreadable(error),
             Self::Snapshot(SnapshotError::Io(error)) => host::fs::is_unreadable(error),
             Self::Log(error) => error.is_damage(),
-            // Only a damaged batch counts. A record that has a valid checksum but cannot be decoded comes from a newer
-            // release, and every other copy has the same record.
+            // Only a corrupt batch counts as damage. A record that has a valid checksum but cannot be decoded was
+            // written by a newer release. Fetching the log again would not help, because all nodes have the same
+            // record.
             Self::Damaged(damage) | Self::Snapshot(SnapshotError::Damaged(_, damage)) => {
                 matches!(damage, Damaged::Batch(..))
             }

@@ -1,10 +1,10 @@
 //! The files in the directory of the metadata log, and their formats.
 //!
-//! - Apache Kafka's: the [`log`] and its [`snapshot`]s, both made of [`batches`] of metadata and [`control`] records,
-//!   and [`quorum_state`]. [`mod@format`] writes the first ones, with the [`features`] of a new cluster. A control
-//!   record holds the [`voter_set`].
-//! - Ottla's, which Apache Kafka ignores: a voter's [`journal`] of Raft [`entry`]s, and the [`mark`] that ties an entry
-//!   to a [`position`] in the log.
+//! - Some files are in Apache Kafka's formats: the [`log`], its [`snapshot`]s, and [`quorum_state`]. The log and the
+//!   snapshots consist of [`batches`] of metadata records and [`control`] records. One kind of control record holds the
+//!   [`voter_set`]. [`mod@format`] writes the initial files, with the [`features`] of a new cluster.
+//! - Other files are Ottla's own, and Apache Kafka ignores them. A voter's [`journal`] stores each Raft [`entry`]. The
+//!   [`mark`] records which entry corresponds to which [`position`] in the metadata log.
 
 pub(crate) mod batches;
 pub(crate) mod codec;

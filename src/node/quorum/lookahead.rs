@@ -83,8 +83,9 @@ impl Lookahead {
         loop {
             let mut status = stored.borrow_and_update().clone();
             match *contact.borrow_and_update() {
-                // Trust the fetches whenever this node knows no leader, even if its own epoch is higher. A candidate
-                // may have a higher epoch than the leader for as long as its vote is waiting to be written to the disk.
+                // If this node knows no leader, believe the leader that the fetch responses name, even if this node's
+                // own epoch is higher. This node may be a candidate that has raised its epoch, while its slow disk is
+                // still writing its vote.
                 Contact::Answering(leader, epoch) if status.leader.is_none() || epoch > status.epoch => {
                     status = Status { leader: Some(leader), epoch, active: false, ..status };
                 }
@@ -194,18 +195,20 @@ impl Lookahead {
         Ok(())
     }
 
-    /// Handles an active controller that lacks records of the newest image, and returns the error for it.
+    /// Handles the discovery that the active controller lacks records that this broker has already applied. Returns the
+    /// error that describes this.
     ///
-    /// Stops the node if the broker has acted on records that the quorum has lost and this node has not stored. The
-    /// voter or observer never had those records, so it cannot notice the loss. Its next image would make the broker
-    /// delete the logs of the lost topics.
+    /// Stops the node if the quorum has lost those records, and this node has them only in memory. The node's voter or
+    /// observer never stored them, so it cannot notice the loss. It would go on to publish an image without the lost
+    /// topics, and the broker would delete their logs.
     fn diverged(&self, newest: &AppliedImage, leader_epoch: LeaderEpoch) -> anyhow::Error {
         let error = anyhow::anyhow!(
             "the active controller lacks committed metadata below offset {}, which this broker has applied",
             newest.end
         );
-        // Two cases are no loss. A deposed leader, whose epoch is lower, may lack committed records. And if the newest
-        // image is stored here, this voter may simply have stored a record before the leader did.
+        // Do not stop the node in two cases, in which nothing may have been lost. If the responder's epoch is lower
+        // than the image's, it is a deposed leader, which may lack committed records. If this node has stored the whole
+        // image, it may simply be a voter that stored a record before the leader did.
         if leader_epoch >= newest.epoch && self.publisher.is_ahead() {
             self.publisher.fail(&error.to_string());
         }

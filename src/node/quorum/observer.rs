@@ -59,8 +59,9 @@ pub trait MetadataSource: Send + Sync + 'static {
     /// controllers may have been replaced.
     fn set_voters(&self, _voters: &[Voter]) {}
 
-    /// Checks the controller that responded last. Returns false if other controllers are known and none of them follows
-    /// it. That controller may then belong to a second cluster with the same id.
+    /// Asks the other known controllers whether the controller that responded last is their leader. Returns false if
+    /// none of them confirms that, or if one names a different leader. The responder may then belong to a second
+    /// cluster with the same id. Returns true if no other controller is known.
     fn confirm_leader(&self) -> SourceFuture<'_, bool> {
         Box::pin(async { Ok(true) })
     }

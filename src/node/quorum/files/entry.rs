@@ -85,8 +85,8 @@ pub(crate) fn follows(previous: &LogId, next: &LogId) -> bool {
     next.index == previous.index.saturating_add(1) && term(next) >= term(previous)
 }
 
-/// Returns an entry's records. Returns `None` if it has none, or if they were proposed in another term than the
-/// entry's, because the metadata log skips such records.
+/// Returns the records that an entry adds to the metadata log. Returns `None` if the entry has no records. Also returns
+/// `None` if the records' leader epoch differs from the entry's term, because such records are never appended.
 pub(crate) fn records(entry: &Entry) -> Option<&Proposal> {
     match &entry.payload {
         EntryPayload::Normal(proposal) if proposal.is_of(&entry.log_id) => Some(proposal),

@@ -37,8 +37,9 @@ pub(crate) struct StoredEntry {
 pub(crate) struct Point {
     pub(crate) id: LogId,
     pub(crate) position: OffsetAndEpoch,
-    /// The timestamp of the last batch; not positive if unknown. The timestamp distinguishes batches that have the same
-    /// offsets and epoch, and is available from both the log and its snapshots.
+    /// The timestamp of the metadata log's last batch at this point; zero or negative if unknown. It tells apart
+    /// different batches that have the same offsets and epoch. A timestamp is used because both the log and its
+    /// snapshots store it.
     pub(crate) timestamp: Timestamp,
 }
 
@@ -90,8 +91,8 @@ impl Journal {
         Ok(Self { files: Mutex::new(files), only_voter: AtomicBool::new(false), memory: RwLock::new(memory) })
     }
 
-    /// Marks this node as the only voter. Entries without records are then buffered until the next entry with records
-    /// is written. The buffering ends when an entry adds a second voter.
+    /// Tells the journal that this node is the only voter. From then on, an entry without records is not written at
+    /// once, but together with the next entry that has records. This ends when an entry adds a second voter.
     pub(crate) fn set_only_voter(&self) {
         self.only_voter.store(true, Ordering::Relaxed);
     }
@@ -174,8 +175,8 @@ impl Journal {
     /// Returns true if the last entry, purged or not, is from the leader's term or a later one. An entry from the
     /// leader's term proves that the journal matches the leader's log up to that entry (Raft's log matching property).
     pub(crate) fn has_entries_since(&self, leader_term: u64) -> bool {
-        // Ignore a synthetic entry, because no leader has sent it. On a node that used to be an observer, the synthetic
-        // entry can even have the current term.
+        // Ignore a synthetic entry (a placeholder for a log that this node had before it became a voter), because no
+        // leader has sent it. On a node that used to be an observer, that entry can even have the current term.
         let last = self.last().filter(|last| synthetic_position(*last).is_none());
         last.is_some_and(|last| entry::term(&last) >= leader_term)
     }

@@ -166,8 +166,9 @@ impl MetadataLog {
 
     /// Deletes the segments below the start, and removes the files whose deletion delay has passed.
     pub(crate) fn tick(&self, now: Timestamp) -> Result<(), LogError> {
-        // A segment that was still active when the log start offset passed it was not deleted then. Delete it now,
-        // because the scrubber never checks a segment below the start.
+        // Delete any segment that lies wholly below the log start offset. One is left over if it was still the active
+        // segment when the start offset moved past it. It must not stay, because the background check for damage (the
+        // scrubber) skips such segments.
         self.log.delete_before_start(now)?;
         self.log.remove_due_files(now)?;
         Ok(())

@@ -25,8 +25,8 @@ const VERSION: u8 = 1;
 pub(crate) struct RaftMark {
     pub(crate) id: Option<LogId>,
     pub(crate) position: OffsetAndEpoch,
-    /// The voters after the entry. A mark that is read from a file or a message has only their ids: the rest is
-    /// in the metadata log or the snapshot that the mark belongs to.
+    /// The voters after the entry. A mark that is read from a file or a message has only the voters' ids. Their other
+    /// details, such as their endpoints, are in the metadata log or in the snapshot that the mark belongs to.
     pub(crate) members: Members,
 }
 
@@ -38,8 +38,8 @@ impl RaftMark {
     }
 }
 
-/// The content of the `raft-mark` file. The journal starts after the mark `base`. While a snapshot is being installed,
-/// `incoming` is the mark of that snapshot.
+/// The content of the `raft-mark` file, which links Raft entries to offsets of the metadata log. The journal (the Raft
+/// log) starts after `base`. While a snapshot is being installed, `incoming` says where that snapshot ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RaftMarks {
     pub(crate) base: RaftMark,

@@ -41,24 +41,26 @@ impl OffsetAndEpoch {
     }
 }
 
-/// The index of a synthetic entry encodes the end of a log. This many low bits hold the log's end offset, and the bits
-/// above them hold its last epoch.
+/// A synthetic entry is a placeholder for a whole metadata log, and its index encodes where that log ends. This many
+/// low bits hold the log's end offset, and the bits above them hold its last epoch.
 const OFFSET_BITS: u32 = 40;
 const MAX_OFFSET: u64 = (1 << OFFSET_BITS) - 1;
 
-/// Returns the id of the synthetic entry that represents a metadata log written by Apache Kafka, or by a broker. Equal
-/// logs have equal ids. Ids are ordered like logs in an election: by last epoch, then by end offset. See
-/// [`crate::state::foreign_log`].
+/// Returns the id of a *synthetic entry*: a single Raft entry that stands for a whole metadata log, which Apache Kafka
+/// or a broker has written. Equal logs have equal ids. Ids are ordered like logs in an election: by last epoch, then by
+/// end offset. See [`crate::state::foreign_log`].
 pub(crate) fn synthetic_log_id(position: OffsetAndEpoch) -> Option<LogId> {
     let epoch = u64::from(position.epoch.0.unsigned_abs());
     let end = position.end.0.unsigned_abs();
     (end > 0).then(|| log_id(epoch, (epoch << OFFSET_BITS) | end.min(MAX_OFFSET)))
 }
 
-/// Returns the end of the log that a synthetic entry represents; `None` if a leader has written the entry.
+/// If `id` is that of a synthetic entry (a placeholder for a whole metadata log), returns the end of that log. Returns
+/// `None` for a real entry, which a leader has written.
 ///
-/// No real entry looks synthetic. A leader's term is above the epoch of any synthetic entry that its journal starts
-/// with, so the high bits of a real index are below the entry's term.
+/// A real entry cannot be mistaken for a synthetic one. In a synthetic id, the high bits of the index equal the term.
+/// In a real id, they are below the term: they are zero, or they come from the synthetic entry that the journal starts
+/// with, whose term is below that of any later leader.
 pub(crate) fn synthetic_position(id: LogId) -> Option<OffsetAndEpoch> {
     let position = OffsetAndEpoch {
         end: Offset((id.index & MAX_OFFSET).cast_signed()),

@@ -1,4 +1,4 @@
-//! Pins the bytes of a voter's own files: a directory must stay readable after an upgrade and after a downgrade.
+//! Tests that the bytes of a voter's own files do not change, so that upgrades and downgrades can read them.
 
 use std::collections::BTreeSet;
 

@@ -39,8 +39,8 @@ pub(super) struct Fetcher {
     /// The backoff before the next request, in milliseconds. Set only if the previous request failed.
     wait: Option<u64>,
     failures: LastingWait,
-    /// The last local batch, if it must be fetched again and compared with the controller's. This check follows a start
-    /// or a lost connection, because the controllers may have a different log by then.
+    /// The last batch of the local log, if it must be fetched again and compared with the controller's version. It is
+    /// set at startup and after a lost connection, because the controllers may have a different log by then.
     unconfirmed: Option<BatchIdentity>,
     next_housekeeping: Instant,
 }
@@ -50,8 +50,8 @@ struct Incoming {
     download: SnapshotDownload,
     /// The snapshot's size in bytes, once known.
     size: Option<u64>,
-    /// True if the next request fetches a chunk. Reset after a failure, so that a regular fetch first checks whether
-    /// the snapshot is still needed.
+    /// True if the next request should fetch a chunk of the snapshot. It is reset after a failure, so that a regular
+    /// fetch first checks whether the snapshot is still needed.
     wanted: bool,
 }
 
@@ -138,9 +138,9 @@ impl Fetcher {
         }
     }
 
-    /// Passes the latest voters to the source. `logged` is the last VotersRecord that the log had when the node
-    /// started. That record is used even before it is applied, because applying it requires a leader, and the voters in
-    /// the snapshot may all have been replaced.
+    /// Tells the source who the latest voters are. `logged` is the last VotersRecord that the log had when the node
+    /// started. That record is used even before it is applied. The observer cannot apply it until it has found the
+    /// leader, and the older voters in the snapshot may all have been replaced.
     fn pass_on_voters(&self, logged: Option<&(Offset, Vec<Voter>)>) {
         let state_machine = self.replica.state_machine().lock();
         match logged {

@@ -96,7 +96,8 @@ impl LogReplica {
     }
 
     /// Compares the local batch `own` with the leader's response to a fetch for that same batch. Fails if the leader
-    /// has a different batch of the same epoch in its place. The next fetch detects any other difference.
+    /// has a different batch of the same epoch in its place. A batch of another epoch is not an error here, because the
+    /// leader reports that divergence in response to the next fetch.
     pub(super) fn compare(&self, own: BatchIdentity, response: &MetadataFetchResponse) -> Result<(), ApplyError> {
         let Fetched::Batches(bytes) = &response.fetch.fetched else { return Ok(()) };
         if BatchIdentity::of_first(bytes).is_none_or(|theirs| theirs == own || theirs.start.epoch != own.start.epoch) {

@@ -11,7 +11,8 @@ const MAGIC: &[u8] = b"ottla metadata\n";
 const VERSION: i16 = 0;
 
 schema! {
-    /// A copy of the metadata, with the stopped nodes that it was salvaged from or rebuilt for. A backup has no node.
+    /// A copy of the metadata. `nodes` lists the stopped nodes that the copy was read from, or that it was rebuilt for.
+    /// In a backup, `nodes` is empty.
     message Archive versions 0-0, flexible 0+ {
         cluster_id: String, 0+;
         is_rebuilt: bool, 0+;

@@ -113,7 +113,8 @@ impl MetadataCopy {
         self.applied.image.metadata_version().is_some()
     }
 
-    /// Returns true if this copy has all records of `other`, as far back as the epoch histories of both copies reach.
+    /// Returns true if this copy of the metadata contains all records of `other`. The check compares the leader epochs
+    /// of the two copies, so it covers only the epochs that both still know.
     pub(super) fn continues(&self, other: &Self) -> bool {
         let (end, epoch) = (other.applied.end, other.applied.epoch);
         let epoch_there = self.epochs.iter().rfind(|start| start.offset < end).map_or(epoch, |start| start.epoch);
@@ -129,15 +130,14 @@ impl MetadataCopy {
 
     /// Returns true if this copy is at least as new as `other`, which the same node has written.
     pub(super) fn supersedes(&self, other: &Self) -> bool {
-        // Prefer the copy that has registered brokers. A node that found no log may have begun a new log, in which it
-        // could not register. Each restart raised that log's epoch, so the epoch says nothing about which copy is
-        // better.
+        // Prefer the copy that has registered brokers. A node that found no log at startup may have begun a new log, in
+        // which no broker could register. That useless log may have the higher epoch, because each restart raised it.
         let has_brokers = |copy: &Self| !copy.applied.image.brokers.is_empty();
         if has_brokers(self) != has_brokers(other) {
             return has_brokers(self);
         }
-        // If the older copy ends with records that were never committed, neither copy continues the other. The
-        // timestamps then decide.
+        // If the older copy ends with records that were never committed, neither copy contains all records of the
+        // other. In that case, choose the copy whose last record was written later.
         let is_written_later = self.applied.replay.last_timestamp > other.applied.replay.last_timestamp;
         self.continues(other) || (!other.continues(self) && is_written_later)
     }

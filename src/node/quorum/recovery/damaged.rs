@@ -1,10 +1,10 @@
 //! Sets a node's damaged copy of the metadata aside, so that the node fetches a new copy. This is done only if the
 //! quorum does not need the damaged copy.
 //!
-//! A voter that forgets entries may help to elect a leader that lacks them. So a voter first waits until a majority of
-//! the voters, not counting itself, has the whole log of the leader. That leader's epoch must be at least the voter's
-//! own. Its log then has every entry that the voter has helped to commit, so forgetting is safe. The voter keeps its
-//! vote.
+//! A voter that discards its log could help to elect a leader that lacks committed entries. So the voter first waits
+//! for a leader whose epoch is at least its own. That leader has every entry that the voter has helped to commit. The
+//! voter then waits until a majority of the voters, not counting itself, has that leader's whole log. After that, the
+//! voter can safely discard its entries. It keeps the record of its last vote.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -115,9 +115,9 @@ async fn await_majority_without(node: NodeId, epoch: LeaderEpoch, source: &dyn M
     bail!("too few of the other voters have all of the active controller's records")
 }
 
-/// Returns true if a majority of the voters, not counting `node`, has all records that the leader had in the `first`
-/// description. A voter counts only if it has responded to the leader since then, because a voter that is down may be
-/// setting its own copy aside.
+/// Returns true if a majority of the voters, not counting `node`, has all records that the leader had earlier. `first`
+/// and `now` describe the quorum at that earlier time and at present. A voter counts only if it has responded to the
+/// leader in between, because a voter that is down may be discarding its own damaged log.
 fn has_majority_without(node: NodeId, first: &Description, now: &Description) -> bool {
     let Some(leader) = first.voters.iter().find(|voter| voter.id == first.leader) else { return false };
     let has_all = |voter: &&VoterState| {

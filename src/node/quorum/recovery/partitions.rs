@@ -30,8 +30,9 @@ pub(super) enum Risk {
     Short(NodeId),
 }
 
-/// Builds a partition that the copy of the metadata does not have. Its replicas are the brokers that have its logs. If
-/// there are fewer of them than `usual`, the typical replicas of the topic, brokers from `usual` fill the gap.
+/// Builds a partition that has logs on some brokers, but is missing from the copy of the metadata. Those brokers become
+/// its replicas. `usual` is a typical replica list of the topic. If the partition would have fewer replicas than
+/// `usual`, brokers from that list are added.
 pub(super) fn unknown(usual: &[NodeId], logs: &[Replica<'_>]) -> Partition {
     let mut replicas = Vec::from_iter(logs.iter().map(|(broker, _)| *broker));
     replicas.dedup();

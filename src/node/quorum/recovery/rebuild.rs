@@ -128,9 +128,12 @@ fn require_all_nodes(copy: &AppliedImage, nodes: &[SalvagedNode], choices: &Choi
     Ok(())
 }
 
-/// Returns true if the brokers may have worked with newer metadata than the chosen copy. That is so if the copy is
-/// ahead of all nodes (it is a backup), if no node with partition logs has a copy of its own, or if a log has a
-/// partition or a leader epoch that the copy does not know.
+/// Returns true if the brokers may have worked with newer metadata than the chosen copy. Any of these signs is enough:
+///
+/// - The copy is newer than that of every node, so it is a backup. The cluster may have changed after the backup was
+///   made.
+/// - None of the nodes that have partition logs has its own copy of the metadata.
+/// - A partition log shows a partition or a leader epoch that the copy does not know.
 fn is_older_than_logs(AppliedImage { image, end, .. }: &AppliedImage, nodes: &[SalvagedNode]) -> bool {
     let is_later = |log: &SalvagedLog| {
         let partition = image.topic_by_id(log.topic_id).and_then(|topic| topic.partitions.get(&log.partition));

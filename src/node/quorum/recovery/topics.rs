@@ -63,8 +63,9 @@ pub(super) fn reconcile(
     Ok(())
 }
 
-/// Turns off retention and compaction for all topics but the internal ones, because their limits may have been raised
-/// after the copy was made. Adds the commands that restore the settings to `notes`.
+/// Turns off retention and compaction for all topics but the internal ones. The copy of the metadata may be older than
+/// a change that raised a topic's retention, and the old limit would delete records. Adds the commands that restore the
+/// settings to `notes`.
 pub(super) fn suspend_retention(image: &mut Image, notes: &mut Vec<String>) {
     notes.push("the copy may be out of date, so retention and compaction are off; check each topic, then run:".into());
     for Topic { name, .. } in image.clone().topics().filter(|topic| InternalTopic::named(&topic.name).is_none()) {
@@ -94,7 +95,8 @@ fn choose_id(
     if let Some(id) = by_id.keys().find(|id| chosen.contains(&id.to_string())) {
         return Ok(Some(*id));
     }
-    // An id that no copy knows may be live: its topic may be newer than all copies, though it may also be older.
+    // If no copy of the metadata knows a topic id, its topic may have been created after all copies were made, or
+    // deleted before. So the topic may still exist.
     let may_be_live = |id: &TopicId| Some(*id) == current || copies.iter().all(|copy| copy.topic_by_id(*id).is_none());
     let mut rivals = Vec::from_iter(by_id.iter().filter(|(id, _)| may_be_live(id)));
     if rivals.is_empty() && current.is_none() {
@@ -118,8 +120,8 @@ fn has_remote_part(log: &SalvagedLog) -> bool {
     log.epochs.first().is_some_and(|first| first.offset < log.start)
 }
 
-/// Turns tiered storage on for the topics whose logs show that it was turned on after the copy was made. Otherwise
-/// these logs would start at their first local segment.
+/// Enables tiered storage for the topics whose logs show that it is in use, although the copy of the metadata is too
+/// old to say so. Otherwise these logs would start at their first local segment, and lose their remote records.
 pub(super) fn keep_tiers(image: &mut Image, nodes: &[SalvagedNode], notes: &mut Vec<String>) {
     let logs = || nodes.iter().flat_map(|node| &node.logs);
     if logs().all(|log| InternalTopic::named(&log.topic) != Some(InternalTopic::RemoteLogMetadata)) {

@@ -30,8 +30,8 @@ pub fn verify(dir: &Path) -> io::Result<Vec<Problem>> {
         Ok(marks) => marks.unwrap_or_default(),
         Err(error) => return Ok([problems, vec![problem(dir.join(mark::FILE), error)]].concat()),
     };
-    // The checks below compare the local log and journal with the mark. Skip them while the log is being replaced,
-    // because the mark then describes the leader's log.
+    // The checks below compare the metadata log and the Raft journal with the position in the `raft-mark` file. Skip
+    // them while the log is being replaced by the leader's, because that file then describes the leader's log.
     if !problems.is_empty() || marks.replaces.is_some() || marks.incoming.is_some() {
         return Ok(problems);
     }

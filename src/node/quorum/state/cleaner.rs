@@ -118,8 +118,9 @@ impl Snapshots {
             let path = self.dir.join(oldest.file_name());
             let total = i64::try_from(snapshots_size.saturating_add(log.size())).unwrap_or(i64::MAX);
             let too_large = self.config.retention_bytes >= 0 && total > self.config.retention_bytes;
-            // Go by the age of the next snapshot, because the records up to that snapshot are deleted too. After a
-            // quiet week, those records may be new although the oldest snapshot is old.
+            // Use the age of the next snapshot, not of the oldest, because deleting the oldest snapshot also deletes
+            // the log up to the next one. If the cluster was idle for a week after the oldest snapshot, that snapshot
+            // is old, but the records after it may be recent.
             let too_old = self.config.retention_ms >= 0
                 && now.ms_since(snapshot::last_contained(&self.dir.join(next.file_name()))?) > self.config.retention_ms;
             if !too_large && !too_old {

@@ -2,11 +2,11 @@
 //!
 //! Apache Kafka may leave a different log on each voter. All begin with the committed records, but each may end with
 //! records that no majority ever had, in epochs unknown to the others. No voter can tell from its own log where the
-//! committed part ends. So a journal (openraft's log) that continues such a log is *unconfirmed*:
+//! committed part ends. We call such a log *unconfirmed*. The journal (openraft's log) continues it as follows:
 //!
-//! - One synthetic journal entry stands for Kafka's whole log. Its id is derived from the log's last epoch and end
-//!   offset, so the more up-to-date log has the higher id. A normal openraft election then picks a leader with all
-//!   committed records.
+//! - One *synthetic* journal entry, which no leader has written, stands for Kafka's whole log. Its id is derived from
+//!   the log's last epoch and end offset, so the more up-to-date log has the higher id. A normal openraft election then
+//!   picks a leader with all committed records.
 //! - Until the log is confirmed, only the latest snapshot is published, since snapshots hold only committed records.
 //!   The log is confirmed when the leader commits an entry of its own term after the synthetic entry. That commit also
 //!   commits all earlier entries (Raft, 5.4.2).
@@ -17,8 +17,9 @@
 //!   before that. The received log is stored in a separate file that Apache Kafka ignores. In elections, the voter
 //!   compares candidates' logs with the received log instead of its old one, even after a restart.
 //!
-//! A node that has run as a broker is in the same state when it becomes a controller: its log is ahead of its journal.
-//! The other voters then have real entries of the same term; `voter/raft/ranking.rs` compares the two kinds.
+//! A node that has run as a broker also has an unconfirmed log when it becomes a controller, because its journal lacks
+//! the records that it has fetched. The other voters may have real entries of the same term as its synthetic entry.
+//! `voter/raft/ranking.rs` compares the two kinds of entry in an election.
 //!
 //! If Apache Kafka takes over the directory before the received log has replaced the old one, Kafka finds its own log
 //! unchanged. If Kafka then appends to its log, Ottla later discards the received log.

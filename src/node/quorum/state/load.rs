@@ -36,8 +36,9 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
         return Err(StartError::OtherNode(dir.to_owned(), meta.node_id));
     }
     let metadata = dir.join(METADATA_DIR);
-    // Sync the parent too, or a power failure could lose the directory with the votes and Raft entries in it. Sync even
-    // if the directory exists, because an earlier start may have ended between these two calls.
+    // Sync the parent directory, or a power failure could lose the new directory with the votes and Raft entries in it.
+    // Sync even if the directory already exists, because an earlier start may have crashed after creating it and before
+    // syncing.
     host::fs::create_dir_all(&metadata)?;
     host::fs::sync_dir(dir)?;
     Ok((meta, metadata))

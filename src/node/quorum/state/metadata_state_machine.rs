@@ -117,8 +117,8 @@ pub(crate) struct MetadataStateMachine {
     dir: PathBuf,
     log: Arc<MetadataLog>,
     image: Image,
-    /// The offset after the last record in `image`. It is tracked separately from `mark`, so that a mismatch between
-    /// the two is detected.
+    /// The offset after the last record in `image`. `mark` should have the same offset, but this one is tracked
+    /// separately, so that an attempt to apply a record twice is detected.
     image_end: Offset,
     /// The last applied entry, and the end of the log after it.
     mark: RaftMark,
@@ -145,8 +145,8 @@ pub(crate) struct MetadataStateMachine {
 pub(crate) struct Unconfirmed {
     /// The image that is known to be committed: that of the latest local snapshot.
     pub(crate) confirmed: AppliedImage,
-    /// True if the unconfirmed state came from the leader as a snapshot, not from the local log. That snapshot replaces
-    /// the local log once a later Raft entry is committed.
+    /// True if the possibly uncommitted records came from the leader as a snapshot, rather than from the local log.
+    /// That snapshot replaces the local log once a later Raft entry is committed.
     pub(crate) replaces_log: bool,
 }
 
@@ -242,8 +242,9 @@ impl MetadataStateMachine {
         if let Some(members) = entry.get_membership() {
             let has_records = matches!(entry.payload, openraft::EntryPayload::Normal(_));
             debug_assert!(!has_records || result != ApplyResult::Skipped, "the log should have each change of voters");
-            // The metadata log does not record which Raft entry a VotersRecord came in, so leave out the id of such an
-            // entry. openraft needs that id only while the entry can still be truncated.
+            // openraft stores the voters with the id of the entry that set them. Leave out that id if the entry holds a
+            // VotersRecord, because the id could not be restored from the metadata log. openraft needs it only while
+            // the entry can still be truncated, and this entry is committed.
             self.mark.members = Members::new((!has_records).then_some(entry.log_id), members.clone());
         }
         self.mark.position = after;
@@ -400,7 +401,10 @@ impl MetadataStateMachine {
     }
 
     /// Replaces the log and all snapshots with a new snapshot of the applied records. The old files are deleted only
-    /// after the new snapshot has been read back. The log must be confirmed, and no metadata transaction may be open.
+    /// after the new snapshot has been read back.
+    ///
+    /// Do not call this while a metadata transaction is open, or while a log inherited from Apache Kafka may still have
+    /// an uncommitted tail.
     pub(super) fn renew_files(&mut self, occasion: Occasion, now: Timestamp) -> Result<(), StateMachineError> {
         let snapshot = self.to_snapshot();
         let id = snapshot.id();
@@ -463,8 +467,8 @@ impl MetadataSnapshot {
         Ok(len)
     }
 
-    /// Writes a snapshot of an unconfirmed log to `path`, to be sent to other voters. `path` must not be the path of a
-    /// regular snapshot, because regular snapshots count as committed.
+    /// Writes a snapshot of a log whose tail may be uncommitted, to be sent to other voters. `path` must not be the
+    /// path of a regular snapshot, because regular snapshots count as committed.
     fn write_offer(&self, path: &Path, now: Timestamp) -> io::Result<u64> {
         let times = (self.last_contained, now);
         snapshot::write_file(path, self.id().epoch, times, &self.kraft_state, self.encode()?)
@@ -502,9 +506,10 @@ pub(crate) enum Occasion {
     Needed,
 }
 
-/// Writes a snapshot file unless it exists, and returns its path. A snapshot of an unconfirmed log, or of records that
-/// this node has not applied yet, is written to [`foreign_log::offer_path`] instead of the regular path. Blocks on the
-/// disk, but without holding the state machine's lock.
+/// Writes a snapshot file unless it exists, and returns its path. If the snapshot has records that may be uncommitted,
+/// or that this node has not applied yet, it is only for sending to other voters. It then goes to
+/// [`foreign_log::offer_path`] instead of the regular path. Blocks on the disk, but without holding the state machine's
+/// lock.
 pub(crate) fn write_snapshot(
     state_machine: &Mutex<MetadataStateMachine>,
     snapshot: &MetadataSnapshot,
@@ -531,8 +536,8 @@ pub(crate) fn write_snapshot(
     Ok(dir.join(snapshot.id().file_name()))
 }
 
-/// Persists the [`RaftMark`] of a snapshot that is about to replace the log. Crash recovery needs it to find the last Raft
-/// entry that the snapshot includes.
+/// Persists the [`RaftMark`] of a snapshot that is about to replace the log. Crash recovery needs it to find the last
+/// Raft entry that the snapshot includes.
 pub(crate) fn note_incoming(dir: &Path, incoming: &RaftMark) -> io::Result<()> {
     let marks = RaftMarks::read(dir)?.unwrap_or_default();
     RaftMarks { incoming: Some(incoming.clone()), ..marks }.write(dir)

@@ -20,8 +20,8 @@ pub(crate) struct ImagePublisher {
     images: watch::Sender<AppliedImage>,
     /// The newest image. Unlike `images`, it may have records that are not stored yet; see [`crate::Lookahead`].
     newest: watch::Sender<AppliedImage>,
-    /// Set when an image that is not stored is published to `newest`, and cleared once the stored image has the same
-    /// last batch. Take this lock before changing `newest`.
+    /// True while `newest` is ahead of the disk. It is set when an image is published before its records are stored,
+    /// and cleared once the stored image ends with the same batch. Take this lock before changing `newest`.
     is_ahead: Mutex<bool>,
     status: Arc<watch::Sender<Status>>,
 }
@@ -61,8 +61,9 @@ impl ImagePublisher {
         }
     }
 
-    /// Returns true if the newest image has records that the stored log is not known to have. It is not enough that the
-    /// stored image ends at a later offset: the controllers may have lost those records, and written others instead.
+    /// Returns true if the newest image has records that may not be in the log on disk. This stays true until the
+    /// stored image ends with the same batch as the newest image. A higher end offset on disk proves nothing, because
+    /// the controllers may have lost those records and written others at the same offsets.
     pub(crate) fn is_ahead(&self) -> bool {
         *self.is_ahead.lock()
     }

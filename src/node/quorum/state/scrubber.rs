@@ -1,8 +1,8 @@
 //! Looks for damage in the metadata log and the snapshots of a running node. If it finds any, it *renews* the files: it
 //! replaces them with a new snapshot of the image in memory.
 //!
-//! Otherwise a node would read most of these files only when it starts. That is too late for a repair, because the
-//! image is no longer in memory then.
+//! Without this check, a node would read most of these files only when it starts. That is too late for a repair,
+//! because the restart has lost the image in memory.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use storage::log::{Check, CheckStep};
 use super::metadata_state_machine::{MetadataStateMachine, Occasion};
 use crate::files::snapshot::{self, SnapshotId};
 
-/// Once a round of housekeeping has read this many bytes, it starts on no further snapshot or part of the log.
+/// Limits the reading for one round of housekeeping. Once the scrubber has read this many bytes, it leaves the
+/// remaining snapshots and parts of the log to the next round.
 const ROUND_BYTES: u64 = 8 << 20;
 /// The maximum number of renewals in a day. A disk that needs more is left to the operator.
 const MAX_RENEWALS: usize = 3;
@@ -49,8 +50,8 @@ pub(crate) fn run(state_machine: &Mutex<MetadataStateMachine>) {
     scrubber.renew(state_machine, Occasion::Due);
 }
 
-/// Renews the files at once. Call it after a read that the node cannot do without has failed. Returns false if the
-/// files were not renewed.
+/// Replaces the log and the snapshots with a new snapshot of the image in memory, without delay. Call this when an
+/// essential read of those files has failed. Returns false if the files were not replaced.
 pub(crate) fn renew_now(state_machine: &Mutex<MetadataStateMachine>, cause: String) -> bool {
     let scrubber = state_machine.lock().scrubber.clone();
     let mut scrubber = scrubber.lock();
@@ -89,8 +90,9 @@ impl Scrubber {
         while bytes < ROUND_BYTES
             && let Some(from) = self.log_from.take()
         {
-            // The errors can be ignored here. Damage marks a segment as suspect, which is looked up below. Any other
-            // error ends the pass, and the next flush shows whether the disk has failed.
+            // Errors can be ignored here. If the check finds damage, the log flags the segment as suspect, and the code
+            // after this loop reports it. Any other error ends this pass over the files, and the next flush shows
+            // whether the disk has failed.
             let Ok(mut check) = self.check.take().map_or_else(|| log.begin_check(from), Ok) else { break };
             match check.step(|_| {}) {
                 Ok(CheckStep::More(read)) => {
@@ -131,8 +133,9 @@ impl Scrubber {
         let writing = state_machine.lock().writing.clone();
         let _writing = writing.lock();
         let mut state_machine = state_machine.lock();
-        // A renewal drops the records that an observer has stored but not applied yet. Wait for them if possible: they
-        // may be committed, and the controllers may have lost them.
+        // Replacing the files with a snapshot drops the records that an observer has stored but not applied yet. If
+        // possible, wait until they are applied. They may be committed, and if the controllers have lost them, this
+        // node could not fetch them again.
         let has_unapplied = state_machine.log().end() > state_machine.mark().position.end;
         if state_machine.is_unconfirmed() || state_machine.in_transaction() || (can_wait && has_unapplied) {
             return;

@@ -167,8 +167,9 @@ impl ActiveController {
         match result {
             Some(Ok(response)) if response.data == ApplyResult::Appended(end) => {
                 if let Some(reply) = self.change.take() {
-                    // The control records of the change occupy offsets, but do not change the image. So move the shard
-                    // to the new end offset, with the same image.
+                    // The committed proposal was a change of the voters. Its control records occupy offsets, but do not
+                    // change the image. So move the controller's state (the shard) to the new end offset, with the same
+                    // image.
                     self.shard.restore(self.shard.latest().clone(), end);
                     let _ = reply.map(|reply| reply.send(Ok(())));
                 }

@@ -53,8 +53,8 @@ pub(crate) struct Driver {
     pub(crate) peers: Arc<Peers>,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) changes: mpsc::Receiver<ChangeRequest>,
-    /// A change of the voters that is waiting for the proposals in flight. New events wait until this change has been
-    /// taken up.
+    /// A requested change of the voters, which waits until the proposals in flight are committed. No new events are
+    /// processed until this change has been proposed or rejected.
     pub(crate) change: Option<ChangeRequest>,
     pub(crate) status: Arc<watch::Sender<Status>>,
     pub(crate) commit_times: Arc<Mutex<Histogram>>,
@@ -171,12 +171,12 @@ impl Driver {
             self.peers.begin_term();
         }
         self.leads = leads;
-        // Forget a leader whose entries do not arrive, even if that leader can be reached, because this node's metadata
-        // is then frozen. Without a known leader, this node's broker sends no heartbeats and is fenced. So the broker
-        // is not given partitions that it would never hear of.
+        // If the leader's entries do not arrive, report that there is no leader, even if the leader can be reached.
+        // This node's metadata is frozen then. Without a known leader, this node's broker stops its heartbeats and is
+        // fenced, so it is not given partitions that it would never hear of.
         let leader = raft_state.current_leader.map(raft::node_id).filter(|_| leads || self.peers.is_supplied());
-        // A synthetic entry does not count as progress. Its id is above all real entries of its term, although the
-        // published image is only the latest snapshot.
+        // Do not count a synthetic entry (the placeholder for an inherited log) as applied. Its id is above all real
+        // entries of its term, so this node would seem caught up, although it has published only its latest snapshot.
         let last_applied = raft_state.last_applied.filter(|id| synthetic_position(*id).is_none());
         let is_caught_up = self.peers.is_caught_up(last_applied);
         self.update_status(|status| {

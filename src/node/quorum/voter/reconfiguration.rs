@@ -133,8 +133,8 @@ impl Reconfiguration {
                 }
             }
             if has_failed {
-                // Pause before the next round. The failed attempts have exchanged introductions themselves, which would
-                // otherwise wake this loop again at once.
+                // Pause before trying again. This loop wakes whenever a controller announces its id and addresses. The
+                // failed attempts have caused such announcements themselves, so the loop would otherwise spin.
                 task::sleep(Duration::from_millis(self.peers.election.leader_timeout_ms(0))).await;
             } else {
                 wait.end();
@@ -142,8 +142,8 @@ impl Reconfiguration {
         }
     }
 
-    /// Acts on an introduction: records the new endpoints of a voter that has moved, or adds a controller that asks to
-    /// join automatically.
+    /// Acts on a controller's announcement of its id and addresses. If it is a voter that has moved, records its new
+    /// endpoints. If it asks to join the quorum automatically, adds it as a voter.
     async fn grant(&self, Introduction { voter, auto_join, .. }: Introduction) -> Result<(), VoterChangeError> {
         let (voters, key) = (self.peers.roster.voters(), voter.key());
         if self.require_active().is_err() || voters.is_static() {

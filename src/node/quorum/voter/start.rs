@@ -55,9 +55,9 @@ pub(crate) fn start(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter
     loaded.map_err(|error| error.with_advice(&config.dir))
 }
 
-/// Starts a new journal if the old journal or its mark is damaged, and nothing depends on them. That is the case if
-/// this node is the only voter, and the metadata log reaches the journal's end. In a quorum with several voters, a
-/// voter needs the ids of its entries for elections.
+/// Starts a new Raft journal if the old journal or the `raft-mark` file is damaged, and that loses nothing. The
+/// metadata log must already have all of the journal's records, and this node must be the only voter. In a quorum with
+/// several voters, a voter needs the ids of its entries for elections.
 fn restart_damaged_journal(config: &QuorumConfig, now: Timestamp) -> Result<bool, StartError> {
     let (_, dir) = check_dir(&config.dir, config.node_id)?;
     let found = journal::inspect(&dir)?;
@@ -106,8 +106,8 @@ fn load(config: &QuorumConfig, now: Timestamp) -> Result<LoadedVoter, StartError
         endpoints: config.endpoints.clone(),
         kraft_versions: KRAFT_VERSIONS,
     };
-    // The log ends at the mark, so the log's last VotersRecord gives the voters at the mark. openraft finds any later
-    // VotersRecord in the journal.
+    // `mark` is the last Raft entry whose records are in the metadata log. So the log's last VotersRecord gives the
+    // voters as of that entry. openraft finds any later VotersRecord in the journal.
     mark.members = members(config, &replayed.kraft_state);
     check_voters(config, &own, &VoterSet::of(mark.members.membership()))?;
     let Replayed { image, image_end, kraft_state, voters_offset, bytes, last_timestamp, history } = replayed;

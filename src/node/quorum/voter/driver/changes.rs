@@ -58,8 +58,9 @@ impl Driver {
         if !self.status.borrow().majority {
             return Err(SubmitError::NoMajority.into());
         }
-        // The metadata log skips records that do not continue it, while openraft would still take the new voters from
-        // their entry. So require that the active controller's end and epoch match the journal's.
+        // Require that the active controller's end offset and epoch match those of the Raft journal. Otherwise the new
+        // VotersRecord would not continue the metadata log, and would be skipped. openraft would still adopt the voters
+        // in that entry, and so disagree with the log.
         let end = self.store.journal().end();
         if self.active_controller.as_ref().is_none_or(|active| (active.end(), active.epoch()) != (end.end, end.epoch)) {
             return Err(SubmitError::NotController { leader: self.leader() }.into());

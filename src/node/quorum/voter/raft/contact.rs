@@ -104,8 +104,8 @@ impl Contact {
         self.probed.is_none() || self.has_records
     }
 
-    /// Describes what keeps this voter from working with the other voter, if anything. `is_new` means that this voter
-    /// has neither a log nor a leader.
+    /// Describes what keeps the local voter from working with the remote voter that this `Contact` is about, if
+    /// anything. `is_new` means that the local voter has neither a log nor a leader.
     pub(crate) fn obstacle(&self, is_new: bool) -> Option<String> {
         let link = match &self.probed {
             Some(Err(reason)) if self.is_one_way => {

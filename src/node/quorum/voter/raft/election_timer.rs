@@ -107,8 +107,8 @@ impl ElectionTimer {
         }
     }
 
-    /// Starts an election if this controller is a voter with its present directory id. openraft would compare only the
-    /// node id. A node with a replaced disk could then cast the vote that belongs to its former disk.
+    /// Starts an election, but only if the voter set lists this controller with its current directory id. openraft
+    /// checks only the node id, so it would let a node with a replaced disk vote in place of its former self.
     async fn elect(&self, raft: &Raft) -> Result<(), Fatal> {
         let _exclusive = self.peers.log_access.write().await;
         let voters =
@@ -145,8 +145,10 @@ impl ElectionTimer {
     }
 
     /// Returns true if this voter grants the pre-vote. It does so only if it has no leader, and the candidate's log is
-    /// at least as up to date as this voter's log. The candidate's term does not matter. If that term is behind, the
-    /// real election fails and tells the candidate the current term, which the response to a pre-vote cannot do.
+    /// at least as up to date as this voter's log.
+    ///
+    /// The candidate's term is not checked. A candidate whose term is behind must get as far as the real election to
+    /// learn the current term, because the response to a pre-vote carries no term.
     pub(crate) fn grant_pre_vote(&self, raft: &Raft, candidate: ReplicaKey, last: Option<LogId>) -> bool {
         let now = clock::monotonic();
         let leader = raft.server_metrics().borrow().current_leader.map(node_id);

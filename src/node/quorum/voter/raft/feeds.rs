@@ -57,9 +57,9 @@ impl Feeds {
         }
     }
 
-    /// Returns this leader's vote and its last applied entry. Returns `None` if this voter does not lead, or if no
-    /// records of its epoch are committed yet. Until they are, the only voter of a quorum may have committed an entry
-    /// that is not on its disk.
+    /// Returns this leader's vote (its term and node id) and its last applied entry. Returns `None` if this voter does
+    /// not lead, or if no records of its epoch are committed yet. Nothing may be sent to observers before then: the
+    /// only voter of a quorum delays writing entries without records, so a committed entry may not be on its disk yet.
     fn leadership(&self) -> Option<(Vote, LogId)> {
         let metrics = self.raft.metrics();
         let (vote, applied) = {
@@ -143,9 +143,9 @@ impl Feeds {
         Ok(if theirs > vote { Err(theirs) } else { Ok(last) })
     }
 
-    /// Ends this leadership, because the observer has a higher term. The next leader then has a term that the observer
-    /// accepts. An observer can have a term that no leader has if it was removed from the voters while it was a
-    /// candidate.
+    /// Gives up the leadership, because the observer has a higher term and so rejects this leader's entries. The next
+    /// election produces a term that the observer accepts. An observer can get ahead like this if it raised its term as
+    /// a candidate, and was then removed from the voters.
     async fn step_down(&self, observer: ReplicaKey, newer: Vote) -> io::Result<()> {
         if self.probes.compare_with(observer).await?.1.diverges {
             return Err(io::Error::other("the observer's term is that of another cluster"));

@@ -1,12 +1,16 @@
-//! Recognises an *outgrown founder*: the node that founded a cluster, and has returned with a disk from the time when
-//! it was the only voter.
+//! Detects that this node has started from an old disk, on which it is still the only voter.
 //!
-//! Such a node would continue alone, as a second cluster. But the opposite case looks much the same: a quorum was
-//! shrunk to one voter, or rebuilt, and its former voters return from old disks. In that case the only voter is the
-//! true cluster. Epochs cannot tell the two cases apart, because returning voters always elect their leader in a higher
-//! epoch. So the only voter yields only if both of these hold:
+//! For example, node 1 founds a cluster alone, and its disk is copied. Nodes 2 and 3 are then added as voters. If node
+//! 1 is later restored from the copy, it believes that it is the only voter, and would continue as a second cluster. We
+//! call such a node an *outgrown founder*.
 //!
-//! - An established leader of a dynamic quorum has this node among its voters, with its present directory id.
+//! The opposite case looks much the same: the quorum was really shrunk to node 1, or rebuilt, and nodes 2 and 3 return
+//! from old disks. In that case node 1 is the true cluster. Epochs cannot tell the two cases apart, because the
+//! returning voters always elect their leader in a higher epoch. So a node that is the only voter stops only if both of
+//! these hold:
+//!
+//! - The leader of a dynamic quorum lists this node as a voter, with its current directory id. That leader is
+//!   *established*: it has committed an entry of its term, and has a majority without this node.
 //! - The local log starts at offset 0, and none of its VotersRecords names another voter. So as far as its disk shows,
 //!   this node was never in a quorum with other voters. That leader's quorum must then have grown after the disk was
 //!   copied.
@@ -72,8 +76,8 @@ impl Founder {
         if !matches!(verdict, Some((_, Message::CompareResponse(verdict))) if verdict.is_established) {
             return false;
         }
-        // Require a dynamic quorum. A static quorum knows no directory ids, so its voter may be this node with another
-        // disk.
+        // Require the other controller's quorum to be dynamic. A static quorum knows its voters only by node id, so it
+        // cannot show that its voter had the disk that this node has now.
         let introduction = ask(&self.peers, route, other, Message::Introduce(self.peers.introduction())).await;
         matches!(introduction, Some((_, Message::IntroduceResponse(theirs))) if theirs.is_dynamic)
     }

@@ -83,8 +83,8 @@ impl Heartbeats {
         let turn = Some(extra.lock_owned().await);
         if let Some(turn) = turn.filter(|_| !has_accepted() && !self.resigned.load(Ordering::Relaxed)) {
             let sent = send(self.peers.clone(), self.journal.clone(), raft, target, beat);
-            // Send in a separate task, which holds the lock until the heartbeat is done. This future is dropped earlier
-            // if other voters complete the majority first.
+            // Send in a separate task, so that the lock is held until the heartbeat is done. The caller drops this
+            // future as soon as a majority has responded, which may happen before this voter responds.
             if let Ok((true, _)) = task::spawn(async move { (sent.await, turn) }).await {
                 return;
             }

@@ -1,8 +1,10 @@
 //! Compares the logs of two voters.
 //!
 //! Raft assumes that a voter never forgets a vote or an entry. Voters whose disks were replaced or restored have
-//! forgotten both. They can elect a leader that lacks committed entries, or a second leader of a term, which writes
-//! other records under the same entry ids. openraft notices neither, so logs are compared by [`Point`]s.
+//! forgotten both. They can elect a leader that lacks committed entries. They can also elect a second leader for the
+//! same term, which writes different records under the same entry ids. openraft compares only entry ids, and notices
+//! neither problem. So this module compares [`Point`]s, which also have the end offset, epoch and timestamp of the
+//! metadata log after an entry.
 
 use std::sync::Arc;
 
@@ -77,8 +79,8 @@ impl History {
         Ok(Account { term: vote.leader_id.term, committed, tail })
     }
 
-    /// Compares another voter's account with the local log. `has_majority` says whether this voter has a majority
-    /// without that other voter.
+    /// Compares the local log with another voter's description of its own log. `has_majority` says whether this voter
+    /// has a majority without that other voter.
     pub(crate) async fn compare(&self, theirs: &Account, has_majority: bool) -> Result<Verdict, MessageError> {
         let (vote, committed) = self.state().await?;
         let own = self.committed_point(committed).await?;
@@ -111,9 +113,12 @@ impl History {
     /// Returns true if the local log diverges from the log of another controller. `verdict` is the result of that
     /// controller's comparison of the two logs.
     pub(crate) async fn diverges(&self, verdict: &Verdict, is_only_voter: bool) -> Result<bool, MessageError> {
-        // Compare here too, because only the voter that is ahead can find the other's last committed entry. If this
-        // voter lacks that entry, it may merely have been deposed, so assume that the other's term is later. But nobody
-        // deposes the only voter of a quorum, so that voter must have the entries of every term.
+        // Compare in this direction too. The check looks for one side's last committed entry in the other side's log,
+        // so it works only on the side that is ahead.
+        //
+        // A leader that lacks a committed entry normally counts as diverging. But this voter may just have been deposed
+        // without knowing it, so pretend that the other controller's term is later. The exception is the only voter of
+        // a quorum: nobody can depose it, so it must have the entries of every term.
         let term = if is_only_voter { 0 } else { u64::MAX };
         let theirs = Account { term, committed: verdict.committed, tail: Vec::new() };
         Ok(verdict.diverges || self.compare(&theirs, false).await?.diverges)
@@ -132,8 +137,9 @@ impl History {
         known.into_iter().flatten().min().ok_or(MessageError::Unavailable)
     }
 
-    /// Returns the point of the last committed entry. Returns `None` if there is no such entry, or if the entry only
-    /// stands for an unconfirmed log that was taken over from Apache Kafka.
+    /// Returns the id, log position and timestamp of the last committed entry. Returns `None` if there is no such
+    /// entry, or if the entry is only a placeholder for a log inherited from Apache Kafka, whose tail may be
+    /// uncommitted.
     async fn committed_point(&self, committed: Option<LogId>) -> Result<Option<Point>, MessageError> {
         let Some(id) = committed else { return Ok(None) };
         match self.journal.place_of(id.index) {
@@ -162,8 +168,8 @@ impl History {
         })
     }
 
-    /// Fills in a point's missing timestamp from the metadata log. The timestamp is missing if the journal has purged
-    /// the entry that it comes from.
+    /// Fills in a missing timestamp of `point`, by reading the batch at that position in the metadata log. The
+    /// timestamp is missing if the entry that held the batch has been purged from the journal.
     async fn with_timestamp(&self, point: Point) -> Result<Point, MessageError> {
         if point.timestamp.0 > 0 {
             return Ok(point);

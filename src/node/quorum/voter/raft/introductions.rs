@@ -1,6 +1,8 @@
 //! Controllers of a dynamic quorum tell each other who they are, where they listen, and where the leader is.
 //!
-//! This one exchange replaces three of Kafka's: an observer's Fetch to `controller.quorum.bootstrap.servers`, the
+//! Such a message is called an *introduction*.
+//!
+//! Introductions replace three of Kafka's mechanisms: an observer's Fetch to `controller.quorum.bootstrap.servers`, the
 //! endpoints in BeginQuorumEpoch, and UpdateRaftVoter. The voters of a static quorum introduce themselves only when
 //! `kraft.version` is upgraded.
 //!
@@ -53,8 +55,9 @@ impl Peers {
             return;
         }
         if self.roster.voters().find(key).is_none() {
-            // This node may have refused the sender as a leader because it did not know the sender's address. Only a
-            // successful probe would end that refusal, and only known voters are probed. So end it here.
+            // The sender is not a voter as far as this node knows, but it may be the leader. This node refuses to
+            // follow a leader that it cannot reach, and it may have lacked the sender's address until now. Normally a
+            // successful probe ends that refusal, but only known voters are probed. So end the refusal here.
             self.contact(key, Contact::forget_probes);
         }
         self.roster.note_introduction(introduction);
@@ -135,8 +138,8 @@ fn audience(peers: &Peers, leads: bool) -> Vec<ReplicaKey> {
     peers.others().filter(|voter| Some(*voter) != leader).chain(leader).collect()
 }
 
-/// If this controller hears no leader, introduces it to the leader that another controller has named. Returns the
-/// reason if that fails.
+/// If this controller is not hearing from any leader, sends its own id and addresses to the leader that another
+/// controller has named. Returns the reason if that fails.
 async fn follow_hint(peers: &Peers, theirs: Introduction) -> Option<String> {
     let leader = theirs.leader.filter(|_| !peers.hears_leader())?;
     let error = peers.introduce_at(&leader).await.err()?;

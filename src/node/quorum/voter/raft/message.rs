@@ -36,7 +36,8 @@ pub enum MessageError {
     /// The message is for another node.
     #[error("the message is for another node")]
     OtherNode,
-    /// The sender is not a voter of this static quorum, or it asks for votes although it is not a voter.
+    /// The sender is not a voter, and this request needs one. That applies to requests for votes, and in a static
+    /// quorum to other requests too.
     #[error("the sender is not a voter")]
     NotAVoter,
     /// The message's term is implausibly high. Terms must fit in Kafka's 31-bit leader epochs, so accepting such a term
@@ -123,8 +124,9 @@ pub(crate) enum Message {
         vote: Vote,
         received: u64,
     },
-    /// Asks for a response; see [`super::probes`]. It is encoded as a pre-vote for term 0, which no candidate sends, so
-    /// a voter of an earlier release responds with a `PreVoteResponse`.
+    /// Checks that the receiver can be reached; see [`super::probes`]. It is encoded as a pre-vote for term 0, which no
+    /// candidate sends. A voter of an earlier release, which knows no probes, therefore responds with a
+    /// `PreVoteResponse`.
     Probe,
     /// Shows that the responder understands `Compare`, and describes its log.
     ProbeResponse {

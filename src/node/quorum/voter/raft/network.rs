@@ -89,12 +89,14 @@ impl PeerClient {
 }
 
 impl Network {
-    /// Returns a snapshot for a voter whose journal was restarted, and whose log ends at `theirs`. The snapshot
-    /// replaces that voter's log, so it must contain all committed records of that log.
+    /// Returns a snapshot for a voter that has a metadata log up to `theirs`, but no Raft entries for it, for example
+    /// because it has run as a broker. The snapshot replaces that voter's log, so it must contain all committed records
+    /// of that log.
     ///
-    /// A new leader may not have applied these records yet, and may need this very voter before it can commit anything.
-    /// The leader then takes the records from its journal. That is safe: the voter has them in its metadata log, and
-    /// the records of a real entry reach a metadata log only once they are committed.
+    /// A new leader may not have applied these records yet. It cannot wait until it has, because it may need this very
+    /// voter to commit anything. So it takes the records from the unapplied entries of its journal. They are known to
+    /// be committed: the voter has them in its metadata log, and an entry's records reach a metadata log only once they
+    /// are committed.
     fn snapshot_reaching(&self, theirs: OffsetAndEpoch) -> io::Result<MetadataSnapshot> {
         let mut snapshot = self.state_machine.lock().to_snapshot();
         let mut unapplied = self.journal.entries();
@@ -232,8 +234,9 @@ impl RaftNetwork<Types> for PeerClient {
             self.is_behind = !matches!(response, Ok(Message::AppendResponse(AppendEntriesResponse::Success)));
         }
         match response.map_err(|error| rpc_error(&error))? {
-            // A higher vote ends openraft's replication task, and openraft fails if it hands a snapshot to a task that
-            // has ended. So leave it to the entries or the snapshot that follow to find the higher vote.
+            // The voter has a newer term, but do not tell openraft yet. openraft would end its replication task. It may
+            // be about to hand that task a snapshot for this lagging voter, and fails if the task has ended. The
+            // response to the next entries or snapshot will reveal the newer term.
             Message::AppendResponse(AppendEntriesResponse::HigherVote(_)) if is_empty && self.is_behind => {
                 Err(RPCError::Network(NetworkError::new(&io::Error::other("the voter knows a newer term"))))
             }

@@ -30,9 +30,9 @@ pub(crate) struct Peers {
     pub(crate) roster: Roster,
     pub(crate) election: ElectionConfig,
     pub(super) auto_join: bool,
-    /// Held for reading while a leader's entries or snapshot are passed to openraft, because they may change the
-    /// voters. Held for writing while an election starts, and while this voter decides on a candidate with a synthetic
-    /// entry.
+    /// Keeps the journal from changing during an election decision. It is held for reading while a leader's entries or
+    /// snapshot are passed to openraft, because they may change the voters. It is held for writing while an election
+    /// starts, and while this voter itself compares a candidate's log with its own before voting (see `ranking.rs`).
     pub(super) log_access: RwLock<()>,
     state: Mutex<PeerState>,
 }
@@ -125,8 +125,9 @@ impl Peers {
         let channel = message.channel();
         let sent_at = clock::monotonic();
         let mut response = self.exchange(target, message, timeout).await;
-        // The response may carry a vote for this node in a later term. That vote may date from before this node lost
-        // its disk, and openraft would mistake it for its own candidacy or leadership. So pass on only the term.
+        // The response may say that the responder has voted for this node in a later term. This node may have asked for
+        // that vote before it lost its disk. openraft would conclude that this node is now a candidate or the leader in
+        // that term. So pass on only the term.
         if let Some(vote) = response.as_mut().ok().and_then(Message::responder_vote)
             && vote.leader_id.voted_for == Some(super::raft_id(self.me))
             && Some(vote.leader_id.term) > message.term()
@@ -172,7 +173,8 @@ impl Peers {
         self.contact(node, |contact| contact.is_refused())
     }
 
-    /// Returns true if no other voter is known to have a log, so that a voter without a log may lead.
+    /// Returns true if a voter without a log may become the leader, and so found a new cluster. That requires that
+    /// every other voter has been probed, and that none has reported any records.
     pub(crate) fn may_found_cluster(&self) -> bool {
         !self.others().any(|node| self.contact(node, |contact| contact.may_have_records()))
     }
@@ -340,22 +342,23 @@ impl Peers {
         leader.filter(|_| self.hears_leader())
     }
 
-    /// Records whether this voter is *starved*: a leader's request shows that the voter lacks committed entries, but
-    /// brings none of them.
+    /// Records whether this voter is *starved*: the leader's latest request shows that this voter lacks committed
+    /// entries, but the request carries no entries.
     pub(crate) fn note_starved(&self, is_starved: bool) {
         let since = &mut self.state.lock().leader.starved_since;
         *since = is_starved.then(|| since.unwrap_or_else(clock::monotonic));
     }
 
-    /// Returns true if a leader keeps this voter's log up to date, or is bringing it up to date. The limit leaves a
-    /// leader time to write a snapshot.
+    /// Returns true if a leader keeps this voter's log up to date, or is bringing it up to date. This stays true for a
+    /// while after committed entries have stopped arriving, because the leader may be writing a snapshot to send.
     pub(crate) fn is_supplied(&self) -> bool {
         let starved_since = self.state.lock().leader.starved_since;
         let limit_ms = self.election.leader_timeout_ms(u64::MAX).saturating_mul(3);
         self.hears_leader() && starved_since.is_none_or(|since| since.elapsed_ms() < limit_ms)
     }
 
-    /// Records an entry that the leader has committed in its own term, and with it all entries of earlier terms.
+    /// Records that the leader has committed the entry `id` in its own term, which also commits all entries of earlier
+    /// terms. This voter counts as caught up once it has applied the earliest entry that was recorded here.
     pub(crate) fn note_commit(&self, id: LogId) {
         let first = &mut self.state.lock().first_commit;
         *first = Some(first.map_or(id, |first| first.min(id)));

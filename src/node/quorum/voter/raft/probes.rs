@@ -4,13 +4,13 @@
 //! follower's log. In openraft the leader pushes entries, which does neither. A voter therefore makes both checks
 //! itself:
 //!
-//! - It probes each of the other voters twice a second, and a follower less often while all is well. If a voter's
-//!   requests arrive while the probes to it fail, this voter neither follows nor elects it, because brokers could not
-//!   reach such a leader either.
+//! - It sends a *probe*, a small request, to each other voter twice a second. Healthy followers are probed less often.
+//!   If another voter's requests arrive while the probes to it fail, the link works in only one direction. This voter
+//!   then neither follows nor elects that voter, because brokers could not reach such a leader either.
 //! - Before it processes a leader's first request, it asks the leader to compare their logs ([`super::history`]). If
 //!   the logs diverge, this voter neither follows nor elects that leader. If the leader also has a majority without
-//!   this voter, this voter stops, with its log unchanged. A refusal alone decides nothing, so a returning voter cannot
-//!   stop a working quorum.
+//!   this voter, this voter stops, with its log unchanged. The leader does not stop or step down just because one voter
+//!   refuses it, so a voter that returns with a different log cannot stop a working quorum.
 //!
 //! A voter of an earlier release takes a probe for a pre-vote, and denies it. Such a voter is never asked to compare
 //! logs.
@@ -65,7 +65,8 @@ struct Admitted {
     sent: Option<LogId>,
 }
 
-/// Where the committed records end on this voter and on another voter, when their logs cannot have a common history.
+/// The error for two voters whose logs contradict each other. It says where the committed records end on this voter and
+/// on the other one.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
     "the metadata log diverges from that of voter {voter} (committed up to offset {} in epoch {} here, and up to \
@@ -96,8 +97,8 @@ pub(crate) struct Probes {
     peers: Arc<Peers>,
     pub(super) history: History,
     admitted: Mutex<BTreeMap<ReplicaKey, Admitted>>,
-    /// Held during a voter's admission, so that its concurrent requests share one comparison. Holds the time at which
-    /// the latest admission failed.
+    /// One lock for each leader, held while its log is compared with the local one, so that its concurrent requests
+    /// share one comparison. The value is the time at which the latest comparison failed.
     admitting: Mutex<BTreeMap<ReplicaKey, Arc<AsyncMutex<Option<clock::Instant>>>>>,
     /// Held while a leader's vote is checked and stored.
     accepting: AsyncMutex<()>,
@@ -208,16 +209,19 @@ impl Probes {
 
     /// Responds to a voter that asks to compare logs.
     pub(crate) async fn on_compare(&self, from: ReplicaKey, theirs: &Account) -> Result<Message, MessageError> {
-        // A majority may outvote only the voters of its own quorum. This node may belong to a second cluster, while the
+        // If the response says that this node has a majority without the sender, a sender with a diverging log stops.
+        // So say that only to a voter of this node's own quorum. This node may belong to a second cluster, while the
         // sender still takes it for a fellow voter.
         let outvotes = self.peers.others().any(|voter| voter == from) && self.peers.has_majority_without(from);
         Ok(Message::CompareResponse(self.history.compare(theirs, outvotes).await?))
     }
 
-    /// Decides whether a request of the leader `from` may be processed.
+    /// Decides whether a request of the leader `from` may be processed. The leader's log must first have been compared
+    /// with the local log.
     ///
-    /// A leader whose disk was restored can win the same term again, and then does not continue where it left off. So
-    /// the logs are compared again whenever a change does not follow on from the leader's previous change.
+    /// One comparison for each term is not enough. A leader whose disk was restored can win the same term again, and
+    /// then sends different entries. So the logs are compared again whenever a request does not continue from the last
+    /// entry that this leader has sent.
     pub(crate) async fn admit(&self, from: ReplicaKey, vote: Vote, change: Change) -> Result<(), MessageError> {
         let is_admitted = || {
             let admitted = self.admitted.lock().get(&from).copied().filter(|admitted| admitted.vote == vote);
@@ -237,8 +241,9 @@ impl Probes {
         if is_admitted() {
             return Ok(());
         }
-        // If the comparison failed while this request was waiting, fail without another attempt. A waiting request
-        // postpones the election, so the waiting requests must not time out one after another.
+        // If the comparison of the logs failed while this request was waiting for the lock, fail without another
+        // attempt. This voter starts no election while a leader's request is pending. If each waiting request ran into
+        // its own timeout, one after another, the election would be delayed for all that time.
         if failed_at.is_some_and(|at| at > arrived_at) {
             return Err(MessageError::Refused);
         }
@@ -290,8 +295,8 @@ impl Probes {
             }
         }
         let (compared, verdict) = self.compare_with(node).await.map_err(|_| MessageError::Refused)?;
-        // Also refuse if the responder does not lead the request's term. A late request may come from a process that
-        // has ended, and the log of the process that responds now says nothing about that request.
+        // Also refuse if the node that answered the comparison is not the leader of the request's term. The request may
+        // have been sent before that node restarted, and the log that the node has now says nothing about it.
         refuse_if(verdict.diverges || verdict.led_term != vote.leader_id.term)?;
         Ok(compared)
     }
@@ -336,8 +341,8 @@ impl Probes {
         let [here, there] =
             [own.committed, verdict.committed].map(|point| point.map(|point| point.position).unwrap_or_default());
         let divergence = Divergence { voter: node.id, here, there };
-        // Stop only for a leader that is one of this quorum's voters. A node that was formatted with `--standalone` by
-        // mistake also reports itself as established, and must not stop a real voter.
+        // Stop this node only if the other leader is a voter of this quorum. A node that was formatted with
+        // `--standalone` by mistake is also a leader with a majority (itself), and must not stop a real voter.
         if verdict.is_established && self.peers.others().any(|voter| voter == node) {
             let dir = self.history.state_machine.lock().dir().to_owned();
             self.diverged.send_replace(Some(Outvoted { divergence, dir }));
@@ -347,8 +352,9 @@ impl Probes {
         Ok((own, Verdict { diverges, ..verdict }))
     }
 
-    /// Restarts the replication to a follower that stays behind. A follower that lost entries looks complete to
-    /// openraft until it rejects a new one, so the leader writes an entry that every voter skips.
+    /// Restarts the replication to a follower that stays behind. If a follower has lost entries, openraft still
+    /// believes that it has them, until the follower rejects a new entry. So the leader writes a dummy entry, which
+    /// adds nothing to the metadata log.
     ///
     /// `behind` is the result of the previous call: the follower's last entry, and the number of probes for which that
     /// entry has not changed.

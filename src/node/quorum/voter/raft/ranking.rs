@@ -1,8 +1,10 @@
-//! Compares the logs of a candidate and a voter, if the journal of one of them has been restarted.
+//! Compares the logs of a candidate and a voter when one of them has records, but no Raft entries for them.
 //!
 //! A voter must never vote for a candidate that lacks some of its records, and should vote for one that has more. Raft
-//! decides this by the ids of the last entries. But a restarted journal ends with a synthetic entry (see
-//! [`crate::state::foreign_log`]), whose index is above that of every real entry of the same term.
+//! decides this by the ids of the last entries. But a node that has run as a broker or as Apache Kafka *restarts* its
+//! journal with one *synthetic* entry, which stands for its whole metadata log (see [`crate::state::foreign_log`]). The
+//! index of that entry encodes the log's end offset, and is above that of every real entry of the same term. So by its
+//! id alone, that node would seem to be ahead.
 //!
 //! An epoch has one leader, so if two logs end in the same epoch, one is a prefix of the other. Their end offsets
 //! therefore decide. For example, voter 2 has records of epoch 5 up to offset 120. Node 3 has run as a broker, and has
@@ -58,8 +60,9 @@ pub(super) async fn last_entry_for(
     }
 }
 
-/// Lowers the term of a synthetic id by one, so that the id ranks below all real entries of its own term, and above
-/// those of earlier terms. Returns a real id unchanged.
+/// Lowers the term in the id of a synthetic entry (the placeholder for a whole log) by one. For a voter of an earlier
+/// release, the id then ranks below all real entries of its true term, and above those of earlier terms. Returns the id
+/// of a real entry unchanged.
 fn lowered(id: LogId) -> LogId {
     match (synthetic_position(id), term(&id).checked_sub(1)) {
         (Some(_), Some(lower_term)) => log_id(lower_term, id.index),
@@ -67,8 +70,8 @@ fn lowered(id: LogId) -> LogId {
     }
 }
 
-/// Undoes [`lowered`] in a candidate's request. No other id looks lowered: the high bits of its index would have to be
-/// above its term.
+/// Undoes [`lowered`] in a candidate's request. A lowered id is easy to recognise: the epoch in the high bits of its
+/// index is one above its term, which is true of no other id.
 pub(super) fn restore_term(request: &mut Message) {
     let id = match request {
         Message::PreVote { last, .. } => last.as_mut(),

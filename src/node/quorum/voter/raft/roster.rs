@@ -70,8 +70,9 @@ impl Roster {
         self.voters().is_static() && !self.introduced.borrow().values().any(reports_upgrade)
     }
 
-    /// Returns true if this controller processes a replica's requests. In a dynamic quorum, the leader or a candidate
-    /// may have been added by an entry that this controller lacks.
+    /// Returns true if this controller processes requests from `replica`. In a dynamic quorum, it also accepts replicas
+    /// that it does not know as voters. The leader or a candidate may have been added by an entry that this controller
+    /// has not received yet.
     pub(super) fn accepts(&self, replica: ReplicaKey) -> bool {
         let voters = self.voters();
         let is_known = || !voters.is_static() || self.introduced.borrow().contains_key(&replica);

@@ -294,9 +294,9 @@ impl Server {
             return Ok(Message::SnapshotResponse { vote: known, received: 0 });
         }
         let mut incoming = self.incoming.lock().await;
-        // If this voter's log or the leader's is unconfirmed (see `foreign_log`), the snapshot stands for the leader's
-        // whole log. This voter then adopts that log and restarts. If it already has that log, it just reports the
-        // snapshot as fully received.
+        // If this voter or the leader has an inherited log whose tail may be uncommitted (see `foreign_log`), the
+        // snapshot stands for the leader's whole log. This voter then adopts that log and restarts openraft. If it
+        // already has that log, it just reports the snapshot as fully received.
         let adopt = !mark.is_confirmed() || self.state_machine.lock().is_unconfirmed();
         if adopt && (mark.id == self.journal.base().0 || self.journal.has_entries_since(vote.leader_id.term)) {
             return Ok(Message::SnapshotResponse { vote, received: u64::MAX });
@@ -376,9 +376,9 @@ impl Server {
             snapshot.mark.members = self.state_machine.lock().mark().members.clone();
         }
         let _shared = self.peers.log_access.read().await;
-        // openraft assumes that a journal that ends before the snapshot has no entry of a later term than the snapshot.
-        // Such entries are uncommitted. Make openraft truncate them, by passing it a request that conflicts with the
-        // first of them.
+        // The journal may end before the snapshot does, and yet have entries of a later term than the snapshot.
+        // openraft assumes that this never happens. Such entries are uncommitted, so remove them first: pass openraft a
+        // request that conflicts with the first of them, which makes it truncate the journal there.
         if let Some(last) = snapshot.mark.id
             && let Some(later) =
                 self.journal.points_after(None).iter().find(|it| it.id > last && it.id.index <= last.index)

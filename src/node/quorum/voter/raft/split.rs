@@ -1,11 +1,12 @@
 //! Detects a second cluster with this cluster's id. Running `format --standalone` on a replaced disk founds such a
 //! cluster. The node that has founded it is called a *stray*.
 //!
-//! A node that is the only voter asks the other configured controllers before it writes its first record. They may be
-//! down at that time, so each leader of a dynamic quorum also keeps comparing logs with the controllers that do not
-//! follow it. Both sides report a split. A node never stops another node, and stops itself only if all signs say that
-//! it is the stray: see [`Legitimacy::yields_to`], and [`super::founder`] for a founder that has returned on an old
-//! disk.
+//! Before a node that is the only voter writes its first record, it asks the other configured controllers whether they
+//! already have a log. They may be down at that time, so each leader of a dynamic quorum also keeps comparing logs with
+//! the controllers that do not follow it. If the logs diverge, both sides raise a health warning.
+//!
+//! A node never stops another node. It stops itself only if all evidence says that it is the stray: see
+//! [`Legitimacy::yields_to`], and [`super::founder`] for a founder that has returned on an old disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -28,8 +29,8 @@ use crate::settings::QuorumConfig;
 use crate::state::metadata_state_machine::MetadataStateMachine;
 use crate::voter::transport::{Address, Transport};
 
-/// The marker file of a stray. It keeps the stray from starting again, even at a time when no other controller can be
-/// reached.
+/// The file that a node writes when it finds that it has founded a second cluster with the same id. The file keeps the
+/// node from starting again, even at a time when no other controller can be reached.
 const MARKER: &str = "raft-split-off";
 /// Time between two rounds of comparisons.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -54,9 +55,10 @@ pub(crate) struct Legitimacy {
 }
 
 impl Legitimacy {
-    /// Returns true if this node is the stray: it was a member of the other cluster, which still works, and has since
-    /// founded a cluster that has never heard of the other node. All conditions are needed, because a wrong clock, a
-    /// restored disk or an abandoned node proves nothing by itself.
+    /// Returns true if this node has founded a second cluster by mistake, and must stop. Four conditions must hold: the
+    /// other cluster has a leader, it knows this node, it is the older cluster, and this node's cluster has never heard
+    /// of the other node. No single condition is enough, because it could also result from a wrong clock, a restored
+    /// disk or an abandoned node.
     fn yields_to(self, theirs: Self) -> bool {
         theirs.has_leader && theirs.knows_other && !self.knows_other && theirs.since < self.since
     }
@@ -97,8 +99,8 @@ pub(crate) async fn refuse_second_founding(peers: &Arc<Peers>, config: &QuorumCo
     Ok(())
 }
 
-/// Fails if this node is about to lead alone, although its quorum has grown. The check comes before the election, so
-/// that this node's broker cannot acknowledge any record.
+/// Fails if this node's disk says that it is the only voter, while another controller shows that the quorum has since
+/// grown. The check comes before this node elects itself, so that its broker cannot acknowledge any record.
 pub(crate) async fn refuse_outgrown_founder(
     peers: &Arc<Peers>,
     state_machine: &Arc<Mutex<MetadataStateMachine>>,
@@ -127,8 +129,9 @@ pub(crate) async fn refuse_outgrown_founder(
     Ok(())
 }
 
-/// Handles a probe from a controller that is not one of this node's voters. If this node is the only voter of its
-/// quorum, reports a split: the sender counts this node among its own voters.
+/// Handles a probe from a controller that this node does not know as a voter. The probe shows that the sender counts
+/// this node among its own voters. If this node believes that it is the only voter, there are two clusters, so this
+/// raises a health warning.
 pub(super) fn on_probe_of_stranger(peers: &Peers, sender: NodeId) {
     if peers.roster.is_only_voter() {
         let cause = "it counts this node among its voters, but this node's controller.quorum.voters names no other";

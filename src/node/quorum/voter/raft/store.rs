@@ -33,12 +33,12 @@ pub(crate) struct Store {
     votes: Arc<Mutex<Votes>>,
 }
 
-/// The vote in `quorum-state` and the latest vote in memory. The file may lag behind: if another voter wins with this
-/// one's vote, the file records the win only later, in [`Store::write_leader`].
+/// The vote that is stored in `quorum-state`, and the latest vote in memory. The file may lag behind: if this voter has
+/// voted for another node and that node wins, the file names it as the leader only later, in [`Store::write_leader`].
 ///
-/// This voter's own win is written before its first record, and the file keeps it after a restart. Otherwise Apache
-/// Kafka, started on this directory, would continue as a candidate in an epoch that its log already has, and would
-/// exit.
+/// If this voter itself wins, the file says so before the voter writes its first record, and still says so after a
+/// restart. That is for Apache Kafka, which may later start on this directory. Kafka would exit if the file showed it
+/// as a candidate in an epoch of which its log already has records.
 struct Votes {
     own: NodeId,
     static_voters: Option<Vec<NodeId>>,

@@ -4,9 +4,9 @@
 //! becomes a candidate. Once all voters are in that state, the quorum has no leader. The controller must still keep
 //! running, because raising `kraft.version` needs every voter.
 //!
-//! The leader recognises such a controller by its introductions: the controller takes itself for an observer, and so
-//! introduces itself twice a second. A voter that knows its static quorum introduces itself only as the leader, during
-//! the upgrade of `kraft.version`.
+//! The leader recognises such a controller because it behaves like an observer: twice a second, it sends an
+//! *introduction*, a message with its id and addresses. A correctly configured voter of a static quorum sends
+//! introductions only as the leader, during the upgrade of `kraft.version`.
 
 use std::collections::BTreeMap;
 

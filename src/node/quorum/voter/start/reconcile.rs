@@ -5,16 +5,17 @@
 //! end after the mark, and the log must end exactly there. Otherwise records would be applied twice. The journal and
 //! the log may disagree because of a crash, or because the node has meanwhile run as a broker or as Apache Kafka:
 //!
-//! | the metadata log | what is done |
+//! | state of the metadata log | remedy |
 //! |---|---|
-//! | ends with an entry of the journal | nothing |
-//! | ends within an entry | it gets the rest of that entry |
-//! | is longer than the journal, and its snapshots are not | it is truncated, and the leader sends the records again |
-//! | is longer, and has a snapshot beyond the journal, or this is the only voter | the journal restarts |
-//! | has a later epoch than the journal, or other records | the journal restarts |
+//! | The log ends where a journal entry ends. | None is needed. |
+//! | The log ends within a journal entry. | Append the rest of that entry to the log. |
+//! | The log is longer than the journal, but no snapshot is. | Truncate the log. The leader sends the records again. |
+//! | The log is longer than the journal, and either a snapshot is too, or this is the only voter. | Restart the journal. |
+//! | The log has a later epoch than the journal, or different records. | Restart the journal. |
 //!
-//! A restarted journal has only a synthetic entry, and the log is *unconfirmed*; see [`crate::state::foreign_log`]. The
-//! restart loses no committed entry: a log that is ahead of the journal has all of the journal's committed records.
+//! To *restart* the journal is to replace its entries with one synthetic entry, which stands for the whole metadata
+//! log. The log's tail then counts as possibly uncommitted; see [`crate::state::foreign_log`]. The restart loses no
+//! committed entry: a log that is ahead of the journal has all of the journal's committed records.
 
 use std::path::Path;
 
@@ -34,8 +35,8 @@ use crate::settings::QuorumConfig;
 use crate::state::metadata_state_machine;
 use crate::voter::raft;
 
-/// Returns the journal, and the mark of its last entry whose records are in the metadata log. `latest` is the latest
-/// snapshot.
+/// Makes the Raft journal and the metadata log agree. Returns the journal, and the id and log position of its last
+/// entry whose records are in the metadata log. `latest` is the latest snapshot.
 pub(super) fn reconcile(
     config: &QuorumConfig,
     dir: &Path,
@@ -110,7 +111,8 @@ fn restart(
 fn write_synthetic_mark(dir: &Path, log: &MetadataLog, log_end: OffsetAndEpoch) -> Result<RaftMark, StartError> {
     let base = RaftMark { id: synthetic_log_id(log_end), position: log_end, ..RaftMark::default() };
     if base.id.is_some() {
-        // A broker that was killed has not flushed its log. The mark must not get ahead of what is on the disk.
+        // Flush the log before its end offset is stored in the `raft-mark` file, which must not get ahead of what is on
+        // the disk. The log may be unflushed if this node ran as a broker and was killed.
         log.flush()?;
         RaftMarks { base: base.clone(), incoming: None, replaces: None }.write(dir)?;
     }
