@@ -364,8 +364,8 @@ impl Controllers {
             let response = self.pool.call(address, &envelope, self.request_timeout).await;
             io::Result::Ok((permit, response.inspect_err(|_| self.leave(address))?))
         };
-        // Stop waiting if the controller resigns, but only until its response has arrived. A request that has succeeded
-        // must not be sent again.
+        // Stop waiting if the controller resigns, so that the request can be sent to its successor. But if the response
+        // has arrived too, take the response: a request that has succeeded must not be sent again.
         let (_permit, response) = tokio::select! {
             biased;
             called = call => called?,
@@ -425,8 +425,9 @@ impl Controllers {
         self.local.addresses.on_failure(address.node, &(address.host.clone(), address.port));
     }
 
-    /// Waits until the controller answers at another address, so that the caller can give up on `address`. If `address`
-    /// drops all packets, a heartbeat would otherwise wait there until the broker's session has expired.
+    /// Waits until the controller is known to answer at an address other than `address`, so that the caller can give up
+    /// on its request. Otherwise, if `address` drops all packets, a heartbeat could wait there until the broker's
+    /// session has expired.
     #[compiled_once]
     async fn answers_elsewhere(&self, address: &Address) {
         if self.local.is_voter() {

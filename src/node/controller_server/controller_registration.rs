@@ -95,9 +95,9 @@ async fn register(
 
 /// Returns true if the metadata version supports controller registration, or is not known yet.
 ///
-/// An unknown version does not block the registration, because a controller that has lost its log might never learn the
-/// version. A leader of an earlier release notices the lost log only when it replicates a new record. In an idle
-/// cluster, the only new record is this controller's registration.
+/// A controller that has lost its log must not wait to learn the version, or it might wait forever. A leader that runs
+/// an earlier release notices the loss, and sends the log again, only when it replicates a new record. In an idle
+/// cluster, the only new record would be this controller's registration.
 fn may_register(image: &Image) -> bool {
     image.metadata_version().is_none_or(MetadataVersion::has_controller_registration)
 }

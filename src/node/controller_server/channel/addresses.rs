@@ -173,8 +173,9 @@ impl Addresses {
         &self.bootstrap
     }
 
-    /// Returns the address for an attempt to find the active controller, and the voter that is expected there. The
-    /// recorded voters get three attempts in four, because the configured controllers may have been replaced.
+    /// Returns the address to try in an attempt to find the active controller, and the voter that is expected there.
+    /// Three attempts in four go to the voters of the latest VotersRecord, and the fourth to a configured controller.
+    /// The record is preferred because the configured controllers may have been replaced.
     pub(super) fn candidate(&self, attempt: usize) -> Option<(Option<NodeId>, Address)> {
         let ids = self.recorded_ids.lock().clone();
         let voters = Vec::from_iter(ids.into_iter().filter_map(|id| Some((Some(id), self.of(id)?))));

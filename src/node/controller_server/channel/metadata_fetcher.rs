@@ -53,9 +53,9 @@ struct LeaderState {
 }
 
 impl LeaderState {
-    /// Records the leader that a controller names, and returns true if the state has changed. An epoch is adopted only
-    /// if it has a leader, because a candidate whose disk hangs may name an epoch that the real leader has not heard
-    /// of.
+    /// Records the leader and epoch that a controller names, and returns true if either has changed. An epoch without a
+    /// leader is not adopted. It may come from a candidate whose disk hangs, and be higher than the real leader's
+    /// epoch, which would then look stale.
     fn learn(&mut self, leader: NodeId, epoch: LeaderEpoch) -> bool {
         let before = (self.leader, self.epoch);
         if epoch >= self.epoch {
@@ -140,8 +140,9 @@ impl MetadataFetcher {
         })
     }
 
-    /// Waits until the response is overdue, and pings have revealed a later leader at another address. This lets the
-    /// fetcher abandon a hanging controller long before the request times out.
+    /// Waits until the fetch response is overdue, and this broker has learned from its pings to the voters that a newer
+    /// leader is at another address. The fetcher can then abandon a hanging controller long before the request times
+    /// out.
     async fn until_replaced(&self, target: &Address) {
         host::task::sleep(OVERDUE).await;
         loop {
@@ -234,8 +235,8 @@ impl MetadataFetcher {
             ErrorCode::None if target.is_search => self.addresses.on_found(leader, &target.address),
             ErrorCode::None if names_other => self.leave(target),
             ErrorCode::None => self.addresses.on_response(leader, &target.address),
-            // The target says that it is not the leader, and names no other leader. So this address may be an old one,
-            // which leads to another node or to the controller that the leader has replaced.
+            // The node at this address says that it is not the leader, and names no other leader. So the address may be
+            // outdated: it may lead to another node, or to an old controller that the leader has replaced.
             ErrorCode::NotLeaderOrFollower if !target.is_search && !names_other => self.leave(target),
             _ => {}
         }
@@ -300,8 +301,9 @@ impl MetadataSource for MetadataFetcher {
             for other in others {
                 match self.leader_at(&other).await {
                     Some(named) if named == claimed => is_followed = true,
-                    // A controller of a second cluster may answer at several addresses, and so confirm its own claim.
-                    // Therefore a single controller that names another leader outweighs all confirmations.
+                    // One controller that names a different leader outweighs all that agree. The agreeing answers may
+                    // all come from the supposed leader itself, if it belongs to a second cluster and is reachable at
+                    // several of these addresses.
                     Some((leader, _)) if leader != NodeId::NONE => return Ok(false),
                     _ => {}
                 }

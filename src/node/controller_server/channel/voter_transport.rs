@@ -1,5 +1,8 @@
-//! Carries raft messages between the voters of the quorum, over two connections to the controller listener of each
-//! other voter: one for heartbeats and votes, one for entries and snapshots. Introductions have a third.
+//! Carries Raft messages between the voters of the quorum.
+//!
+//! A voter has two connections to the controller listener of each other voter: one for heartbeats and votes, and one
+//! for entries and snapshots. A third connection carries *introductions*, the messages in which controllers tell each
+//! other their ids and addresses.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

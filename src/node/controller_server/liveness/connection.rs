@@ -112,7 +112,8 @@ impl Connection {
         let ended = tokio::select! {
             biased;
             ended = self.read_until_end(cluster, broker, responded) => ended,
-            // Watch the host name too, because a peer does not say who it is before a TLS handshake or a login.
+            // Also stop if the broker's host name moves to another address. That is the only way to notice a wrong peer
+            // on a listener that needs a TLS handshake or a login, because such a peer does not tell us its node id.
             () = names::until_moved(&self.host, std::slice::from_ref(&self.address)) => Ok(ConnectionEnd::WrongPeer),
         };
         match ended {

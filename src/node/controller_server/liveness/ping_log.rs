@@ -1,8 +1,12 @@
-//! Records what one controller has heard of the brokers' pings.
+//! Records the pings that one controller has received from the brokers.
 //!
-//! A ping carries the broker's *claims*: the topics whose leadership the broker asks to keep if it falls silent
-//! (`replication::lease`). The controller *honours* a version of the claims if every report of the broker's silence
-//! that may still be acted on includes that version.
+//! A ping carries the broker's *claims*: the topics that get acks=1 writes on that broker. If the broker's pings stop,
+//! it stays the leader of those topics until its session expires (`replication::lease`). The list of claims has a
+//! version number.
+//!
+//! When the pings stop, this controller reports that to the active controller on request, along with the claims that it
+//! knows. If the broker then returns with new claims, the active controller may still act on the old report, which
+//! lacks them. So this controller *honours* (confirms) a new version only once its older reports have expired.
 
 use std::collections::BTreeMap;
 use std::sync::Weak;
@@ -13,11 +17,12 @@ use tokio::sync::Notify;
 use wire::Session;
 use wire::own_fields::{Complaint, MissedPings, Ping};
 
-/// A silence is reported once it has lasted this long. The value is above the interval of the pings, and below any
-/// silence timeout.
+/// A broker is reported as silent once it has not pinged for this long. The value is above the interval of the pings,
+/// and below any value of `ottla.broker.silence.timeout.ms`.
 const REPORTED_MS: i64 = 500;
-/// The active controller may act on a report of a silence for this long. The report lacks the claims that the broker
-/// has made since, so newer claims are not honoured during this time.
+/// How long the active controller may act on a report that a broker's pings have stopped. The report lists the broker's
+/// acks=1 topics as of that moment. So during this time, this controller confirms no topics that the broker adds to
+/// that list.
 const REPORT_LIFE_MS: i64 = 9_000;
 
 /// Tracks how long each broker that has pinged this controller has been silent. Brokers of Apache Kafka and of earlier
@@ -34,8 +39,8 @@ struct Heard {
     /// The connection of the last ping.
     connection: Weak<Session>,
     silent_ms: i64,
-    /// True if this controller seemed to be cut off from the network during this silence. Such a silence is not held
-    /// against the broker, which may need seconds to connect again.
+    /// True if this controller itself seemed to be cut off from the network while the broker's pings were missing. The
+    /// missing pings then do not count against the broker, which may need seconds to connect again.
     is_excused: bool,
     /// The newest version of the broker's claims that this controller honours.
     honoured: i64,
@@ -101,8 +106,9 @@ impl PingLog {
             }
             heard.silent_ms < limit_ms
         });
-        // If this controller misses most of the active brokers, it is probably the one that is cut off, so excuse their
-        // silence. One missed broker is not enough, because it may be the only broker that pings this controller.
+        // If the pings of most active brokers are missing, this controller is probably the one that is cut off, so do
+        // not count the silence against those brokers. Require at least two silent brokers: if only one broker pings
+        // this controller, its silence does not show which side is cut off.
         if missed > 1 && missed > active / 2 {
             for heard in brokers.values_mut() {
                 heard.is_excused |= heard.is_missed();
@@ -122,8 +128,9 @@ impl PingLog {
         self.brokers.lock().values().filter(|heard| heard.is_missed()).map(report).collect()
     }
 
-    /// Returns the complaints that concern the partition leader `leader`: those of the brokers that have lost contact
-    /// with it, or whose disk has stalled. Only brokers that are still pinging are included.
+    /// Returns the replication problems that brokers have reported in their pings, and that the partition leader
+    /// `leader` should know of. A broker is listed if it has lost contact with `leader`, or if its disk has stalled.
+    /// Brokers that have stopped pinging are left out.
     pub(crate) fn complaints_for(&self, leader: NodeId) -> Vec<Complaint> {
         let mut complaints = Vec::new();
         for Heard { ping, .. } in self.brokers.lock().values().filter(|heard| !heard.is_missed()) {

@@ -114,8 +114,8 @@ impl Pinger {
         }
     }
 
-    /// Passes the leader that a pong names on to the metadata fetcher. On a broker without the controller role, the
-    /// fetcher may still be waiting for a former leader that hangs.
+    /// Tells the metadata fetcher which quorum leader the response to a ping has named. On a broker without the
+    /// controller role, the fetcher may still be waiting for a former leader that hangs.
     fn pass_on_leader(&self, pong: &Pong) {
         if let Some(address) = self.node.address_of(pong.leader_id) {
             self.node.addresses.announce_leader(pong.leader_id, pong.leader_epoch, address);

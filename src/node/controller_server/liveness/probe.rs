@@ -1,8 +1,9 @@
 //! Watches one incarnation of a broker over a dedicated connection, and sends evidence of the broker's death to the
 //! controller.
 //!
-//! `src/decisions/controller/liveness/unreachable.rs` defines what counts as evidence, and why. When the broker closes the connection,
-//! the probe reports that and reconnects at once, so that a killed process is detected within milliseconds.
+//! `src/decisions/controller/liveness/unreachable.rs` defines what counts as evidence, and why. When the broker closes
+//! the connection, the probe reports that and reconnects at once, so that a killed process is detected within
+//! milliseconds.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -154,8 +155,9 @@ pub(super) async fn watch(
                 other_backoff.next_delay(REFUSED_MS)
             }
             ConnectResult::Refused => {
-                // Report the closed connection again, then the refused one. The controller discards evidence when it
-                // receives a heartbeat, and one may still have been in flight at the time of the first report.
+                // Report the closed connection again, then the refused one. The controller needs both reports, and
+                // forgets them when it receives a heartbeat. A heartbeat that was still in flight may have erased the
+                // first report of the closed connection.
                 if history.refused_since {
                     // Notify the quorum too. In combined mode the dead process may have been the quorum leader. If so,
                     // this call makes the election start sooner.

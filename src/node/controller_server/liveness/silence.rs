@@ -1,6 +1,8 @@
-//! Measures how long each broker has not pinged this controller. When the active controller misses a broker's pings, it
-//! asks the other voters whether they miss them too. It then submits the silence on which a majority agrees to the
-//! controller's state machine (`controller/liveness/silence.rs`).
+//! Measures how long each broker has not pinged this controller.
+//!
+//! When a broker's pings stop reaching the active controller, that controller asks the other voters whether they miss
+//! the pings too. If a majority does, it tells its state machine (`controller/liveness/silence.rs`) for how long that
+//! majority has missed them.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -81,8 +83,9 @@ impl SilenceMonitor {
         }
     }
 
-    /// Asks the other voters which brokers they miss. Returns all brokers that this controller misses as soon as a
-    /// majority agrees that one of them has been silent for the timeout. Returns `None` if no majority agrees.
+    /// Asks the other voters which brokers have stopped pinging them. Waits until a majority agrees that some broker
+    /// has been silent for the whole timeout, and then returns all brokers whose pings this controller misses. Returns
+    /// `None` if no majority agrees.
     async fn ask_other_voters(&self) -> Option<Vec<SilentBroker>> {
         let voters = self.quorum.voter_ids();
         let missed = self.missed();
@@ -99,8 +102,9 @@ impl SilenceMonitor {
             let answer = if answers.len() < confirmations_needed(voters.len()) {
                 asked.join_next().await?
             } else {
-                // Enough voters have answered, but they do not agree yet. They may agree a tick later, when they are
-                // asked again, so do not wait long for a voter that may hang.
+                // Enough voters for a majority have answered, but they do not confirm the silence yet. They may confirm
+                // it when they are asked again at the next tick. So wait only briefly for the remaining voters, which
+                // may hang.
                 host::task::timeout(Duration::from_millis(2 * TICK_MS), asked.join_next()).await.ok()??
             };
             let Ok(Ok(Some(pong))) = answer else { continue };
@@ -124,8 +128,9 @@ fn agreed(own: &MissedPings, others: &[Vec<MissedPings>], voters: usize) -> Sile
     let mut silences: Vec<_> = others.iter().flatten().filter(is_same).map(|other| other.silent_ms).collect();
     silences.order_by(|a, b| b.cmp(a));
     let confirmed_ms = silences.get(confirmations_needed(voters) - 1).copied().unwrap_or(0);
-    // Combine the claims that all these voters know. A claim counts only once a majority has granted it, and any two
-    // majorities share a voter, so no such claim is missed.
+    // Merge the lists of the broker's acks=1 topics (its claims) from all voters that have reported. The broker relies
+    // on a claim only once a majority of the voters has confirmed it. Any two majorities share a voter, so the merged
+    // list includes every such claim.
     let mut claims = own.claims.clone();
     for other in others.iter().flatten().filter(is_same) {
         claims.extend(&other.claims);

@@ -23,7 +23,8 @@ use wire::{ApiKey, Context, Handle, HandlerResponse};
 
 use super::ControllerNode;
 
-/// [`Handle`] for the node's own broker. The future is boxed here, so that `broker` does not compile the handler again.
+/// The variant of [`Handle`] through which the broker in the same process calls the controller. It returns a boxed
+/// future, so that the handler's code is not compiled a second time in the `broker` crate.
 pub trait HandleLocally<R: Request> {
     /// As [`Handle::handle`].
     fn handle_locally<'a>(&'a self, context: &'a Context, request: R) -> Handling<'a, R>;

@@ -1,9 +1,9 @@
 //! Chooses among the addresses that are known for one controller.
 //!
 //! Any of these addresses can be stale, or unreachable from this node. The configuration may still list a voter that
-//! was replaced, this node's VotersRecord may be older than a redirect, and a recorded host may be a name that only the
-//! controllers can resolve. So no source of addresses always wins. An address is kept as long as the controller answers
-//! there, and after a failure the next address is tried.
+//! was replaced. This node's latest VotersRecord may be older than the address that another controller names in a
+//! redirect. And a host name in that record may resolve only on the controllers. So no source of addresses is always
+//! right. An address is kept as long as the controller answers there, and after a failure the next address is tried.
 
 use quorum::Address;
 
@@ -48,8 +48,9 @@ impl Choice {
         self.recorded.as_ref()
     }
 
-    /// Takes the address from the first VotersRecord that this node sees. That record does not mean that the controller
-    /// has moved, so an address that works is kept.
+    /// Takes the controller's address from the first VotersRecord that this node sees. Unlike a later record with a new
+    /// address, the first record does not show that the controller has moved. So if another address already works, it
+    /// stays in use.
     pub(super) fn on_first_record(&mut self, address: Option<Address>) {
         self.recorded = address;
     }

@@ -31,8 +31,8 @@ impl Handle<AlterClientQuotasRequest> for ControllerNode {
         for entry in request.entries {
             let quotas = entry.ops.iter().map(|op| (op.key.to_string(), (!op.remove).then_some(op.value)));
             alterations.push(QuotaAlteration { entity: entity(&entry.entity), quotas: quotas.collect() });
-            // A rejection must name the entities, so keep them. Keep them in the request's form, because a
-            // `QuotaEntity` takes several times as much memory.
+            // Keep the entities, because the response must list them even if the whole request is rejected. Keep them
+            // as they came in the request: a `QuotaEntity` takes several times as much memory.
             entities.push(entry.entity);
         }
         let reject = |error: ApiError| entities.iter().map(|parts| (entity(parts), Err(error.clone()))).collect();

@@ -24,7 +24,8 @@ impl Handle<IncrementalAlterConfigsRequest> for ControllerNode {
         context: &Context,
         mut request: IncrementalAlterConfigsRequest,
     ) -> HandlerResponse<IncrementalAlterConfigsResponse, FileSlice> {
-        // As in Apache Kafka, a change of log levels needs a different permission on a controller than on a broker.
+        // As in Apache Kafka, changing a controller's log levels needs CLUSTER_ACTION, whereas changing a broker's
+        // needs ALTER_CONFIGS.
         let is_authorized = || self.authorization(context).cluster(AclOperation::ClusterAction);
         let loggers = requests::loggers::take(self.id(), context, &mut request, is_authorized);
         let resources: Vec<_> = request

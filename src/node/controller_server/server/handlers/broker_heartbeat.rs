@@ -40,8 +40,8 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
             BrokerHeartbeatResponse { error_code: ErrorCode::NotController.code(), ..Default::default() };
         let has_short = doubts.as_ref().is_some_and(|it| !it.short.is_empty());
         let (rulings, reply) = if has_short {
-            // Decide on the doubts before the heartbeat is submitted. The heartbeat may unfence the broker, and
-            // replicas that lack committed records could then be elected.
+            // The broker reports replicas that have lost records. Let the controller deal with those before it sees the
+            // heartbeat. Otherwise the heartbeat could unfence the broker, and those replicas could be elected leader.
             let Some(rulings) = self.rule_on(doubts).await else { return not_controller.into() };
             (Some(rulings), self.submit(Event::BrokerHeartbeat(heartbeat)).await)
         } else {
@@ -81,8 +81,8 @@ impl Handle<BrokerHeartbeatRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Submits a broker's doubts to the controller, and returns its decisions. Returns `None` if this node is not the
-    /// active controller.
+    /// Submits a broker's report of replicas that may lack committed records, and returns the controller's decisions on
+    /// them. Returns `None` if this node is not the active controller.
     async fn rule_on(&self, doubts: Option<controller::Doubts>) -> Option<Rulings> {
         let mut rulings = Rulings::default();
         let Some(doubts) = doubts else { return Some(rulings) };

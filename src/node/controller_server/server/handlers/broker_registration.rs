@@ -43,8 +43,9 @@ impl Handle<BrokerRegistrationRequest> for ControllerNode {
             max_supported_version: feature.max_supported_version,
             ..BrokerFeature::default()
         });
-        // The broker announces these features in tagged fields, and they become features only here. That way a
-        // controller of Apache Kafka never finds them among the features of a request.
+        // A broker announces Ottla's own capabilities in tagged fields, which are converted to features of the
+        // registration here. The broker does not list them as features itself, so that a controller that runs Apache
+        // Kafka never sees them.
         let reports = own_fields::is_requested::<BrokerState>(&request.unknown_tagged_fields)
             .then(|| BrokerFeature { name: REPORTS_FEATURE.to_owned(), ..BrokerFeature::default() });
         let registry = own_fields::is_requested::<own_fields::RegistryCall>(&request.unknown_tagged_fields)

@@ -91,8 +91,9 @@ impl Handle<RenewDelegationTokenRequest> for ControllerNode {
         context: &Context,
         request: RenewDelegationTokenRequest,
     ) -> HandlerResponse<RenewDelegationTokenResponse, FileSlice> {
-        // A client whose group has a DENY may not create a token, because a login with a token has no groups. It may
-        // not renew its own token either, since that token may have been created before the DENY.
+        // A client that logs in with a token has no groups, so a token would let it escape a DENY ACL on one of its
+        // groups. Such a client may not create a token. It may not renew its own token either, since that token may be
+        // older than the ACL.
         if self.is_own_token(context, &request.hmac) && !self.authorization(context).may_shed_groups() {
             let error = ErrorCode::DelegationTokenRequestNotAllowed.code();
             return RenewDelegationTokenResponse::default().with_error_code(error).with_expiry_timestamp_ms(-1).into();

@@ -68,7 +68,8 @@ impl Handle<DescribeQuorumRequest> for ControllerNode {
         requests::troubles::answer(&request.unknown_tagged_fields, &mut partition.unknown_tagged_fields);
         self.add_unelectable_voters(&mut partition.unknown_tagged_fields);
         let topic = TopicData::default().with_topic_name(text(METADATA_TOPIC).into()).with_partitions(vec![partition]);
-        // Unlike Kafka, list the controllers that are observers too, so that a tool can add one by its id alone.
+        // Unlike Kafka, also list the endpoints of the controllers that are observers. A tool can then add such a
+        // controller as a voter, given only its node id.
         let controllers: BTreeSet<NodeId> = quorum.voters.iter().chain(&quorum.observers).map(|it| it.id).collect_set();
         let nodes = match has_v2_fields {
             true => controllers.into_iter().map(|id| self.quorum_node(id)).collect(),

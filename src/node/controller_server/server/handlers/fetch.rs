@@ -89,8 +89,9 @@ impl ControllerNode {
         }
     }
 
-    /// Reports a broker that is not registered in this cluster, and whose metadata log diverges from this controller's.
-    /// That broker stops. So if the only controller has been reformatted, no other node is left to report the problem.
+    /// Raises a health warning for a broker that is not registered in this cluster, and whose metadata log diverges
+    /// from this controller's. This happens if the only controller has been reformatted. The broker stops when it sees
+    /// the divergence, so only this controller is left to report the problem.
     fn report_stranger(&self, broker: NodeId, fetched: &Fetched) {
         let subject = format_args!("broker {broker}");
         if self.image().brokers.contains_key(&broker) {
