@@ -27,8 +27,8 @@ impl Controller {
     pub(crate) fn decide_audited(&mut self, image: &Image, context: EventContext, event: Event) -> Decision {
         let is_registration = matches!(event, Event::RegisterBroker(_));
         let mut decision = self.decide_event(image, context, event);
-        // A broker registration is not logged itself. Only the configs that it causes to be set on protected topics
-        // are.
+        // Leave a broker's registration out of the audit log. But a registration can cause configs to be set on topics
+        // that a rule protects (see `rules/pins.rs`), and those config changes are logged.
         let unlogged = if is_registration { decision.records.len() } else { 0 };
         self.pin_protected_topics(image, &mut decision.records);
         let mut changes = records::changes(image, &decision.records[unlogged..], &decision.reply);

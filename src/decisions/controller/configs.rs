@@ -229,8 +229,9 @@ fn is_shielded(key: &str) -> bool {
     is_state_key(key) || key.starts_with(config::APPLIED_PREFIX) || key.starts_with(config::topic_rule::RULE_PREFIX)
 }
 
-/// Applies one resource's records to `draft`, so that the topic rules check the next resource of the request together
-/// with this change. If the cluster has no rules, each resource is validated on its own, as in Apache Kafka.
+/// Applies one resource's config changes to `draft`, so that the next resource of the same request is checked against
+/// the operator's topic rules with these changes in place. Does nothing if the cluster has no rules: each resource is
+/// then validated on its own, as in Apache Kafka.
 fn show_to_rules(draft: &mut Image, records: &[ConfigRecord]) {
     if rules::has_rules(draft) {
         records.iter().for_each(|record| draft.replay(&record.clone().into()));

@@ -74,8 +74,9 @@ impl ElectionDefaults {
 
     /// Returns the topic's `min.insync.replicas` and `unclean.leader.election.enable`.
     ///
-    /// The minimum may exceed a partition's number of replicas. Kafka caps it at the replica count of the topic's first
-    /// partition, which leaves partitions with more replicas without eligible leader replicas (KAFKA-21266).
+    /// The minimum is not capped here, so it may exceed a partition's number of replicas. Kafka caps it at the replica
+    /// count of the topic's first partition. That is too low for a partition with more replicas, which is then left
+    /// without eligible leader replicas (KAFKA-21266).
     pub(crate) fn for_topic(&self, image: &Image, topic: &Topic) -> (usize, bool) {
         let overrides = image.config(&ConfigResource::topic(&topic.name));
         let get = |key: &str| overrides.and_then(|keys| keys.get(key)).map(|value| value.trim());

@@ -102,8 +102,8 @@ impl Controller {
                 if records.len() - initial_len >= MAX_ELECTIONS {
                     return true;
                 }
-                // Keep the current leader if only the preferred replica is low on space. The preferred replica would
-                // refuse the producers, and then hand the partition back.
+                // Keep the current leader if it has disk space and the preferred replica is low on space. As the
+                // leader, the preferred replica would reject writes, and then hand the partition back.
                 let is_low_on_space =
                     |id: &NodeId| low_on_space.contains(id) || self.sessions.shortage(partition, *id).is_some();
                 let is_preferred_low = partition.replicas.first().is_some_and(is_low_on_space);

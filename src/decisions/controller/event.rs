@@ -258,8 +258,8 @@ pub struct BrokerHeartbeat {
     pub offline_log_dirs: Vec<Uuid>,
     /// Cordoned log directories; `None` from brokers that do not report them.
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
-    /// The epochs of the restarted brokers that the sender has not reached yet; `None` if the sender does not try to
-    /// reach them.
+    /// The broker epochs of the restarted brokers that the sender has not been able to connect to yet, for example
+    /// because DNS still returns their old address. `None` if the sender does not make this check.
     pub unreached: Option<Vec<BrokerEpoch>>,
     /// True if a listener has no keys to verify OAuth tokens with, so that its clients cannot log in.
     pub lacks_oauth_keys: bool,

@@ -95,8 +95,8 @@ impl Controller {
             KRAFT_VERSION if level < current => {
                 return reject("Can't downgrade the version of this feature.".to_owned());
             }
-            // The quorum raises the level, in a control record. Write a no-op record, so that the response waits for a
-            // commit even if the level is unchanged.
+            // `kraft.version` is stored in a control record, which the quorum writes, so no feature record is needed.
+            // Write a no-op record, so that the response waits for a commit even if the level is unchanged.
             KRAFT_VERSION if update.kind == UpgradeType::Upgrade => return Ok(Some(NoOpRecord::default().into())),
             KRAFT_VERSION => return Ok(None),
             name if Feature::named(name).is_none() => return reject(format!("Feature {name} not found.")),

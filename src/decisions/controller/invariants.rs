@@ -21,8 +21,9 @@ pub(crate) fn assert_change(before: &Partition, change: &PartitionChangeRecord) 
     );
 }
 
-/// Checks the metadata before and after a decision about silent brokers. Partitions that are being reassigned are
-/// skipped, because the reassignment may shrink their ISR.
+/// Asserts that removing brokers whose pings have stopped was safe: each ISR that shrank keeps two live replicas, and
+/// no leader lost a topic for which it had reported acks=1 writes. Partitions that are being reassigned are skipped,
+/// because the reassignment may shrink their ISR.
 pub(crate) fn assert_early_removals(before: &Image, after: &Image, silent: &[SilentBroker]) {
     for topic in before.topics() {
         let Some(changed) = after.topic_by_id(topic.id) else { continue };

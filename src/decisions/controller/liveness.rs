@@ -10,9 +10,9 @@
 //!        +-----------------------------------------------> Silent ---+
 //! ```
 //!
-//! A broker whose process has ended is fenced. A silent broker leaves the ISRs that can do without it. The broker's
-//! next heartbeat ends either state, just as it would end an expired session. `docs/internals/failure-detection.md`
-//! explains why this is safe.
+//! A broker whose process has ended is fenced. A *silent* broker is one whose pings have stopped reaching the voters.
+//! It is removed from each ISR that has enough other replicas. The broker's next heartbeat ends either state, just as
+//! it would end an expired session. `docs/internals/failure-detection.md` explains why this is safe.
 //!
 //! For example, broker 4 hangs at 0 s, and `min.insync.replicas` is 2. At about 1.25 s, two of the three voters have
 //! missed its pings for the whole silence timeout. The controller then decides for each partition:
@@ -21,7 +21,7 @@
 //! |---|---|---|---|
 //! | `orders-0` | 4 | 4, 5, 6 | Broker 4 leaves the ISR, and broker 5 or 6 becomes the leader. |
 //! | `audit-0` | 5 | 4, 5 | Broker 4 stays, because only one replica would remain. |
-//! | `clicks-0` | 4 | 4, 5, 6 | Broker 4 stays, because it has claimed `clicks` for writes with acks=1. |
+//! | `clicks-0` | 4 | 4, 5, 6 | Broker 4 stays, because its pings have reported that `clicks` gets acks=1 writes, which a new leader might lack. |
 //!
 //! Broker 4 loses the last two partitions only when its session expires. Had its process been killed instead, the
 //! closed and then refused connections would have proved that, and it would have been fenced at once.
@@ -47,10 +47,11 @@ pub(crate) struct Liveness {
     /// When a connection to the broker was last closed, and when one was last refused, since the last heartbeat.
     closed_at: Option<Elapsed>,
     refused_at: Option<Elapsed>,
-    /// Refused connections prove nothing until this time, because connections were once refused while the broker was
-    /// running, for example by a proxy or a firewall.
+    /// Until this time, refused connections do not count as proof that the broker has died. It is set when the broker
+    /// turns out to be running despite such refusals, which may come from a proxy or a firewall.
     distrusted_until: Elapsed,
-    /// A missing answer proves nothing until this time, because the broker once gave no answer when it was only slow.
+    /// Until this time, an unanswered request on a new connection does not count as a sign that the broker has
+    /// restarted. It is set when the broker turns out to have been merely slow.
     slow_until: Elapsed,
 }
 
@@ -60,11 +61,11 @@ enum State {
     Heard,
     /// The broker's process had ended by this time.
     Ended(Elapsed),
-    /// At this time, a new process seemed to listen at the broker's address. A slow broker looks the same, so the
-    /// broker is not fenced.
+    /// The broker seemed to have restarted at this time: it closed a connection, and then accepted a new one without
+    /// responding on it. A slow broker looks the same, so the broker is not fenced.
     Replaced(Elapsed),
-    /// The broker has left the ISRs that could do without it. `missed` is the number of brokers whose pings were
-    /// missing at that time.
+    /// The broker's pings have stopped, and it was removed from each ISR that had enough other replicas. `missed` is
+    /// the number of brokers whose pings were missing at that time.
     Silent { missed: usize },
 }
 

@@ -2,10 +2,11 @@
 
 use crate::ApiError;
 
-/// The bytes of error messages that a reply may still take.
+/// The number of bytes that are left for the error messages of one reply.
 ///
-/// A partition takes four bytes in a request, and its error message repeats the topic's name. Without a limit, a
-/// request of 40 KiB gets a reply of 64 MiB, which is copied several times on its way to the client.
+/// A request names a topic once, and needs only four bytes for each partition. But each partition's error message
+/// repeats the topic's name. Without a limit, a request of 40 KiB with a very long name would get a reply of 64 MiB,
+/// which is copied several times on its way to the client.
 pub(crate) struct MessageBudget {
     bytes_left: usize,
 }

@@ -14,8 +14,8 @@ use crate::sessions::Elapsed;
 use crate::{Controller, ReassignedPartition, Reply, WantedReplicas};
 
 const CHECK_MS: i64 = 2_000;
-/// A broker gets no further replica while it is copying this many. The limit ensures that the broker's free space is
-/// known when the next replicas are placed.
+/// The maximum number of new replicas that one broker may be copying at a time. Replicas are placed by the brokers'
+/// free space, and that figure does not yet include the data that is still to be copied.
 const MAX_ADDING: usize = 10;
 /// A broker with less usable space gets no replica.
 const MIN_USABLE_BYTES: u64 = 1 << 30;
@@ -52,8 +52,9 @@ impl Controller {
             let wanted = self.wanted_replicas(image, topic);
             let (min_isr, _) = self.effective_config.election_defaults(image).for_topic(image, topic);
             for (index, partition) in topic.partitions.iter().filter(|(_, it)| it.leader != NodeId::NONE) {
-                // Add no replicas if that could stop writes. A leader that runs an earlier release would refuse writes
-                // until the new replicas are in sync.
+                // Add no replicas if that could stop writes. If a partition has fewer replicas than
+                // `min.insync.replicas`, a leader that runs an earlier release would reject writes until the new
+                // replicas are in sync.
                 let would_stop_writes = !wanted.commits_meanwhile && partition.replicas.len() < min_isr;
                 let wanted = if would_stop_writes { 0 } else { wanted.count };
                 // A reassignment is left alone, unless it waits for a dead broker.
@@ -83,8 +84,9 @@ impl Controller {
         changes
     }
 
-    /// Tells a tool which replicas [`Self::add_missing_replicas`] would add back if the tool reduced the replicas of an
-    /// internal topic. A topic is left out if the answer depends on more than its number of replicas.
+    /// Tells an admin tool how many replicas [`Self::add_missing_replicas`] maintains for each internal topic, and
+    /// which brokers can take them. If the tool removed such replicas, the controller would add them back. A topic is
+    /// left out if the controller's choice would depend on more than the number of replicas.
     pub(crate) fn describe_replica_healing(&self, image: &Image) -> Reply {
         let mut topics = Vec::new();
         for internal in InternalTopic::with_schemas() {
@@ -98,8 +100,9 @@ impl Controller {
         Reply::ReplicaHealing { topics, brokers }
     }
 
-    /// Returns the lowest replica count that any active broker wants for an internal topic. The count is 0 if some
-    /// active broker has not reported a count, and Apache Kafka's brokers never report one.
+    /// Returns the replication factor to maintain for an internal topic: the lowest one that any active broker has
+    /// configured. The count is 0 if some active broker has not reported its setting. Apache Kafka's brokers never
+    /// report it.
     fn wanted_replicas(&self, image: &Image, topic: &Topic) -> WantedReplicas {
         const NONE: WantedReplicas = WantedReplicas { count: 0, commits_meanwhile: false };
         let Some(topic) = InternalTopic::named_or_schemas(&topic.name) else { return NONE };
@@ -117,8 +120,9 @@ impl Controller {
         }
     }
 
-    /// Returns the brokers whose replicas are due to be replaced. Returns no broker if more than a third of the brokers
-    /// are down, or if brokers in several racks are down: the cause then probably lies outside these brokers.
+    /// Returns the brokers whose replicas are due to be replaced. Returns an empty set if more than a third of the
+    /// brokers are down, or if brokers in several racks are down. That suggests a wider outage, rather than a fault of
+    /// the brokers themselves.
     fn dead_brokers(&mut self, image: &Image, now: Elapsed) -> BTreeSet<NodeId> {
         let after_ms = self.config.node.healing.broker_replace_after_ms;
         let fenced = image.brokers.values().filter(|broker| broker.fenced && after_ms > 0);

@@ -79,8 +79,8 @@ pub(crate) struct PartitionChange<'a> {
     pub(crate) moved: Option<(NodeId, DirectoryId)>,
     /// A follower that has lost committed records, and so is neither in sync nor eligible.
     pub(crate) short: Option<NodeId>,
-    /// If set, a broker that [awaits its peers](BrokerSessions::awaits_peers), lacks OAuth keys or has a full disk is
-    /// elected only if no other broker can be elected.
+    /// If set, three kinds of broker are elected only as a last choice: one that [its peers cannot reach
+    /// yet](BrokerSessions::awaits_peers), one that lacks the keys to verify OAuth tokens, and one whose disk is full.
     pub(crate) sessions: Option<&'a BrokerSessions>,
 }
 
@@ -115,12 +115,14 @@ impl<'a> PartitionChange<'a> {
         self.build(topic_id, partition_id).inspect(|record| invariants::assert_change(before, record))
     }
 
-    /// Like [`PartitionChange::record`], but also takes fields that contradict each other, as Kafka's builder does. An
-    /// example is an ISR without the leader, although the leader's broker stays active.
+    /// Like [`PartitionChange::record`], but does not assert that the result is valid. Like Kafka's builder, it accepts
+    /// fields that contradict each other, such as an ISR that omits the leader although the leader's broker stays
+    /// active.
     pub(crate) fn build(mut self, topic_id: TopicId, partition_id: PartitionIndex) -> Option<PartitionChangeRecord> {
         let old = self.partition;
-        // A recreated replica may be empty, and yet be the last member of the ISR, or be eligible after a clean stop.
-        // Its log must be compared with the other replicas' logs before it may lead.
+        // A replica that was recreated after the loss of its directory may be empty. Yet the metadata may still list it
+        // as the last member of the ISR, or as an eligible leader after a clean shutdown. So its log must be compared
+        // with the other replicas' logs before it may lead.
         let recreated = self.recreated_replica().filter(|id| *id != old.leader && compares_logs(self.image, old));
         let doubted = self.short.or(recreated);
         self.isr.retain(|id| Some(*id) != doubted);
@@ -209,8 +211,9 @@ impl<'a> PartitionChange<'a> {
         let has_room = |id: &NodeId| self.sessions.is_none_or(|it| it.has_room(self.image, topic, old, *id));
         let has_keys = |id: &NodeId| !self.sessions.is_some_and(|it| it.lacks_oauth_keys(*id));
         if self.election == Election::Preferred && !has_keys(&old.leader) {
-            // The leader lacks OAuth keys: it was elected when no other replica could lead. Prefer any fit replica that
-            // clients can log in to.
+            // Clients cannot log in to the current leader with OAuth, because it lacks the keys to verify their tokens.
+            // It was elected when no other replica could lead. Move the leadership to any suitable replica that has the
+            // keys.
             let is_fit = |id: &&NodeId| is_electable(id) && !self.may_be_dead(**id) && is_reached(id) && has_room(id);
             if let Some(leader) = self.replicas.iter().filter(is_fit).find(|id| has_keys(id)) {
                 return clean(*leader);
@@ -255,8 +258,9 @@ impl<'a> PartitionChange<'a> {
     /// Returns true for a broker that may have died in an outage of the whole cluster. Such a broker is not elected
     /// until its first heartbeat arrives.
     ///
-    /// If a dead broker were elected, it would count as the partition's last leader, and the partition would then have
-    /// to wait for it. An ordinary failover under a new controller does not wait for the first heartbeat.
+    /// If a dead broker were elected, it would become the partition's last known leader. The next election would then
+    /// have to wait for it, because it might have records that no other replica has. The rule applies only after an
+    /// outage: in an ordinary failover, a new controller elects brokers that it has not heard from yet.
     fn may_be_dead(&self, broker: NodeId) -> bool {
         let Some(sessions) = self.sessions.filter(|sessions| sessions.is_unheard(broker)) else { return false };
         let follows_outage = matches!(self.broker_change, BrokerChange::UncleanShutdown(_))
@@ -266,7 +270,7 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Returns the broker that reports its replica in a new directory because the former directory is gone. That
-    /// replica may be empty. Kafka elects it anyway, and the other replicas then truncate their logs to nothing.
+    /// replica may be empty. Kafka would elect it anyway, and the other replicas would then truncate all their records.
     fn recreated_replica(&self) -> Option<NodeId> {
         let (old, (broker, directory)) = (self.partition, self.moved?);
         // A broker also reports a replica as lost while its disk stalls, and then returns with all records.

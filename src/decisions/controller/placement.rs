@@ -32,8 +32,8 @@ impl Random {
 
 /// Places `partitions` partitions with `replicas` replicas each. The first replica of each is its preferred leader.
 ///
-/// The brokers in `low_on_space` get no replicas, unless the other brokers cannot provide enough unfenced replicas, or
-/// as many racks.
+/// The brokers in `low_on_space` normally get no replicas. They are used if too few other brokers are unfenced, or if
+/// the replicas would span fewer racks without them.
 pub(crate) fn place(
     image: &Image,
     low_on_space: &BTreeSet<NodeId>,
@@ -77,8 +77,8 @@ pub(crate) fn default_directory(image: &Image, broker: NodeId) -> DirectoryId {
     }
 }
 
-/// A circular list of brokers. A round places the replicas of one partition. When a new round first reads the list, the
-/// starting position moves forward by one.
+/// A circular list of brokers to place replicas on. Placing the replicas of one partition is called a *round*. Each
+/// round that uses the list starts one broker further along, so that the replicas are spread evenly.
 #[derive(Default)]
 struct BrokerList {
     brokers: Vec<NodeId>,

@@ -9,7 +9,7 @@
 //! For example, a partition has the replicas 1, 2 and 3, and `min.insync.replicas` is 2. All three brokers lose power:
 //!
 //! 1. Brokers 2 and 3 restart. Their logs end at offsets 1000 and 990, in the same leader epoch.
-//! 2. Broker 1 is still down, and still counts as eligible. It may have committed records that the others had not
+//! 2. Broker 1 is still down, and still counts as eligible. It may hold committed records that brokers 2 and 3 had not
 //!    synced to disk, so the controller waits for it.
 //! 3. Broker 1 returns with an empty disk, and is no longer eligible.
 //! 4. Each committed record was on at least two replicas, and only one replica has lost its log. So every committed
@@ -21,9 +21,9 @@
 //! |---|---|
 //! | [`doubts`] | which replicas stop counting as in sync or eligible, because they lack committed records |
 //! | [`model::LogSummary`] | which of the reported logs is the most complete |
-//! | [`evidence`] | whether a replica that has not reported could have more |
-//! | [`cases`] | whether to elect it now, later or not at all |
-//! | [`memory`] | what the metadata does not show of a partition's past |
+//! | [`evidence`] | whether a replica that has not reported could have further committed records |
+//! | [`cases`] | whether to elect the most complete replica now, later or not at all |
+//! | [`memory`] | which facts about a partition's past to remember, because the metadata does not show them |
 
 mod cases;
 mod doubts;
@@ -51,8 +51,8 @@ use crate::{BrokerReport, Controller, Decision, Reply};
 
 type Key = (TopicId, PartitionIndex);
 
-/// The name of the feature by which a broker's registration says that it sends a [`BrokerReport`]. This feature is
-/// never finalized.
+/// The name of a feature that a broker lists in its registration to say that it sends [`BrokerReport`]s. The feature
+/// serves only as this flag, and is never finalized.
 pub const REPORTS_FEATURE: &str = "ottla.broker.reports";
 
 /// The latest report of each broker. Like the sessions, they are kept only in memory.

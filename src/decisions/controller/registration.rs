@@ -84,7 +84,8 @@ impl Controller {
         self.sessions.register(id, epoch, at.next.plus(records.len() as i64));
         records.push(record.into());
         // Write the records non-atomically, because the partition changes may need several batches. The registration
-        // record comes last. If only some batches are committed, that record is lost and the broker registers again.
+        // record comes last. So if only the first batches are committed, the broker is not registered yet, and simply
+        // registers again.
         Decision::of(records, Reply::RegisterBroker(Ok(epoch)))
     }
 

@@ -148,9 +148,9 @@ fn judge(
     Ok(())
 }
 
-/// Returns the value that a config change stores under a key. To delete a rule, a client must set it to the empty
-/// string. An ordinary deletion is refused, because tools that do not know rules delete every default that their own
-/// file lacks.
+/// Returns the value that a config change stores under a key. Topic rules are stored as cluster-wide default configs,
+/// and a client deletes a rule by setting it to the empty string. An ordinary deletion of a rule is refused, because a
+/// tool that syncs configs from a file, and knows nothing of rules, would delete them all.
 pub(crate) fn stored_value(key: &str, old: Option<&String>, new: Option<String>) -> Result<Option<String>, ApiError> {
     let Some(name) = key.strip_prefix(RULE_PREFIX) else { return Ok(new) };
     match new {
@@ -181,8 +181,8 @@ pub(crate) fn check_new_rules(resource: &ConfigResource, old: &Settings, new: &S
     Ok(())
 }
 
-/// The effective settings of topics on one broker. They are cached by the topics' overrides, because most topics have
-/// the same ones.
+/// Computes the effective configs of topics on one broker. The results are cached by the topic's config overrides,
+/// because most topics have the same overrides.
 struct States<'a> {
     node: &'a NodeConfig,
     image: &'a Image,

@@ -21,8 +21,9 @@ const MISSED_HEARTBEATS: i64 = 3;
 /// brokers send a heartbeat as soon as they find the new controller. This timeout is needed after a cluster-wide power
 /// failure, when no node saw the broker die.
 const FIRST_HEARTBEAT_MS: i64 = 500;
-/// The longest time for which an unfenced broker waits for the other brokers to reach it. Kubernetes caches host names
-/// for 30 seconds, in up to two places. After this time, the fault is just as likely to lie with the other broker.
+/// The longest time for which elections avoid a newly unfenced broker because another broker cannot reach it. The time
+/// allows for stale DNS entries: Kubernetes caches host names for 30 seconds, in up to two places. After this time, the
+/// fault is just as likely to lie with the broker that cannot connect.
 const AWAIT_PEERS_MS: i64 = 120_000;
 
 /// The sessions of brokers.
@@ -173,8 +174,8 @@ impl BrokerSessions {
         self.brokers.get(&broker).is_some_and(|session| !session.has_sent_heartbeat)
     }
 
-    /// Returns true if some active broker has not reached `broker` since `broker` registered. If `broker` became a
-    /// leader now, it would wait in vain for that follower to fetch.
+    /// Returns true if some other active broker has not been able to connect to `broker` since `broker` registered. If
+    /// `broker` became a leader now, a follower on that other broker could not fetch from it.
     pub(crate) fn awaits_peers(&self, image: &Image, broker: NodeId) -> bool {
         let Some(session) = self.brokers.get(&broker) else { return false };
         if session.unfenced_at.is_some_and(|at| self.elapsed - at >= AWAIT_PEERS_MS) {

@@ -105,8 +105,8 @@ pub struct BrokerReport {
 pub struct WantedReplicas {
     /// The replication factor.
     pub count: usize,
-    /// True if the broker, as a leader, does not count new replicas towards `min.insync.replicas`. It then keeps
-    /// committing records while replicas are added.
+    /// True if this broker, as a leader, keeps committing records while replicas are being added. It can do so because
+    /// it does not count the new replicas towards `min.insync.replicas`.
     pub commits_meanwhile: bool,
 }
 
@@ -119,19 +119,21 @@ pub struct Doubts {
     pub epoch: BrokerEpoch,
     /// The broker's own replicas that are *short*: they know that they have lost records at the end of their logs.
     pub short: Vec<(TopicId, PartitionIndex)>,
-    /// The broker's followers that refuse to truncate committed records, each with the epoch of the leader that demands
-    /// the truncation.
+    /// The broker's follower replicas that *object* to their leader: they refuse to truncate committed records that the
+    /// leader lacks. Each entry has that leader's epoch, and a summary of the follower's log.
     pub objections: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, LogSummary)>,
 }
 
 /// The controller's answer to a broker's [`Doubts`], and its instructions for pending elections.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rulings {
-    /// The followers whose objections are upheld. They keep their records, and wait for a new leader epoch. The other
-    /// followers must truncate.
+    /// The partitions in which the controller agrees with the follower's refusal to truncate committed records. These
+    /// followers keep their records, and wait for a new leader epoch. A follower that has refused and is not listed
+    /// here must truncate.
     pub upheld: Vec<(TopicId, PartitionIndex)>,
-    /// The log start offsets that the broker's replicas must advance to before they are elected, each with the leader
-    /// epoch in which the partition has no leader.
+    /// The log start offsets that the broker's replicas must advance to before they are elected, so that they serve no
+    /// records that another replica has deleted. Each offset comes with the leader epoch in which the partition is
+    /// leaderless.
     pub starts: BTreeMap<(TopicId, PartitionIndex), (LeaderEpoch, Offset)>,
     /// Lines for the controller's log.
     pub notices: Vec<String>,

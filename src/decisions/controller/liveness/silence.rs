@@ -2,14 +2,14 @@
 //! network.
 //!
 //! Brokers ping all controllers. A broker counts as *silent* if a majority of the voters, and at least two, have missed
-//! its pings. So a controller that is itself slow or cut off removes nobody. A silent broker still keeps its place
-//! until its session expires:
+//! its pings. So a controller that is itself slow or cut off removes nobody. There are two cases in which a silent
+//! broker stays in an ISR until its session expires:
 //!
-//! - in each ISR that would be left with too few replicas whose brokers are still heard ([`may_leave_isr_early`]);
-//! - as the leader of each topic that it has claimed for writes with acks=1 (`replication::lease`), because a successor
-//!   might lack acknowledged records.
+//! - Without it, the ISR would have too few replicas on brokers that still ping ([`may_leave_isr_early`]).
+//! - It leads the partition, and its pings have reported that the topic gets acks=1 writes (`replication::lease`). A
+//!   new leader might lack records that the broker has acknowledged.
 //!
-//! The broker leaves all other ISRs. If it keeps no place in any ISR, it is fenced.
+//! The broker is removed from all other ISRs. If it stays in no ISR at all, it is fenced.
 
 use machine::EventContext;
 use metadata::{Image, Partition, Record};
@@ -87,8 +87,8 @@ impl Controller {
         is_new && report.silent_ms >= timeout_ms
     }
 
-    /// Removes a silent broker from the ISRs that can do without it. Returns the number of partitions in which it keeps
-    /// its place. If there is none, the broker is fenced.
+    /// Removes a broker whose pings have stopped from each ISR that it can safely leave. Returns the number of ISRs in
+    /// which the broker stays. If that number is zero, the broker is also fenced.
     fn remove_silent(
         &mut self,
         image: &Image,

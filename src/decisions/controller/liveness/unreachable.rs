@@ -1,19 +1,19 @@
 //! Fences a broker early if its process has provably ended. Apache Kafka always waits for the session timeout.
 //!
 //! A broker that is slow, paused or partitioned can be detected only by a timeout (`silence.rs`). A paused process
-//! keeps its connections, and the kernel accepts new ones for it. In a network partition, nothing responds at all. A killed
-//! process is different: the kernel closes its connections and refuses new ones. So the controller fences a broker
-//! after two reports ([`Evidence`]), one of a closed connection and one of a refused connection, provided that:
+//! keeps its connections, and the kernel accepts new ones for it. In a network partition, nothing responds at all. A
+//! killed process is different: the kernel closes its connections and refuses new ones. So the controller fences a
+//! broker after two reports ([`Evidence`]), one of a closed connection and one of a refused connection, provided that:
 //!
 //! - both reports are about the registered incarnation, identified by its broker epoch;
 //! - they arrive within two seconds of each other, with no heartbeat in between;
-//! - no recent refusal has proved wrong.
+//! - this broker has not recently turned out to be running although connections to it were refused.
 //!
 //! A proxy or a firewall can close and refuse connections while the broker is still running. So no refusal is reported
-//! while the broker's pings still arrive (`controller_server/liveness/probe.rs`). The last condition above covers
-//! brokers that send no pings, and firewalls that reset the pings too. Such a broker is wrongly fenced once, and its
-//! next heartbeat unfences it. Evidence against it is then ignored until no connection has been refused for ten
-//! minutes.
+//! while the broker's pings still arrive (`controller_server/liveness/probe.rs`). That does not help if the broker
+//! sends no pings, or if the firewall resets the pings too. The broker is then wrongly fenced once, and its next
+//! heartbeat unfences it. Further reports about that broker are ignored (the last condition above) until no connection
+//! has been refused for ten minutes.
 //!
 //! A broker that restarts within milliseconds may be listening again before any connection is refused. That can happen
 //! behind a proxy, or with a release that listens before it has registered. The new process accepts connections, but

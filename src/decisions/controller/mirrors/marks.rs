@@ -1,4 +1,4 @@
-//! Changes the marks of mirrored partitions: the numbers that the metadata stores for each partition of a copy.
+//! Changes the *marks* of mirrored partitions: offsets and counts that the metadata stores for each partition.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,8 @@ fn set(image: &Image, mark: Mark, numbers: Vec<(TopicPartition, Option<i64>)>) -
     mark.set(image, numbers).into_iter().map(|(topic, key, value)| topic_record(&topic, &key, value)).collect()
 }
 
-/// Stores the offsets that partitions skip to, and adds the skipped offsets to their counts. A repeated request changes
+/// Stores the offsets to which mirrored partitions jump because the source cluster has deleted the earlier records.
+/// Also adds the offsets that each partition has missed to its count of skipped offsets. A repeated request changes
 /// nothing.
 pub(super) fn skip(image: &Image, mirror: &str, starts: &[(Leadership, i64)], ends: &[i64]) -> Vec<Record> {
     let mut raised = Vec::new();
@@ -23,8 +24,8 @@ pub(super) fn skip(image: &Image, mirror: &str, starts: &[(Leadership, i64)], en
         if *start <= before {
             continue;
         }
-        // A new copy that simply begins at the source's log start has missed nothing, so count no skipped offsets for
-        // it.
+        // A partition that is still empty just begins at the source's log start offset. It has missed nothing, so count
+        // no skipped offsets for it.
         let end = ends.get(at).copied().unwrap_or(0);
         if (1..*start).contains(&end) {
             let earlier = Mark::Skipped.of(image, &partition).unwrap_or(0);
@@ -46,8 +47,9 @@ pub(super) fn require_comparison(image: &Image, mirror: &str, by: &Leadership, b
     }
 }
 
-/// Marks all partitions of a topic for a comparison with the source. The mark is offset 0, so each replica compares
-/// whatever it has copied by then.
+/// Flags all partitions of a mirrored topic as possibly lacking tombstones, so that their replicas are compared with
+/// the source cluster. A new flag has the offset 0, which makes each replica compare everything that it has copied so
+/// far.
 pub(super) fn require_comparison_of_all(image: &Image, topic: &Topic) -> Vec<Record> {
     let known = Mark::MayLackTombstones.all_of(image, &topic.name);
     let others = topic.partitions.keys().filter(|index| !known.contains_key(&index.0));
@@ -58,8 +60,8 @@ pub(super) fn require_comparison_of_all(image: &Image, topic: &Topic) -> Vec<Rec
     )
 }
 
-/// Removes the `MayLackTombstones` marks of partitions whose replicas have all been compared with the source. All
-/// replicas are required, because any of them may become the leader.
+/// Clears the flag that says that a mirrored partition may lack tombstones, once all its replicas have been compared
+/// with the source cluster. All replicas are required, because any of them may become the leader.
 pub(super) fn trust(image: &Image, mirror: &str, compared: &[ComparedReplica]) -> Vec<Record> {
     let mut by_partition = BTreeMap::<(&str, i32), Vec<&ComparedReplica>>::new();
     for replica in compared {

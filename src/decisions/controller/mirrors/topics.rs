@@ -57,8 +57,8 @@ impl Controller {
         Ok(draft.into_records())
     }
 
-    /// Replaces a copy with an empty topic that has the same configs and the same number of replicas. The topic gets a
-    /// new id, which makes every replica drop its log, including a replica that is down now.
+    /// Replaces a mirrored topic with an empty topic that has the same configs and the same number of replicas. The
+    /// topic gets a new id, which makes every replica drop its log, including a replica that is down now.
     fn refill(&mut self, image: &Image, topic: &TopicCopy, id: TopicId, tag: Tag<'_>) -> Result<Vec<Record>, ApiError> {
         let Some(old) = image.topic(&topic.name).filter(|old| Some(old.id.to_string()) == topic.replaces) else {
             return Ok(Vec::new());
@@ -111,8 +111,8 @@ impl Controller {
     }
 
     fn change_copy(&mut self, image: &Image, topic: &TopicCopy, seed: u64) -> Result<Vec<Record>, ApiError> {
-        // Add partitions first, and change configs in a later request. A config that this cluster refuses must not keep
-        // records from being copied.
+        // If the source topic has more partitions, only add those, and leave config changes to a later request.
+        // Otherwise a config that this cluster rejects would keep the new partitions from being created and copied.
         let current = image.topic(&topic.name).map_or(0, |it| it.partitions.size() as i32);
         if topic.partitions > current {
             let wanted = NewPartitions {

@@ -12,8 +12,9 @@ pub(super) enum Case {
     /// The log has every committed record that has reached a disk. But an eligible replica is down, and may have
     /// further records that were not synced.
     EligibleIsDown,
-    /// A follower's objection has deposed the leader, and the log is no worse than that leader's. It is elected even
-    /// without proof, because an objection must not leave the partition without a leader.
+    /// The leader was deposed because a follower refused to truncate committed records, and the most complete log is no
+    /// worse than that leader's. Its replica is elected even without proof that it has all committed records, because a
+    /// follower's refusal must not leave the partition leaderless.
     Objection,
     /// A replica that is down or has lost its log may have had committed records that this log lacks.
     Unproven,
@@ -30,8 +31,8 @@ pub(super) enum When {
 }
 
 impl Case {
-    /// Returns the case that applies. `is_complete` is true if the log has every record that the reported logs may have
-    /// committed.
+    /// Returns the case that applies to the most complete log. `is_complete` is true if that log has every possibly
+    /// committed record that the reports reveal.
     pub(super) fn of(evidence: &Evidence<'_>, is_complete: bool) -> Self {
         let has_eligible = !evidence.partition.isr.is_empty() || !evidence.partition.elr.is_empty();
         if is_complete && evidence.has_enough_intact() {
@@ -59,8 +60,8 @@ impl Case {
     pub(super) fn when(self, evidence: &Evidence<'_>, allows_unclean: bool) -> When {
         let when = match allows_unclean {
             false => self.rule().0,
-            // If all reported logs have lost records or are blank, wait for more reports. A broker with little to load
-            // tends to be back first.
+            // If every reported log is empty or has lost records, wait for more reports. After an outage, the brokers
+            // that have lost their data tend to be back first, because they have little to load.
             true if evidence.are_all_lacking() => When::AfterWait,
             true => When::AtOnce,
         };

@@ -1,9 +1,11 @@
 //! Removes replicas that lack committed records from the ISR and from the eligible leader replicas.
 //!
-//! A *short* replica knows that it has lost records at the end of its log. It reports that before its broker is
-//! unfenced, and is removed. A replica that does not know of its loss may become the leader. Its followers
-//! then *object*: they refuse to truncate their committed records. The controller deposes that leader, and the
-//! partition has no leader until the logs have been compared.
+//! A *short* replica knows that it has lost records at the end of its log. Its broker reports the loss before it is
+//! unfenced, and the controller removes the replica.
+//!
+//! A replica that does not know of its loss may become the leader. Its followers then *object*: they refuse to truncate
+//! their committed records. The controller deposes that leader, and the partition has no leader until the logs have
+//! been compared.
 
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Topic};
@@ -76,12 +78,13 @@ impl Controller {
         broker: NodeId,
     ) -> Option<PartitionChangeRecord> {
         let is_trusted = partition.isr.contains(&broker) || partition.elr.contains(&broker);
-        // If the broker is the leader, it was elected after it sent this report, because there was no better replica.
+        // Do not remove the leader. If this broker leads, it was elected after it reported its loss, because there was
+        // no better replica.
         if !is_trusted || partition.leader == broker {
             return None;
         }
-        // Keep the last trusted replica if the logs cannot be compared, because no other replica could then take its
-        // place.
+        // If the replicas' logs cannot be compared, keep the last replica that is in sync or eligible, although it has
+        // lost records. No other replica could be elected in its place.
         let is_last = partition.isr.len() + partition.elr.len() == 1;
         if is_last && !compares_logs(image, partition) {
             return None;
@@ -95,8 +98,9 @@ impl Controller {
         let Some((topic, partition)) = find(image, key) else { return false };
         let (_, allows_unclean) = self.effective_config.election_defaults(image).for_topic(image, topic);
         let has_missed_one = self.reports.memories.of(key).unclean_election > log.last_epoch();
-        // The unclean election after an objection was not ordered by anybody, so it does not count as an accepted loss.
-        // A replica that was down at that time gets a comparison of its own.
+        // An unclean election normally means that the operator has accepted a loss of records. That is not so if the
+        // election took place because another follower refused to truncate. A replica that was down during that
+        // election may have more records, so the logs are compared again for it.
         let follows_objection = !self.earlier_objectors(key, partition).is_empty();
         allows_unclean || (!follows_objection && (partition.recovering || has_missed_one))
     }

@@ -1,15 +1,17 @@
-//! What the reported logs of a partition prove about the committed records.
+//! Works out whether the reported logs of a leaderless partition must contain all committed records.
 //!
-//! Each committed record was once on the last leader, and on at least `min.insync.replicas` replicas. So a reported log
-//! must contain it if the last leader has lost nothing, or if fewer than `min.insync.replicas` replicas may have lost
-//! it. Replicas are classified as follows:
+//! Each committed record was once on the last leader, and on at least `min.insync.replicas` replicas. So some reported
+//! log must contain the record if the last leader has lost nothing, or if fewer than `min.insync.replicas` replicas may
+//! have lost the record. To count those replicas, this module uses four terms:
 //!
-//! | a replica is | if | and then has |
-//! |---|---|---|
-//! | intact | its broker shows that its machine and its directory are unchanged | all that it had |
-//! | a witness | it is intact, or its log is neither blank nor short | all that it had synced |
-//! | short | it knows that it had more | less; but once all have reported, no wait brings more |
-//! | blank | it has no trace of a record | nothing, and may be on a new disk unless its broker has found it so |
+//! - An *intact* replica can prove that it has lost nothing, because its machine and its log directory are unchanged.
+//!   It has even the records that it had not synced to disk.
+//! - A *short* replica knows that it has lost records at the end of its log.
+//! - A *blank* replica has no trace of any record. It may be on a new disk, unless its broker reports that it found the
+//!   log empty at startup, and that the replica has been in sync since it was created.
+//! - A *witness* still has all records that it had synced to disk. A replica is a witness if it is intact, or if it is
+//!   neither blank nor short. Once all replicas have reported, short replicas count as witnesses too, because waiting
+//!   cannot bring their records back.
 
 use metadata::Partition;
 use model::{LeaderEpoch, LogSummary, NodeId, Offset, Origin};
@@ -23,8 +25,8 @@ pub(super) struct Evidence<'a> {
     pub(super) logs: Vec<(NodeId, &'a LogSummary)>,
     /// The partition's last leader, if it is known. The metadata forgets a last leader that returns with a new disk.
     last_leader: Option<NodeId>,
-    /// Set if a follower has just found that the leader lacks committed records. That leader is short without knowing
-    /// it.
+    /// Set if the leader has just been deposed, because a follower had committed records that the leader lacked. That
+    /// leader has lost records, although its own report does not say so.
     deposition: Option<&'a Deposition>,
     absentees: &'a [NodeId],
     last_commit: Option<LeaderEpoch>,
@@ -37,8 +39,9 @@ impl<'a> Evidence<'a> {
         logs: Vec<(NodeId, &'a LogSummary)>,
         memory: &'a Memory,
     ) -> Self {
-        // A partition with few replicas has committed records without waiting for the replicas that a reassignment is
-        // adding. So cap the minimum at the number of the other replicas.
+        // Cap the minimum at the number of replicas that the partition had before any ongoing reassignment. If that
+        // number is below `min.insync.replicas`, the leader may have committed records without waiting for the replicas
+        // that are being added.
         let settled = partition.replicas.len().saturating_sub(partition.adding_replicas.len());
         // A deposed leader lacked committed records, so the records of its epoch prove nothing.
         let deposed_in = memory.deposition.as_ref().map(|it| it.leaderless_epoch);
@@ -68,8 +71,8 @@ impl<'a> Evidence<'a> {
         self.logs.iter().find(|(id, _)| *id == replica).map(|(_, log)| *log)
     }
 
-    /// Returns the replica with the most complete log. The flag is true if that log has every record of the other logs
-    /// that may be committed.
+    /// Returns the replica with the most complete log, and a flag. The flag is true if that log contains every possibly
+    /// committed record of the other reported logs.
     pub(super) fn most_complete(&self) -> Option<(NodeId, bool)> {
         let (best, covers_all) = LogSummary::most_complete(&self.logs, self.last_leader)?;
         if covers_all {
@@ -83,12 +86,12 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Returns a replica that can decide between diverging logs in place of the last leader, if that leader's log is
-    /// unavailable or blank.
+    /// Returns a replica whose log can stand in for the last leader's log, if that one is unavailable or empty. The
+    /// result decides which of two diverging logs is right.
     ///
-    /// A log that ends with a record of the last leader's epoch is a prefix of that leader's log. So a branch that
-    /// diverges from it was never committed. A record of an earlier leader proves the same, if nothing could be
-    /// committed after that leader's epoch.
+    /// A log that ends with a record of the last leader's epoch is a prefix of that leader's log. The leader had all
+    /// committed records, so records that diverge from this prefix were never committed. A log that ends in an earlier
+    /// epoch proves the same, if nothing could be committed after that epoch.
     fn witness_of_last_leader(&self) -> Option<NodeId> {
         let last_leaders_log = self.last_leader.and_then(|id| self.log_of(id));
         if last_leaders_log.is_some_and(|log| !log.is_blank()) {
@@ -109,8 +112,9 @@ impl<'a> Evidence<'a> {
         self.logs.iter().all(|(_, log)| log.is_blank())
     }
 
-    /// Returns true if every committed record is in some intact log. That holds if the last leader is intact, or if the
-    /// replicas that are not intact are too few to have committed a record on their own.
+    /// Returns true if every committed record is in the log of an *intact* replica, one that can prove that it has lost
+    /// nothing. That holds if the last leader is intact. It also holds if fewer than `min.insync.replicas` replicas are
+    /// not intact, because every commit then included an intact replica.
     pub(super) fn has_enough_intact(&self) -> bool {
         if let Some(id) = self.last_leader
             && let Some(log) = self.log_of(id)
@@ -181,8 +185,8 @@ impl<'a> Evidence<'a> {
     }
 
     fn is_intact(&self, id: NodeId, log: &LogSummary) -> bool {
-        // The replica must have been in sync under at least today's minimum. Under a lower minimum, fewer replicas
-        // could have committed records without it.
+        // The replica must have been in sync under a `min.insync.replicas` at least as high as the current one. Under a
+        // lower minimum, a smaller ISR could have committed records without this replica.
         log.intact_min_isr >= Some(self.min_isr) && !self.has_lost_records(id, log)
     }
 
@@ -202,8 +206,9 @@ impl<'a> Evidence<'a> {
         if log.was_found_empty && (self.are_all_blank() || self.has_heard_all()) {
             return true;
         }
-        // The last leader's log is blank, but so is a log that was removed before its first checkpoint. So a second
-        // blank log must confirm that the partition never had records, and no other log may contradict that.
+        // The last leader's log is empty. Either the partition never had records, or the log was deleted before its
+        // first checkpoint, which looks the same. To conclude that there never were records, require a second empty
+        // log, and no log that shows otherwise.
         let blank = self.logs.iter().filter(|(_, other)| other.is_blank()).count();
         let any_has_lost_records = self.logs.iter().any(|(_, other)| other.is_short());
         if blank < 2 || any_has_lost_records || self.lacks_known_commit(log) {

@@ -1,6 +1,6 @@
-//! What the active controller remembers of a partition's past, beyond the metadata. There is one entry for each
-//! partition that has had trouble. A new controller starts without these entries. That is safe: at worst, an election
-//! waits longer, or the logs are compared again.
+//! What the active controller remembers of a partition's past, beyond the metadata. Only partitions with something to
+//! remember have an entry, for example after an unclean election. A new controller starts without these entries. That
+//! is safe: at worst, an election waits longer, or the logs are compared again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,18 +16,18 @@ use crate::sessions::Elapsed;
 /// The entry of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Memory {
-    /// The replicas that were neither in sync nor eligible at a time when the requirements for a commit may have
-    /// changed.
+    /// The replicas that were neither in sync nor eligible when `min.insync.replicas` or the replica list may have
+    /// changed. They may lack records that were committed before that change.
     ///
-    /// An election assumes that each committed record is on `min.insync.replicas` of today's replicas. That does not
-    /// hold for records that were committed under a lower minimum, or with the replicas of a reassignment that was
-    /// later cancelled. But any replica that had all committed records after the last such change has those records
-    /// too.
+    /// An election assumes that each committed record is on at least `min.insync.replicas` of the current replicas.
+    /// That is not true of records that were committed under a lower minimum, or with the replicas of a reassignment
+    /// that was later cancelled. A replica that is not in this list had all committed records after the last such
+    /// change, so it has those older records too.
     pub(crate) absentees: Vec<NodeId>,
     /// The last leader epoch in which records could be committed. It is set only while the ISR is too small to commit.
     ///
-    /// After an outage, the leadership may pass through replicas that are alone in the ISR, or not even running.
-    /// Nothing can be committed in their epochs.
+    /// The partition's current epoch may be higher. After an outage, the leadership may pass through replicas that are
+    /// alone in the ISR, or not even running, and nothing can be committed in their epochs.
     pub(crate) last_commit: Option<LeaderEpoch>,
     /// The leader epoch of the last unclean election. The metadata shows such an election only until the ISR next
     /// changes.
@@ -74,8 +74,9 @@ impl Memories {
         self.partitions.entry(key).or_default()
     }
 
-    /// Call this before each event. The first call notes the absentees of all partitions, because a controller that has
-    /// just become active cannot tell what changed before.
+    /// Call this before each event. The first call notes, for every partition, the replicas that are neither in sync
+    /// nor eligible. A controller that has just become active must assume that `min.insync.replicas` or the replica
+    /// lists have changed while those replicas were out of sync.
     pub(crate) fn note_first_metadata(&mut self, image: &Image) {
         if !std::mem::replace(&mut self.has_seen_metadata, true) {
             image.topics().for_each(|topic| self.note_new_rules_of_topic(topic));

@@ -41,8 +41,8 @@ pub(super) struct Defaults {
     own: Settings,
 }
 
-/// Returns each distinct pair of a broker's defaults before and after a change. The result also covers a broker that
-/// may be added later, which would have no dynamic configs of its own.
+/// Returns the topic defaults of each broker as a pair: before and after a change. Equal pairs appear once. The result
+/// also covers a broker that may be added later, which would have no dynamic configs of its own.
 pub(super) fn of_brokers(controller: &NodeConfig, before: &Image, after: &Image) -> BTreeSet<(Defaults, Defaults)> {
     // Brokers that run Apache Kafka or an older release send no defaults. The controller's own file is the best guess
     // for them.

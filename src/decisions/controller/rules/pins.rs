@@ -1,8 +1,8 @@
-//! *Pins* the inherited configs of a protected topic: sets them on the topic itself, as soon as the defaults of some
-//! broker would keep fewer records.
+//! Keeps a broker's defaults from shortening the retention of a topic that a rule protects.
 //!
-//! Unlike a request, a change to a broker's configuration file cannot be refused. Without pinning, moving a replica to
-//! a new broker or editing a file could shorten the topic's retention.
+//! The controller can reject a request that would shorten the retention, but it cannot reject an edit to a broker's
+//! configuration file, or the file of a new broker. So as soon as some broker's defaults would keep fewer records, the
+//! controller *pins* the values that the topic has inherited so far: it sets them on the topic itself.
 
 use std::collections::BTreeMap;
 

@@ -40,8 +40,10 @@ pub(super) fn partition(
 }
 
 /// Validates the manual assignment of one partition. `replication_factor`, if given, is the replica count of the
-/// topic's other partitions. This partition must have the same count. Cordoned log directories keep only new replicas
-/// off a broker, so the partition's `current` replicas are exempt from that check.
+/// topic's other partitions. This partition must have the same count.
+///
+/// A broker whose log directories are all cordoned is rejected, unless it is already one of the partition's `current`
+/// replicas.
 pub(crate) fn check_manual(
     image: &Image,
     replicas: &[NodeId],
