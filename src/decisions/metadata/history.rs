@@ -18,8 +18,8 @@ use crate::{Image, Partition, Record};
 const MAX_CHANGES: usize = 2_000;
 /// The maximum number of partitions listed per change.
 const MAX_LISTED: usize = 20;
-/// Only this many of the latest changes list up to `MAX_LISTED` partitions. Full lists for all changes would take 2 MiB
-/// or more.
+/// The number of latest changes that keep their full list of up to `MAX_LISTED` partitions. Older changes keep a
+/// shorter list, because full lists for all changes would take 2 MiB or more.
 const RECENT_CHANGES: usize = 200;
 /// The maximum number of partitions listed per older change.
 const MAX_LISTED_WHEN_OLD: usize = 3;

@@ -16,11 +16,11 @@ const MIN_TRACKED: usize = 32;
 #[derive(Clone)]
 pub struct Map<K: Ord, V> {
     entries: RedBlackTreeMapSync<K, V>,
-    /// The key of every recent change, newest first. The list is shared with clones: the list of an earlier clone is a
-    /// tail of this one, so the keys before that tail are the ones that changed since.
+    /// The keys of the recent changes, newest first. This is a linked list that clones of the map share, so the list of
+    /// an earlier clone is a tail of this list. The keys in front of that tail have changed since the clone was made.
     ///
-    /// The list is cleared when it reaches a quarter of the map's size. The next comparison must then look at all
-    /// entries, which amortizes to four entries for each change.
+    /// The list is cleared when its length reaches a quarter of the map's size. The next comparison of two maps must
+    /// then look at all entries, which amortizes to four entries for each change.
     touched: ListSync<K>,
 }
 
