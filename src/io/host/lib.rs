@@ -15,8 +15,9 @@ macro_rules! if_simulated {
     };
 }
 
-/// Evaluates to the real file or socket in an enum. For a simulated one, returns `$result` from the calling function.
-/// Without the feature `simulation`, the enum has one variant, and costs nothing.
+/// Unwraps an enum that holds either a real or a simulated file or socket. Evaluates to the real one. If the enum holds
+/// a simulated one, returns `$result` from the calling function instead. Without the feature `simulation`, the enum has
+/// only one variant, so the macro costs nothing.
 macro_rules! real_or {
     ($kind:ident, $value:expr, $simulated:pat => $result:expr) => {{
         #[cfg(feature = "simulation")]

@@ -29,17 +29,18 @@ pub fn open_files() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// The purpose for which a file descriptor is reserved, by its number. The system always hands out the lowest free
-/// number, so a high number shows that all lower ones are in use.
+/// What a file descriptor may be used for. The descriptors with the highest numbers are reserved, so that clients
+/// cannot use up all descriptors. This works because the operating system always hands out the lowest free number: a
+/// high number shows that all lower ones are in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reserved {
     /// Not reserved. The descriptor may be used for anything, including a client's connection.
     No,
-    /// Reserved for connections from other nodes and from health checks. These are the first [`reserved_for_peers`]
-    /// descriptors of the last eighth of the limit.
+    /// Reserved for connections from other nodes and from health checks. The highest eighth of all descriptor numbers
+    /// is reserved, and the first [`reserved_for_peers`] numbers in that range have this purpose.
     ForPeers,
     /// Reserved for files that are open only briefly, and for the node's own outgoing connections. These are the
-    /// remaining descriptors of the last eighth.
+    /// descriptor numbers above those of [`Reserved::ForPeers`].
     ForOwnUse,
 }
 

@@ -136,8 +136,8 @@ impl Refusal {
             client_id: client_id.to_owned(),
             reason: reason.to_owned(),
         };
-        // Scripts parse these lines, so keep their format. A failed login has the address without the port, and a
-        // failed handshake has its reason in the field `error`.
+        // Scripts parse these log lines, so keep their format. The line for a failed login has the client's address
+        // without the port. The line for a failed handshake has the reason in the field `error`, not in `reason`.
         let is_login = matches!(self, Self::Login | Self::NoLogin);
         let peer: &dyn Display = if is_login { &client.peer.ip().to_canonical() } else { &client.peer };
         let error = (self == Self::Handshake).then_some(reason);

@@ -1,6 +1,6 @@
-//! Locks whose holder may wait for a disk. A worker thread that waits for such a lock is replaced by another thread,
-//! just as if it waited for the disk itself ([`may_block`]). Also use these types for any lock that is held while one
-//! of these locks is taken.
+//! Locks whose holder may wait for a disk. While a worker thread waits for such a lock, another thread takes over the
+//! worker's tasks, just as if the worker were waiting for the disk itself ([`may_block`]). If code holds lock A while
+//! it takes one of these locks, then A's holder may wait for a disk too, so A must also be one of these types.
 
 mod sharded;
 

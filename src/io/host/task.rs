@@ -77,7 +77,7 @@ pub fn runtime() -> io::Result<tokio::runtime::Runtime> {
 /// Set by [`NodeRuntime::new`].
 static MAX_WORKERS: OnceLock<NonZeroUsize> = OnceLock::new();
 
-/// Returns the number of processors that this process may use, or the node's limit on its workers if that is lower.
+/// Returns the number of processors that this process may use, capped at the node's maximum number of worker threads.
 pub fn processors() -> usize {
     let available = crate::limits::processors();
     MAX_WORKERS.get().map_or(available, |max| available.min(max.get()))

@@ -5,12 +5,12 @@
 //!
 //! | the failure ends when | call |
 //! |---|---|
-//! | a value is dropped | [`Trouble::hold`] or [`Trouble::keep`] |
-//! | the attempts stop failing, or stop | [`Trouble::recurs`] |
-//! | the same code succeeds | [`Trouble::begin`] and [`Trouble::end`] |
+//! | the caller drops a guard value | [`Trouble::hold`] or [`Trouble::keep`] |
+//! | a repeated attempt has not failed for a while | [`Trouble::recurs`] |
+//! | the code that failed reports that it has succeeded | [`Trouble::begin`] and [`Trouble::end`] |
 //!
-//! A kind that [is a warning](Trouble::is_warning) announces a failure that has not happened yet, and is reported in
-//! the same ways.
+//! Some kinds of [`Trouble`] [are warnings](Trouble::is_warning) about a failure that has not happened yet, such as a
+//! certificate that will soon expire. They are reported with the same calls.
 
 mod kinds;
 
@@ -29,15 +29,16 @@ use crate::system::PerProcess;
 const LASTING_MS: u64 = 10_000;
 /// The time that an attempt may take, besides the pauses around it.
 const ATTEMPT_MS: u64 = 5_000;
-/// The maximum number of subjects of one kind that are tracked as recurring at the same time. Further subjects are left
-/// out.
+/// For each kind of failure, [`Trouble::recurs`] tracks at most this many subjects, such as partitions, at a time.
+/// Failures of further subjects are not recorded.
 const MAX_RECURRING: usize = 100;
 /// A longer cause is shortened in the middle, because its end names the root cause.
 const MAX_CAUSE_BYTES: usize = 8 << 10;
 
 static REGISTER: PerProcess<Mutex<Register>> = PerProcess::new(Mutex::default);
 
-/// The key of a failure: its subject, and the number of the [`Held`] that owns it, or 0 if there is no owner.
+/// The key of a failure: what is affected, such as a partition, and the number of the [`Held`] guard that will end the
+/// failure. The number is 0 for a failure without a guard.
 type Key = (String, u64);
 
 #[derive(Debug, Default)]
@@ -163,8 +164,8 @@ impl Register {
         for (kind, entries) in &self.by_kind {
             for ((subject, _), entry) in entries {
                 let known_until = if entry.expires.is_some() { entry.last } else { now };
-                // Report these kinds at once. They do not clear by themselves, and must stop a rolling restart at the
-                // first node.
+                // Report these kinds at once, without waiting for `LASTING_MS`. They do not clear by themselves, and a
+                // rolling restart must see them in time to stop at the first affected node.
                 let is_immediate = matches!(
                     kind,
                     Trouble::Config

@@ -293,7 +293,8 @@ impl File {
         file.metadata().map(|metadata| metadata.dev())
     }
 
-    /// Extends the file by a range, and allocates disk space for that range. Never uses the space of a reserve file.
+    /// Extends the file by a range, and allocates disk space for that range. If the disk is full, this fails: unlike
+    /// other writes, it does not shrink a [reserve file](super::Reserve) to get space.
     pub(super) fn occupy(&self, bytes: Range<u64>) -> io::Result<()> {
         let file = real_or!(Handle, &self.0, file => file.occupy(bytes));
         may_block(|| os::occupy(file, bytes))
@@ -328,8 +329,8 @@ impl File {
     /// Reads from the page cache at a position. Returns the number of bytes read, or `None` if the read would block on
     /// the disk. Where the file system does not support non-blocking reads, falls back to [`File::read_at`].
     ///
-    /// The end of the file gives `None` too, so only a blocking read finds it: on Linux 5.9 and 5.10, a read that must
-    /// not block can return 0 in the middle of a file (readv(2), BUGS).
+    /// Also returns `None` at the end of the file, so only a blocking read can detect the end. The reason is a bug in
+    /// Linux 5.9 and 5.10, where a non-blocking read can return 0 in the middle of a file (readv(2), BUGS).
     pub fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
         match retried(|| self.read_cached_once(buffer, position)) {
             Ok(Some(0)) if !buffer.is_empty() => Ok(None),

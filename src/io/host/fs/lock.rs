@@ -1,8 +1,9 @@
 //! Locks a file against Apache Kafka and every release of Ottla.
 //!
-//! Kafka's `FileLock` is a POSIX `fcntl` lock, which belongs to a process. An `flock` lock also excludes other handles
-//! within the same process. On Linux's local file systems the two kinds of lock are independent, so we take both. NFS
-//! and SMB turn `flock` into a lock on all bytes, so there the two kinds conflict, even within one process.
+//! We need two kinds of lock. Kafka's `FileLock` is a POSIX `fcntl` lock, which excludes only other processes. An
+//! `flock` lock also excludes other handles within the same process. On Linux's local file systems the two kinds are
+//! independent, so we take both. NFS and SMB turn `flock` into a byte-range lock on the whole file, so there the two
+//! kinds conflict, even within one process.
 
 use std::io;
 
@@ -18,8 +19,8 @@ pub(super) fn try_exclusive(file: &std::fs::File) -> io::Result<bool> {
     try_both(|how| rustix::fs::flock(file, how), || rustix::fs::fcntl_lock(file, NonBlockingLockExclusive))
 }
 
-/// Takes both locks if possible. Returns true only if the `fcntl` lock is held, so no order of events lets two
-/// processes in.
+/// Takes both the `flock` lock and the `fcntl` lock, if possible. Returns true only if the `fcntl` lock is held. Only
+/// one process can hold that lock, so two processes never both succeed, however their calls interleave.
 fn try_both(flock: impl Fn(FlockOperation) -> Result<()>, fcntl: impl Fn() -> Result<()>) -> io::Result<bool> {
     if !is_granted(flock(NonBlockingLockExclusive))? {
         return Ok(false);
@@ -27,13 +28,15 @@ fn try_both(flock: impl Fn(FlockOperation) -> Result<()>, fcntl: impl Fn() -> Re
     if is_granted(fcntl())? {
         return Ok(true);
     }
-    // Either Kafka holds the `fcntl` lock, or our own `flock` conflicts with it, as on NFS. Release ours to find out.
+    // The `fcntl` lock was refused. Either Kafka holds it, or our own `flock` lock conflicts with it, as happens on
+    // NFS. To find out which, release the `flock` lock and try again.
     flock(Unlock)?;
     if !is_granted(fcntl())? {
         return Ok(false);
     }
-    // This succeeds if the conflict was with a Kafka that has just exited. Otherwise the two kinds conflict here, so
-    // the `fcntl` lock alone keeps out both.
+    // Try to get the `flock` lock back. That succeeds if the first `fcntl` call failed because of a Kafka process that
+    // has since exited. Otherwise the two kinds of lock conflict on this file system, and then our `fcntl` lock alone
+    // keeps other processes from taking either kind.
     is_granted(flock(NonBlockingLockExclusive))?;
     Ok(true)
 }

@@ -1,9 +1,9 @@
-//! A reserve file holds disk space back, for the case that something else fills the file system.
+//! A reserve file occupies disk space, which the node frees for its own writes when the file system is full.
 //!
-//! When a call of [`crate::fs`] finds no space, a reserve file on that file system is shortened, and the call is
-//! repeated. Only a part is given up each time, because whatever has filled the disk may take the freed space too. When
-//! the reserve is used up, a small write waits for space instead of failing: a node survives a stalled disk, but not
-//! failed writes.
+//! When a call of [`crate::fs`] fails for lack of space, we shorten a reserve file on that file system and repeat the
+//! call. We free only a part of the file each time, because whatever has filled the disk may take the freed space too.
+//! Once the reserve file is empty, a small write waits for space instead of failing, because a node survives a stalled
+//! disk, but not failed writes.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -21,15 +21,16 @@ use crate::system::PerProcess;
 const OVERHEAD: u64 = 16 << 10;
 /// A write up to this size may use the last of a reserve.
 const SMALL_WRITE: u64 = 64 << 10;
-/// A larger write may use at most one part in this many of the remaining reserve, so that a few batches of records
-/// cannot empty it.
+/// A write that is larger than [`SMALL_WRITE`] may use at most an eighth of what is left of the reserve file, so that a
+/// few record batches cannot empty the file.
 const LARGE_WRITE_SHARE: u64 = 8;
 /// The pause between the attempts of a write that waits.
 const RETRY: Duration = Duration::from_millis(250);
 
 static RESERVES: PerProcess<Mutex<Vec<Weak<Reserve>>>> = PerProcess::new(Mutex::default);
 
-/// A reserve file. The process uses it for as long as this value exists. Dropping the value does not remove the file.
+/// A file that occupies disk space, and is shortened when a write finds the disk full. The process uses the file in
+/// this way for as long as this value exists. Dropping the value does not remove the file.
 #[derive(Debug)]
 pub struct Reserve {
     path: PathBuf,
@@ -125,7 +126,8 @@ pub fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// Makes a call that writes `bytes` to the file system `device`. It must be safe to repeat after a failure.
+/// Runs `call`, which writes `bytes` bytes to the file system `device`. If the disk is full, frees space from a reserve
+/// file and runs `call` again, so `call` must be safe to repeat after a failure.
 pub(super) fn writing<T>(
     device: impl Fn() -> io::Result<u64>,
     bytes: u64,
@@ -162,7 +164,8 @@ pub(super) fn creating<T>(path: &Path, bytes: u64, call: impl FnMut() -> io::Res
     writing(|| device(parent(path)), bytes, call)
 }
 
-/// Records that a call has found no space on a file system, and returns the reserves of that file system.
+/// Records that a call has failed for lack of space on a file system, and returns the reserve files on that file
+/// system.
 fn note_run_out(device: u64) -> Vec<Arc<Reserve>> {
     let mut reserves: Vec<_> = RESERVES.get().lock().iter().filter_map(Weak::upgrade).collect();
     reserves.retain(|reserve| reserve.device == device);

@@ -33,8 +33,8 @@ pub fn unreadable(message: String) -> io::Error {
     io::Error::other(Unreadable(message))
 }
 
-/// Returns true for the errors of a refused read. Besides EIO, Linux also reports errors of the medium and of integrity
-/// checks, mostly for reads that bypass the page cache.
+/// Returns true if an error means that the disk could not read the data. That is usually EIO. Linux also has separate
+/// error codes for a bad medium and for a failed integrity check, mostly for reads that bypass the page cache.
 pub(super) fn is_refusal(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::NODATA | Errno::ILSEQ | Errno::BADMSG))
 }

@@ -1,4 +1,5 @@
-//! Measures what the free bytes of a file system do not show: free inodes, and blocks that are allocated ahead.
+//! Measures two things that a file system's free space does not show: free inodes, and blocks that XFS has
+//! preallocated.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -12,7 +13,8 @@ pub fn total_and_free_inodes(path: &Path) -> Option<(u64, u64)> {
     (volume.f_files > 0).then_some((volume.f_files, volume.f_favail))
 }
 
-/// Returns true for XFS. It allocates blocks ahead of a growing file, and takes them back when any write needs them.
+/// Returns true if `path` is on XFS. XFS preallocates blocks beyond the end of a growing file, and takes them back when
+/// another write needs the space.
 pub fn allocates_ahead(path: &Path) -> bool {
     if_simulated!(_ => false);
     may_block(|| rustix::fs::statfs(path)).is_ok_and(|volume| volume.f_type == 0x5846_5342)

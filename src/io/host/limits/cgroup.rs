@@ -11,8 +11,8 @@ pub(super) fn memory_limit(root: &Path) -> Option<u64> {
     directories(root, "memory").iter().filter_map(limit_of).min().filter(|limit| *limit < UNLIMITED)
 }
 
-/// Rounds a fractional CPU quota up. The standard library rounds the quota down to `whole` processors. With a quota of
-/// 1.9, for example, the single worker could then use only about half of the quota.
+/// Returns the number of processors, with a fractional CPU quota rounded up. `whole` is the standard library's count,
+/// which rounds down. A quota of 1.9 would then give one worker thread, which could use only about half of the quota.
 pub(super) fn round_up_processors(root: &Path, whole: usize) -> usize {
     let quota = directories(root, "cpu").iter().filter_map(|group| cpu_quota(group)).min();
     let has_fraction = quota == Some(whole as u64 + 1);

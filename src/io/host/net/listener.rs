@@ -103,9 +103,10 @@ impl Listener {
         }
     }
 
-    /// Like [`Listener::accept`], but also returns a connection that got a reserved descriptor. The caller must close
-    /// such a connection at once if the descriptor is reserved for another purpose. Otherwise a log could fail to open
-    /// a file, which takes its log directory offline.
+    /// Like [`Listener::accept`], but does not reject a connection that got one of the last, [`Reserved`] file
+    /// descriptors. If the descriptor is not reserved for this kind of connection, the caller must close the connection
+    /// at once. Otherwise descriptors could run out, and a log that fails to open a file takes its log directory
+    /// offline.
     pub async fn accept_any(&self) -> io::Result<(Stream, Reserved)> {
         let listener =
             real_or!(Listening, &self.inner, port => Ok((Stream::simulated(port.accept().await?), Reserved::No)));

@@ -26,7 +26,8 @@ const SLOW: Duration = Duration::from_secs(1);
 /// The last good addresses are dropped when lookups have failed for this long, because they may belong to another
 /// machine by then.
 const MAX_FAILING_MS: u64 = 3_600_000;
-/// If two lookups are further apart than this, the time between them does not count as a time of failing lookups.
+/// If a name was not looked up for this long, its earlier failures are forgotten, because DNS may have worked in
+/// between. The time towards [`MAX_FAILING_MS`] then starts again.
 const MAX_GAP_MS: u64 = 600_000;
 /// The least time between two warnings about a name.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -100,8 +101,8 @@ pub fn has_moved(host: &str, ip: IpAddr) -> bool {
     last_good(host).is_some_and(|known| known.iter().all(|address| address.ip() != ip))
 }
 
-/// Looks a host up repeatedly, with growing pauses, until it has none of the `used` addresses. Answers to other
-/// callers' lookups count too.
+/// Waits until a host no longer resolves to any of the `used` addresses. Looks the host up repeatedly, with growing
+/// pauses, and also notices the results of other callers' lookups.
 pub async fn until_moved(host: &str, used: &[SocketAddr]) {
     if host.parse::<IpAddr>().is_ok() {
         return std::future::pending().await;

@@ -24,9 +24,9 @@ impl ReservedPort {
         self.address
     }
 
-    /// Lets a [`Listener`](super::Listener) of another process bind the port. Linux allows that while our socket is
-    /// bound but not listening, so the reservation stays even after that process ends. On other systems, this call ends
-    /// the reservation.
+    /// Lets a [`Listener`](super::Listener) of another process bind the port. On Linux, we keep our socket: another
+    /// process may bind the port as long as our socket is not listening. So the port stays reserved even after that
+    /// process exits. On other systems we must close our socket, which ends the reservation.
     pub fn hand_over(&mut self) {
         if crate::os::is_portable() {
             self.socket = None;

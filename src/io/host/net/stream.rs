@@ -82,8 +82,9 @@ impl Stream {
         real_or!(Whole, &self.inner, socket => Ok(socket.local)).local_addr().map(canonical)
     }
 
-    /// Makes writes wait while about `bytes` are still unsent, so that completed writes reflect the progress of a slow
-    /// link. Unlike a small send buffer, this does not limit the rate.
+    /// Makes writes wait while the kernel holds about `bytes` bytes that it has not sent yet. On a slow link, a
+    /// completed write then shows real progress. A small send buffer would do that too, but would also limit the
+    /// throughput.
     pub fn limit_unsent(&self, bytes: u32) {
         match &self.inner {
             Whole::Real(socket) => os::limit_unsent(socket, bytes),
@@ -92,8 +93,8 @@ impl Stream {
         }
     }
 
-    /// Moves the socket to the lowest free file descriptor, and returns what that descriptor is reserved for. Call it
-    /// after closing another connection, so that this connection takes over the freed descriptor.
+    /// Moves the socket to the lowest free file descriptor, and returns whether that descriptor is [`Reserved`]. Call
+    /// it after closing another connection, so that this connection takes over the freed descriptor.
     pub fn renumber(self) -> io::Result<(Self, Reserved)> {
         let peer = self.peer;
         let socket = real_or!(Whole, self.inner, socket => Ok((Self::simulated(socket), Reserved::No)));

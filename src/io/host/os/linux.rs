@@ -30,7 +30,8 @@ unsafe extern "C" {
 }
 
 pub(super) fn start_write_back(file: &File, bytes: Range<u64>) -> io::Result<()> {
-    /// Use no flag that waits. A waiting call would consume a write error, and the next sync would not report it.
+    /// Do not add a `SYNC_FILE_RANGE_WAIT_*` flag. Linux reports a failed write-back only once, so if a waiting call
+    /// got the error, the next `fsync` would not report it.
     const SYNC_FILE_RANGE_WRITE: u32 = 2;
     let (offset, len) = (bytes.start.cast_signed(), (bytes.end - bytes.start).cast_signed());
     if sync_file_range(file.as_fd(), offset, len, SYNC_FILE_RANGE_WRITE) == 0 {
@@ -55,9 +56,10 @@ pub(super) fn inode_and_birth(path: &std::path::Path) -> Option<(u64, std::time:
     Some((found.stx_ino, std::time::Duration::new(found.stx_btime.tv_sec.try_into().ok()?, found.stx_btime.tv_nsec)))
 }
 
-/// Identifies a mount by the boot id and the inode number of the mount's directory in sysfs. ext4 and xfs create that
-/// directory when they are mounted, and sysfs numbers its inodes consecutively. A mount id would not work: ids are
-/// reused, and change when a container restarts.
+/// Returns an identifier that changes with every boot and every remount. It consists of the boot id and the inode
+/// number of the file system's directory in sysfs. ext4 and xfs create that directory at each mount, and sysfs gives
+/// each new directory a new inode number. The kernel's mount id would not work: mount ids are reused, and they change
+/// when a container restarts.
 pub(super) fn cache_identity(path: &std::path::Path) -> Option<String> {
     use rustix::fs::{major, minor};
     use std::os::unix::fs::MetadataExt;

@@ -39,8 +39,8 @@ impl Data {
 }
 
 impl Node {
-    /// Makes the content durable. Returns the number of journal entries that a real sync would make durable with it:
-    /// those up to the last change of the file's length.
+    /// Makes the file's content durable. A real sync also commits the file system's journal, up to the last change of
+    /// this file's length. Returns the number of journal entries that become durable in this way.
     pub(super) fn sync(&mut self) -> usize {
         let mut durable = 0;
         for (journal_len, data) in std::mem::take(&mut self.since) {
@@ -89,8 +89,9 @@ impl Node {
             1 => shortest + dice.below(longest - shortest + 1),
             _ => ends[dice.below(ends.len())],
         };
-        // For each page, pick the version that reached the disk. With probability 1/2, the pages get `last_version`.
-        // Otherwise each page gets a random version. `split_page` always gets a random version.
+        // For each page, pick which version of its content reached the disk. In half of the power cuts, all pages get
+        // `last_version`. In the other half, each page gets a random version. `split_page`, the page in which a lost
+        // truncation fell, always gets a random version.
         let keeps_latest = dice.below(2) == 0;
         let versions = (0..len.div_ceil(PAGE)).map(|page| match split_page == Some(page) {
             true => dice.below(self.since.len() + 1),

@@ -30,15 +30,15 @@ pub struct DiskFaults {
     pub uncached_reads: f64,
     /// How long a sync lasts. At its end, what was written before its start is durable.
     pub sync_delay: Delay,
-    /// How long a write or another change lasts. A change takes effect at its end, but a part of a write may be visible
-    /// earlier.
+    /// How long a write or another change to the disk takes. The change takes effect when this delay is over, but a
+    /// part of a write may be visible earlier.
     pub write_delay: Delay,
     /// How long a read lasts that misses the page cache.
     pub read_delay: Delay,
     /// No change and no sync ends before the world is this old.
     pub frozen_until: Duration,
-    /// A power cut may lose the newest names of any directory that was not synced, even if later changes elsewhere
-    /// survive.
+    /// If true, a power cut may lose the newest entries of a directory that was not synced, even if later changes to
+    /// other directories survive.
     pub loses_unsynced_names: bool,
 }
 
@@ -60,8 +60,8 @@ pub(super) struct Disk {
     pub(super) locks: BTreeSet<usize>,
 }
 
-/// Returns true if faults apply to the calling code. They do not apply to an inspection, even if it uses a file that
-/// the machine's process has opened.
+/// Returns true if the disk's simulated faults apply to the calling code. They do not apply inside `Machine::inspect`,
+/// with which a test looks at a machine, even if the test uses a file that the machine's process has opened.
 pub(super) fn is_caller_exposed() -> bool {
     process().is_some_and(|process| !process.is_inspector)
 }
@@ -118,7 +118,8 @@ impl Disk {
         Some((capacity, capacity.saturating_sub(self.used())))
     }
 
-    /// Counts a change towards a planned crash. Returns the crash if it is due now, in place of the change.
+    /// Counts one change to the disk towards the crash that `Machine::crash_in` has planned. Returns the crash if it is
+    /// due. The crash then happens instead of the change.
     pub(super) fn count_change(&mut self) -> Option<Crash> {
         let (left, crash) = self.crash_in.take()?;
         self.crash_in = left.checked_sub(1).map(|left| (left, crash));

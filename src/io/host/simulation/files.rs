@@ -280,8 +280,8 @@ impl OpenFile {
         result
     }
 
-    /// Only simulates the delay and the errors. Nothing else is needed, because a power cut may keep any unsynced page
-    /// anyway.
+    /// Simulates only the delay and the errors of a write-back. The early write itself needs no simulation, because any
+    /// unsynced page may survive a simulated power cut anyway.
     pub(crate) fn start_write_back(&self) -> io::Result<()> {
         self.files.disk_for("write back", &self.path)?.check(&self.path, |faults| faults.write_errors)
     }

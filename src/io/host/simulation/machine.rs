@@ -30,7 +30,7 @@ pub struct Timing {
     pub network: Delay,
     /// From [`task::blocking`] or [`task::background`] to the start of the call.
     pub blocking: Delay,
-    /// From one step of a task to the earliest time of its next, as if its thread had lost the processor.
+    /// The minimum delay between two polls of a task. It simulates a thread that the operating system has preempted.
     pub task: Delay,
     /// The probability that a socket accepts only a part of a write. That part then arrives separately.
     pub split_writes: f64,
@@ -59,8 +59,8 @@ pub enum Crash {
     PowerOff,
 }
 
-/// A computer with an address, one or two disks, a wall clock, and at most one process. Clones refer to the same machine,
-/// and may be used between runs of the world as well as by any of its tasks.
+/// A simulated computer with an address, one or two disks, a wall clock, and at most one process. Clones refer to the
+/// same machine. A test may use a machine while the simulation is stopped, and any simulated task may use it too.
 #[derive(Clone)]
 pub struct Machine(Arc<Parts>);
 
@@ -82,8 +82,8 @@ struct State {
     wall_clock_shift_ms: i64,
     timing: Timing,
     dns_faults: DnsFaults,
-    /// The source of seeds for inspections. It is separate, so that looking at a machine does not change the
-    /// simulation's course.
+    /// The source of random seeds for [`Machine::inspect`]. It is separate from the other random numbers, so that
+    /// looking at a machine does not change the course of the simulation.
     inspections: Dice,
 }
 
@@ -201,7 +201,7 @@ impl Machine {
         self.running().is_some_and(|(process, _)| self.core().scheduler.lock().is_paused(process.id))
     }
 
-    /// Returns true while a step of the process waits inside a call, so that its work on the disk may be half done.
+    /// Returns true while a task of the process is inside a blocking call, so its work on the disk may be half done.
     pub fn is_in_call(&self) -> bool {
         self.running().is_some_and(|(process, _)| self.core().scheduler.lock().is_in_call(process.id))
     }
@@ -219,8 +219,8 @@ impl Machine {
     }
 
     /// Lets the process make `changes` more changes to the disk, syncs included, and crashes it at the following
-    /// change. The rest of that step still runs, but affects neither the disk nor the network. If the process ends
-    /// earlier, the crash is cancelled.
+    /// change. The task that attempts that change still finishes its current poll, but can no longer affect the disk or
+    /// the network. If the process ends earlier, the crash is cancelled.
     pub fn crash_in(&self, changes: u64, crash: Crash) {
         self.disk().crash_in = Some((changes, crash));
     }
@@ -245,7 +245,8 @@ impl Machine {
         }
     }
 
-    /// Kills the process, and gives the first disk these files. A file that an inspection has open must not be used again.
+    /// Kills the process, and replaces the files on the first disk with those in `image`. A file that was opened
+    /// earlier in [`Machine::inspect`] must not be used again.
     pub fn restore(&self, image: &Image) {
         self.kill();
         self.disk().files = FileSystem::from_image(image, self.wall_clock());
@@ -329,8 +330,8 @@ impl Machine {
         self.disk_with(path.as_ref()).files.used(path.as_ref())
     }
 
-    /// Holds back everything that this machine sends to `other`. The opposite direction is not affected, except that no
-    /// new connection comes about.
+    /// Cuts the network in one direction: everything that this machine sends to `other` is held back. `other` can still
+    /// send on existing connections, but neither machine can open a new connection to the other.
     pub fn cut_to(&self, other: &Self) {
         self.core().network.lock().cut(self.index(), other.index());
     }

@@ -14,8 +14,8 @@ use rustix::io::Errno;
 use super::Timing;
 use super::dice::{Delay, Dice};
 
-/// The time between the first retransmissions. The time doubles with each retransmission, so the next one may take as
-/// long as all earlier ones together.
+/// TCP's initial retransmission timeout. TCP doubles the timeout after each attempt. So when a network cut ends, the
+/// next retransmission may be as far away as the packet has already been held back.
 const RETRANSMISSION_MS: u64 = 200;
 const FIRST_IP: u32 = Ipv4Addr::new(10, 0, 0, 1).to_bits();
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;

@@ -31,7 +31,8 @@ pub(crate) fn process() -> Option<Arc<Process>> {
     system::current(|system| system.process.clone())
 }
 
-/// Reports a panic to the caller's world. Panics are ignored in the rest of a step whose process has already crashed.
+/// Records a panic in the simulation that the caller runs in. If the caller's process has already crashed, and the task
+/// is only finishing its last poll, the panic is ignored.
 pub(crate) fn note_panic(message: &str) {
     if let Some(process) = process().filter(|process| process.is_alive()) {
         let core = process.core();
@@ -54,7 +55,8 @@ impl Process {
         self.is_alive.load(Relaxed)
     }
 
-    /// Fails once the process is dead, so that its destructors, and the rest of its last step, have no effect.
+    /// Fails once the process is dead. A dead process still runs its destructors, and its tasks finish their current
+    /// polls. This check keeps that code from having any effect.
     pub(super) fn check_alive(&self) -> io::Result<()> {
         if self.is_alive() { Ok(()) } else { Err(io::Error::other("the simulated process is dead")) }
     }

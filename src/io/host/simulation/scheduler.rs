@@ -1,9 +1,9 @@
 //! Decides which task runs next.
 //!
-//! Tokio owns the tasks, so that join handles, aborts and timers are the real ones. But a task's future is polled only
-//! when the scheduler has given that task the turn. The future gets our own waker, which puts the task into an ordered
-//! set, and the next task is drawn from that set. So the order of wake-ups has no effect. This matters because Tokio's
-//! `watch` channels wake their receivers in a random order that cannot be seeded.
+//! Tokio owns the tasks, so join handles, aborts and timers are the real ones. But only the task that this scheduler
+//! has chosen is polled; we say that this task has the *turn*. Each future gets our own waker, which adds its task to a
+//! sorted set, and the next task is drawn from that set. So the order of wake-ups has no effect. This matters because
+//! Tokio's `watch` channels wake their receivers in a random order that cannot be seeded.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
@@ -77,7 +77,8 @@ impl Scheduler {
         }
     }
 
-    /// Returns true if no task has the turn. `dispatcher` is woken when a turn ends or a task gets ready.
+    /// Returns true if no task is currently chosen to run. `dispatcher` is woken when the chosen task has finished its
+    /// poll, or when a task becomes ready.
     pub(super) fn is_between_steps(&mut self, dispatcher: &Waker) -> bool {
         self.dispatcher = Some(dispatcher.clone());
         self.turn.is_none()
@@ -133,7 +134,7 @@ impl Scheduler {
         self.ready.extend(self.paused.remove(&process).into_iter().flatten());
     }
 
-    /// Lets each task of a dead process end its step, and gives it one more turn, in which it is dropped.
+    /// Schedules each task of a dead process, so that it finishes its current poll, if any, and is then dropped.
     pub(super) fn reap(&mut self, process: u64) {
         self.paused.remove(&process);
         for (id, task) in self.tasks.iter_mut().filter(|(_, task)| task.process == process) {
@@ -188,15 +189,16 @@ impl Scheduler {
         }
     }
 
-    /// Notes the end of a step that has waited. The task may have been woken meanwhile, so it gets another turn.
+    /// Called when a task finishes a poll that was suspended in a blocking call. The task may have been woken during
+    /// that call, so it is scheduled again.
     fn end_wait(&mut self, id: u64, process: u64) {
         self.waiting.remove(&id);
         self.ready.insert(id);
         self.retry_locks(process);
     }
 
-    /// Lets the steps that wait for a lock try again. Only a step that has itself waited can hold such a lock, so this
-    /// is needed only after such a step has run.
+    /// Lets the tasks that are blocked on a lock try again. The lock's holder can only be a task that was itself
+    /// suspended in the middle of a poll, so it is enough to call this after such a task has run.
     fn retry_locks(&mut self, process: u64) {
         self.ready.extend(self.locked_out.remove(&process).into_iter().flatten());
     }
@@ -306,8 +308,8 @@ impl<T> Drop for Scheduled<T> {
         let Stage::InStep(waiting) = std::mem::replace(&mut self.stage, Stage::Ended) else {
             return core.scheduler.lock().remove(self.id);
         };
-        // On a real thread, an abort does not interrupt a call. So spawn another Tokio task that takes this one's place
-        // until the step ends.
+        // The task was aborted inside a blocking call. On a real thread, an abort does not interrupt such a call. So
+        // spawn another Tokio task that finishes the current poll in place of the aborted task.
         if let Some(task) = core.scheduler.lock().tasks.get_mut(&self.id) {
             task.waker = None;
         }

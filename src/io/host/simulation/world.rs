@@ -17,10 +17,11 @@ use super::network::Network;
 use super::scheduler::{Dispatched, Scheduler};
 use super::trace::Trace;
 
-/// Machines, the network between them, and their time. The same seed and the same calls give the same history.
+/// A simulation: machines, the network between them, and their virtual time. With the same seed and the same calls, a
+/// world always runs in the same way.
 ///
 /// A world runs on the thread that calls it, and shares nothing with other worlds. It has its own Tokio runtime, so it
-/// cannot be run or dropped inside another.
+/// cannot be run or dropped inside another Tokio runtime.
 pub struct World {
     core: Arc<Core>,
     machines: Mutex<Vec<Machine>>,
@@ -154,7 +155,8 @@ impl World {
         self.core.trace.lock().hash
     }
 
-    /// Keeps a line of text for everything that goes into the hash from here on, to find where two runs part.
+    /// From now on, also keeps a line of text for each event that goes into [`World::trace_hash`]. Compare the lines of
+    /// two runs to find where they diverge.
     pub fn keep_events(&self) {
         self.core.trace.lock().events.get_or_insert_default();
     }
@@ -170,8 +172,8 @@ impl World {
     }
 }
 
-/// Kills all processes, because a machine and its process refer to each other and would otherwise leak. Then lets the
-/// waiting steps end.
+/// Kills all processes, because a machine and its process refer to each other and would otherwise leak. Then runs the
+/// tasks that are suspended in blocking calls, so that they finish their polls.
 impl Drop for World {
     fn drop(&mut self) {
         self.machines.get_mut().iter().for_each(Machine::kill);

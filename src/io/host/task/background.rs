@@ -12,7 +12,8 @@ use crate::{os, system};
 
 /// The nice value of background threads, which still get about 25% of a CPU that they share with a normal thread.
 const NICE: i32 = 5;
-/// Maximum number of threads of a pool. Further calls are queued. Each coordinator on a stalled disk may hold one.
+/// Maximum number of threads of a pool. Further calls are queued. The limit is high because each coordinator whose disk
+/// has stalled may block one thread.
 const MAX_THREADS: usize = 512;
 
 /// A runtime that is used only for its blocking pool. `None` if it cannot be started.
@@ -51,8 +52,8 @@ where
 fn run_in(pool: &Pool, call: Call) -> JoinHandle<Output> {
     if_simulated!(process => super::spawn_erased(process.blocking(call)));
     let (runtime, call) = (Handle::current(), system::inherit_call(call));
-    // A single-threaded runtime may have a paused clock, as in tests, so it uses its own pool. With another pool, the
-    // runtime would look idle during the call, and Tokio would advance its clock.
+    // On a single-threaded runtime, use that runtime's own blocking pool, because a test may have paused its clock. If
+    // the call ran in another pool, the runtime would look idle, and Tokio would advance the paused clock.
     match (runtime.runtime_flavor() != RuntimeFlavor::CurrentThread).then(|| pool.as_ref()).flatten() {
         Some(pool) => run_in_pool_or_task(pool.handle(), Box::new(call)),
         None => runtime.spawn_blocking(call),
@@ -67,8 +68,8 @@ fn run_in_pool_or_task(pool: &Handle, call: Call) -> JoinHandle<Output> {
     let slot = Arc::new(Mutex::new(Some(call)));
     let shared = slot.clone();
     let job = move || {
-        // The call is gone if a task has run it instead. This job then only stayed in the pool's queue, and nobody
-        // waits for its result.
+        // The slot is empty if the pool could not start a thread, and the fallback below has run the call as a task.
+        // This job was then left behind in the pool's queue, and nobody waits for its result.
         let Some(call) = shared.lock().take() else { std::panic::resume_unwind(Box::new(())) };
         let _entered = runtime.enter();
         call()

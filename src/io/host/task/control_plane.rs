@@ -17,8 +17,8 @@ use super::thread_limit::affordable_workers;
 use super::watchdog::{Plane, Runtime};
 use super::{MAX_WORKERS, Turns, processors};
 
-/// The number of extra threads that stand in for workers during long computations, and during the few blocking calls
-/// that do not take a turn at a disk.
+/// The number of extra threads that can take over the tasks of a blocked worker. They cover long computations, and the
+/// few blocking calls that the limit on concurrent calls per disk ([`Turns`]) does not count.
 const OTHERS: usize = 8;
 const MAX_WAITING: usize = 1024;
 /// The control plane has a second worker, so that a TLS handshake or a large message does not delay heartbeats.
@@ -40,9 +40,9 @@ pub struct NodeRuntime {
 }
 
 impl NodeRuntime {
-    /// Starts both runtimes. The data plane has one worker per processor, limited by `max_workers` and by the threads
-    /// that the operating system allows. It may start enough other threads for all reads and writes of `disks` disks to
-    /// wait at once.
+    /// Starts both runtimes. The data plane, which serves clients, has one worker per processor. It has fewer if
+    /// `max_workers` or the operating system's limit on threads requires that. It starts more threads on demand, enough
+    /// to keep running even if all `disks` disks stall at once.
     pub fn new(disks: usize, max_workers: Option<NonZeroUsize>) -> io::Result<Self> {
         let wanted = processors().min(max_workers.map_or(usize::MAX, NonZeroUsize::get));
         if let Some(max) = NonZeroUsize::new(affordable_workers(wanted)?) {
@@ -56,7 +56,8 @@ impl NodeRuntime {
         Ok(Self { data, _control: control })
     }
 
-    /// Runs a future of the data plane on the calling thread. No other thread stands in for that thread if it blocks.
+    /// Runs a future on the calling thread, as part of the runtime that serves clients. The calling thread is not a
+    /// worker, so no other thread takes over if the future blocks.
     pub fn block_on<F: Future>(&self, future: F) -> F::Output {
         self.data.handle().block_on(future)
     }

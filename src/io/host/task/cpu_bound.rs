@@ -41,8 +41,8 @@ pub enum CpuQueue {
     Produce,
     /// The first step of TLS handshakes, in which the server signs.
     ClientHello,
-    /// The later steps of TLS handshakes. They have their own queue, so that a handshake for which the server has
-    /// already signed does not time out behind new handshakes.
+    /// The later steps of TLS handshakes. They have their own queue, so that a handshake in which the server has
+    /// already done the costly signing does not time out while it waits behind new handshakes.
     Handshake,
 }
 
@@ -50,8 +50,8 @@ impl CpuQueue {
     /// Returns the permits of this queue, or `None` if the work needs no permit and runs directly on its worker.
     fn permits(self) -> Option<&'static PerProcess<Semaphore>> {
         match (super::watchdog::plane(), self) {
-            // Votes and heartbeats depend on these handshakes, so they must not wait for the control plane's permit,
-            // which a client's request may hold.
+            // The control plane (the runtime for Raft and heartbeats) has only one permit, and a client's request may
+            // hold it. Votes and heartbeats depend on these handshakes, so the handshakes run without a permit.
             (Plane::Control, Self::ClientHello | Self::Handshake) => None,
             (Plane::Control, Self::General | Self::Produce) => Some(&CONTROL_PERMITS),
             (Plane::Data, Self::General) => Some(&PERMITS),
@@ -77,8 +77,8 @@ impl HeldPermit {
         HELD.with(Arc::clone)
     }
 
-    /// Releases the permit early. A thread that waits for a disk needs no processor, so it finishes its poll without a
-    /// permit.
+    /// Releases the computation's permit early, because its thread is waiting for a disk and is using no processor. The
+    /// thread later finishes its current poll without a permit.
     pub(super) fn release(&self) {
         self.0.lock().take();
     }
@@ -93,10 +93,12 @@ pub(crate) fn outside_cpu_bound(wait: impl FnOnce()) {
     IS_CPU_BOUND.set(before);
 }
 
-/// Runs a future that may compute for milliseconds or seconds without reaching an `await`. Each poll first waits for a
-/// permit, which limits the number of concurrent computations. During the poll, the runtime moves this thread's other
-/// tasks to another thread. The future should await [`TimeSlice::yield_if_over`] now and then, to release its permit to
-/// others. It also loses the permit if a call in [`may_block`](super::may_block) lasts. Calls may be nested.
+/// Runs a future that may compute for milliseconds or seconds without reaching an `await`. Calls may be nested.
+///
+/// Each poll first waits for a permit, which limits the number of concurrent computations. During the poll, another
+/// thread takes over this thread's other tasks. The future should await [`TimeSlice::yield_if_over`] now and then, so
+/// that other computations get the permit. The permit is also released if the future gets stuck in
+/// [`may_block`](super::may_block).
 pub fn cpu_bound<F: Future>(work: F) -> impl Future<Output = F::Output> {
     cpu_bound_in(CpuQueue::General, work)
 }
@@ -113,8 +115,9 @@ pub async fn cpu_bound_in<F: Future>(queue: CpuQueue, work: F) -> F::Output {
     .await
 }
 
-/// Like [`cpu_bound`], for a few milliseconds of work that must not queue for a permit. Even such short work has to
-/// leave the worker: under a light load only one worker is active, so all other tasks would wait for it.
+/// Like [`cpu_bound`], for a few milliseconds of work that must not queue for a permit. Even for such short work,
+/// another thread takes over the worker's tasks. Under a light load only one worker is active, so all other tasks would
+/// otherwise wait.
 pub fn cpu_bound_at_once(work: &mut dyn FnMut()) {
     if IS_CPU_BOUND.get() {
         return work();

@@ -90,8 +90,8 @@ impl Errands {
     }
 }
 
-/// Returns true in a simulated process that has died. Such a process still finishes its running steps, but starts no
-/// more errands.
+/// Returns true in a simulated process that has died. The tasks of such a process still finish their current polls, but
+/// the queued calls will never start.
 fn is_process_dead() -> bool {
     if_simulated!(process => !process.is_alive());
     false

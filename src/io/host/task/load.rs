@@ -2,20 +2,23 @@
 //! are ready. That wake-up costs more than most tasks do, and each thread that runs tasks also keeps its own memory.
 //!
 //! A worker is either *active* or a *spare*. A spare sleeps inside a task, so tokio considers it busy and does not wake
-//! it. The load is measured over a *period* of 64 ms, and at each *tick* of the watchdog.
+//! it. The load is measured over a *period* of 64 ms. Under a heavy load it is also measured at each *tick*, the check
+//! that the [watchdog](super::watchdog) thread makes every 4 ms.
 //!
 //! For example, a node with eight workers and a few clients runs on one worker, and the seven spares sleep. When a
 //! burst of requests keeps that worker busy for 8 ms, the load becomes heavy and a second worker wakes. If both stay
 //! busy, the next ticks raise the number to four and then eight. After a period in which all workers together were busy
 //! for less than 21 ms, seven become spares again.
 //!
-//! | load | active workers | [watchdog](super::watchdog) | ends when |
-//! |---|---|---|---|
-//! | light | one | sleeps on a timer | the worker has not parked for 8 ms, or was busy for half of a period; or a computation makes a file call |
-//! | heavy | double whenever they were busy for three quarters of a tick, or for half of a period | ticks | together they were busy for less than a third of a period |
+//! - Under a **light** load, one worker is active, and the watchdog sleeps on a timer. The load becomes heavy if the
+//!   worker has not parked for 8 ms, or was busy for half of a period. It also becomes heavy if a long computation
+//!   makes a file call, because the watchdog must then watch that call.
+//! - Under a **heavy** load, the watchdog ticks. The number of active workers doubles whenever they were busy for three
+//!   quarters of a tick, or for half of a period. The load becomes light when all workers together were busy for less
+//!   than a third of a period.
 //!
-//! Tasks must never wait forever while a spare sleeps. That cannot happen, because a worker that is stuck counts as
-//! busy, which wakes the spares.
+//! Tasks must never wait forever while a spare worker sleeps. That cannot happen: an active worker that is stuck counts
+//! as busy, so the measured load rises, and spares are woken.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -27,12 +30,13 @@ use crate::os::Timer;
 
 /// The time over which the load is measured.
 pub(super) const PERIOD: Duration = Duration::from_millis(64);
-/// The timer is set to this time when the worker wakes, unless at least [`MIN_PATIENCE`] is still left on it. So a
+/// Under a light load, the only active worker may stay busy for this long before the load counts as heavy. The worker
+/// sets a timer to this time when it wakes. It skips that if at least [`MIN_PATIENCE`] is left on the timer, so that a
 /// burst of wake-ups sets the timer only once.
 const PATIENCE: Duration = Duration::from_millis(8);
 const MIN_PATIENCE: Duration = Duration::from_millis(7);
-/// If wake-ups are at most this far apart, the timer is not stopped in between, because the next wake-up sets it again
-/// before it expires.
+/// If the worker wakes at least this often, it does not stop its timer when it parks. There is no need to, because the
+/// next wake-up resets the timer before it expires.
 const SHORT_SLEEP: Duration = Duration::from_millis(6);
 
 /// If the active workers are busy for more than this share of a period, their number is doubled.
@@ -54,8 +58,8 @@ struct State {
     is_closed: bool,
     /// The number of workers that should not be spares.
     active: usize,
-    /// The signal that each spare waits for. The spare that fell asleep last is woken first, so that the same few
-    /// threads run all tasks.
+    /// For each spare (a worker that sleeps because the load does not need it), the signal that wakes it. The spare
+    /// that fell asleep last is woken first, so that the same few threads run all tasks.
     spares: Vec<Arc<OnceLock<()>>>,
     /// The workers that tokio has not parked. That includes the spares.
     unparked: usize,
@@ -141,15 +145,17 @@ impl Load {
     pub(super) fn on_tick(&self) {
         let mut state = self.state.lock();
         let now = state.count_busy_time();
-        // Compare with all workers that are not asleep as spares. Those that are about to become spares are still
-        // awake, but not because of the load.
+        // Compare the busy time with the number of workers that are not asleep as spares, and not with `state.active`.
+        // A worker that is about to become a spare is still awake and adds busy time, although the load does not need
+        // it.
         let available = self.workers - state.spares.len();
         if state.end_tick(now) > BUSY_TICK * available as f64 {
             self.double_workers(&mut state);
         }
     }
 
-    /// Ends a period of heavy load. If one worker would have been enough, switches to a light load and returns true.
+    /// Ends a measuring period while the load is heavy. If one worker would have been enough for that period, switches
+    /// to the mode for a light load, with one active worker, and returns true.
     pub(super) fn try_to_lighten(&self, needs_ticks: impl FnOnce() -> bool) -> bool {
         let mut state = self.state.lock();
         let now = state.count_busy_time();
@@ -166,8 +172,8 @@ impl Load {
         true
     }
 
-    /// Blocks the watchdog while the load is light. Returns true if the wait ended because the worker has not parked
-    /// before the timer expired.
+    /// Blocks the watchdog thread until the load becomes heavy. Returns true if the reason is that the only active
+    /// worker was still busy when its timer ([`PATIENCE`]) expired.
     pub(super) fn wait_until_heavy(&self) -> bool {
         loop {
             self.timer.wait();
@@ -219,8 +225,9 @@ impl Load {
     }
 
     fn note_asleep(&self, state: &mut State, now: Instant) {
-        // A stand-in has accepted a stale offer, taken over a spare's worker, and parked. The count of spares is wrong
-        // now, so wake them all, and let the watchdog choose new ones later.
+        // Spares count as unparked, so there should never be more spares than unparked workers. It happens if a
+        // stand-in thread (see `stand_ins.rs`) has woken late, taken over the worker of a sleeping spare, and parked.
+        // Our count of spares is then wrong, so wake them all, and let the watchdog choose new ones later.
         if state.unparked < state.spares.len() {
             return self.activate(state, self.workers);
         }

@@ -1,7 +1,8 @@
 //! Aligns a node's periodic work to common instants, because waking a thread costs more than most such work does.
 //!
-//! These instants are multiples of 64 ms, counted from the start of the runtime. That is the width of a slot in the
-//! second level of tokio's timer wheel: for a later instant within a slot, tokio would wake twice.
+//! Periodic work is due at multiples of 64 ms, counted from the start of the runtime. 64 ms is the width of a slot in
+//! the second level of tokio's timer wheel. For a timer in the middle of such a slot, tokio would wake twice: at the
+//! start of the slot, and again when the timer is due.
 
 use std::time::Duration;
 

@@ -1,9 +1,10 @@
 //! Stand-ins: parked threads, each ready to take over the tasks of one worker.
 //!
-//! Tokio's `block_in_place` *offers* a worker's tasks to the blocking pool of the runtime that the thread has entered.
-//! Each stand-in is the only thread of its own pool. So a worker's offers take no lock that other workers take, and
-//! they wake no thread while the stand-in is parked. Normally the call ends quickly and the worker takes its tasks
-//! back. The offer then remains in the pool's queue as a *stale offer*.
+//! Before a worker makes a blocking call, Tokio's `block_in_place` *offers* the worker's tasks to another thread: it
+//! queues a job in the blocking pool of the runtime that the worker has entered. We give each stand-in a pool of its
+//! own, in which it is the only thread. So an offer takes no lock that other workers need, and it wakes no thread while
+//! the stand-in is parked. Normally the blocking call ends quickly, and the worker takes its tasks back. The job then
+//! remains in the pool's queue as a *stale offer*.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -22,16 +23,16 @@ const RETRY_MS: u64 = 1_000;
 /// If this many stand-ins were woken but have not run yet, the processors are busy, and starting another thread would
 /// not help.
 const MANY_WAKING: usize = 3;
-/// In that case the caller yields up to this many times, so that those threads can run and become free. Then it starts
-/// a new thread anyway.
+/// If [`MANY_WAKING`] threads are waiting to run, a worker that needs a stand-in yields up to this many times, so that
+/// those threads can run and become free. After that, the worker starts a new thread anyway.
 const YIELDS: usize = 16;
-/// The keep-alive time of a pool's thread. A pool must not end its thread by itself, because it might be unable to
-/// start another one for an offer.
+/// The keep-alive time of a stand-in's thread. Tokio must never end the idle thread by itself, because the operating
+/// system might refuse a new thread just when a blocked worker needs one.
 const FOR_EVER: Duration = Duration::from_secs(u32::MAX as u64);
 
-/// The stand-ins of one runtime, which are started on demand. A stand-in that stays free for too long is ended, because
-/// its stack and its cache in the allocator take memory. No timer is needed for that: whenever a stand-in becomes free,
-/// it ends those that have been idle for too long.
+/// The stand-ins of one runtime: threads that take over the tasks of a blocked worker. They are started on demand. A
+/// stand-in that stays unused for too long is ended, because its stack and its allocator cache take memory. No timer is
+/// needed for that: whenever a stand-in becomes free, we end the ones that have been idle for too long.
 pub(super) struct StandIns {
     state: Mutex<State>,
     limit: usize,
@@ -68,7 +69,8 @@ pub(super) struct Gate {
     waking: Arc<AtomicUsize>,
 }
 
-/// One worker's use of a stand-in. When it is dropped, the stand-in discards the stale offers, and is free again.
+/// Assigns a stand-in thread to one worker. When the lease is dropped, the stand-in discards the jobs that the worker
+/// has left in its queue, and is then free for another worker.
 #[derive(Debug)]
 pub(super) struct Lease {
     /// The stand-in's pool. A worker enters this pool to make an offer.
@@ -195,8 +197,8 @@ impl StandIns {
 }
 
 impl Drop for Lease {
-    /// Queues a job that parks the stand-in again. The job comes after all offers in the queue, so no offer is left
-    /// waiting while the thread is parked.
+    /// Queues a job that parks the stand-in thread again. This job runs after all the jobs that the worker has queued
+    /// to offer its tasks, so none of those is left waiting while the thread is parked.
     #[allow(clippy::disallowed_methods, reason = "the job only parks its thread")]
     fn drop(&mut self) {
         let (stand_ins, pool) = (self.stand_ins.clone(), self.pool.clone());

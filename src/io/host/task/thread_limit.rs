@@ -8,7 +8,8 @@ use std::io;
 use std::sync::OnceLock;
 use std::thread;
 
-/// The threads that a node wants besides those of its workers: for the control plane, the watchdogs and a few calls.
+/// The number of threads that a node wants in addition to those for its workers. They run the control plane (the
+/// runtime for Raft and heartbeats), the watchdogs, and a few blocking calls.
 const OTHER_THREADS: usize = 12;
 /// A worker also needs a stand-in, and a thread for calls that block.
 const THREADS_PER_WORKER: usize = 3;

@@ -13,8 +13,8 @@ const FREE: i64 = i64::MAX;
 /// Marks a slot that is reserved for a task that gets a permit of `passed_on`.
 const PASSED_ON: i64 = i64::MAX - 1;
 
-/// A fixed number of turns. While nobody waits, each thread uses a slot of its own and takes no lock. Tasks that wait
-/// get their turns in order.
+/// A fixed number of turns, which are permits to use a disk. Each turn is an atomic slot in an array. While no task is
+/// waiting, each thread uses its own slot and takes no lock. Waiting tasks get their turns in order.
 #[derive(Debug)]
 pub struct Turns {
     /// The uptime at which each turn was taken, or `FREE`, or `PASSED_ON`.
@@ -32,8 +32,8 @@ pub struct Turn {
 }
 
 impl Turns {
-    /// Returns the number of turns for a disk's reads, and for its writes. It is above the number of workers, so nobody
-    /// waits for a turn while the disk keeps up.
+    /// Returns how many reads may use a disk at once. The same number applies to writes. It is higher than the number
+    /// of workers, so no task has to wait as long as the disk keeps up.
     pub fn per_disk() -> usize {
         (super::processors() + 2).max(8)
     }
@@ -54,8 +54,9 @@ impl Turns {
         Some(self.claim_passed_on())
     }
 
-    /// Takes a turn without waiting, for a thread that is dedicated to blocking work. If no turn is free, returns an
-    /// extra one that is not tracked. A stall is still detected, from the calls that hold the regular turns.
+    /// Takes a turn (a permit to use the disk) without waiting, for a thread that is dedicated to blocking work. If no
+    /// turn is free, returns an extra one that is not tracked. A stalled disk is still detected, because the calls that
+    /// hold the tracked turns get stuck too.
     pub fn take_or_exceed(self: &Arc<Self>) -> Turn {
         self.try_take().unwrap_or_else(|| Turn { turns: self.clone(), slot: usize::MAX })
     }
@@ -65,8 +66,8 @@ impl Turns {
         if let Some(turn) = self.try_take() {
             return turn;
         }
-        // Register as waiting, and then check again. Either a turn that ends sees this task waiting, or this task sees
-        // the free slot.
+        // Register as waiting, and then look for a free slot again, so that no wake-up is lost. If another task ends
+        // its turn just now, either that task sees us waiting, or we see its free slot.
         let _waiting = Waiting::new(&self.waiting);
         if let Some(turn) = self.claim(FREE) {
             return turn;
@@ -90,8 +91,9 @@ impl Turns {
         Some(Turn { turns: self.clone(), slot })
     }
 
-    /// Claims a slot that was passed on. One exists for each permit, but the search may need several passes: a slot can
-    /// be passed on just after the search has looked at it.
+    /// Takes a slot that another task has freed and marked `PASSED_ON` for a waiter. The caller has got a permit from
+    /// `passed_on`, so such a slot exists. The search may still need several passes, because a slot can be marked just
+    /// after the search has looked at it.
     fn claim_passed_on(self: &Arc<Self>) -> Turn {
         loop {
             if let Some(turn) = self.claim(PASSED_ON) {

@@ -33,11 +33,12 @@ use super::stand_ins::{Gate, Lease, StandIns};
 use super::{MAX_IDLE, catch_panic};
 use crate::clock::{Instant, monotonic};
 
-/// The time between two checks by the watchdog. If the same call is in progress at two ticks in a row, its worker is
-/// replaced.
+/// The time between two checks (ticks) of the watchdog. If a worker is in the same blocking call at two ticks in a row,
+/// another thread takes over its tasks.
 const TICK: Duration = Duration::from_millis(4);
-/// Offers that were taken back stay in the stand-in's queue. After this many, a worker switches to another stand-in,
-/// and the old stand-in discards the offers.
+/// Each blocking call offers the worker's tasks to its stand-in thread, which leaves a job in that thread's queue even
+/// if the call ends quickly. After this many calls, the worker switches to another stand-in, so that the old one can
+/// empty its queue.
 const STALE_OFFERS: u32 = 256;
 const SPARE_STAND_INS: usize = 64;
 
@@ -77,11 +78,12 @@ struct Watchdog {
     plane: Plane,
     stand_ins: Arc<StandIns>,
     members: Mutex<Vec<Watched>>,
-    /// While at most this many calls are stuck, their threads release their permits to compute. Beyond that they keep
-    /// the permits, because the next computation may get stuck too, and some threads must be left for the workers.
+    /// A computation that is stuck on a disk normally releases its `cpu_bound` permit, so that another computation can
+    /// start. If more than this many calls are stuck, the permits are not released. Each new computation could get
+    /// stuck too and tie up another thread, and some threads must be left for the workers.
     max_stuck: usize,
-    /// One bit for each kind of [`Wait`] in which a call has been stuck for a whole tick. Further calls of such a kind
-    /// wake their stand-in at once.
+    /// One bit for each kind of [`Wait`], set while a call of that kind has been stuck for a whole tick. A new call of
+    /// that kind will probably get stuck too, so it hands its worker's tasks to another thread at once.
     stuck_kinds: AtomicU8,
     load: Arc<Load>,
     /// The pool of a runtime that has ended. Tasks that are offered to it stay with their worker.
@@ -138,8 +140,8 @@ impl Runtime {
         let watchdog = Arc::new_cyclic(|watchdog: &Weak<Watchdog>| {
             let watchdog = watchdog.clone();
             let configure = move |builder: &mut Builder| adjust(with_members(builder, plane, watchdog.clone()));
-            // A worker without a stand-in cannot be replaced, so leave plenty of room for threads that are about to
-            // become free again.
+            // Limit the number of stand-in threads generously. Some of them are only about to become free again, and a
+            // worker that gets no stand-in cannot hand over its tasks when it blocks.
             let limit = 2 * (workers + threads) + SPARE_STAND_INS;
             Watchdog {
                 plane,
@@ -222,8 +224,8 @@ pub(super) fn blocks(call: &mut dyn FnMut()) {
     with_member(|member| member.watchdog.load.add_computation(monotonic().duration_since(start)));
 }
 
-/// Runs a call while this thread's tasks are offered to its stand-in. If there is no stand-in, the tasks wait for the
-/// call, unless other workers steal them.
+/// Runs a call, and meanwhile lets this worker's stand-in thread take over the worker's tasks if it is woken. If no
+/// stand-in is available, the tasks wait until the call ends, unless other workers steal them.
 fn offer_tasks(wakes_stand_in: bool, call: &mut dyn FnMut()) {
     let Some(offer) = with_member(Member::begin_offer).flatten() else { return call() };
     let entered = offer.pool.enter();
@@ -281,8 +283,9 @@ impl Call {
             }
             calls.kind.store(kind as u8, Relaxed);
             calls.count.fetch_add(1, SeqCst);
-            // This thread is in a long computation and is not a worker meanwhile, so the light-load timer does not
-            // cover it. Start the ticks, so that its permit is released if this call gets stuck.
+            // This thread is in a long computation, and has handed its tasks to another thread. Under a light load the
+            // watchdog sleeps, and wakes only for a busy worker, so it would not notice if this call got stuck. Wake
+            // the watchdog, so that it can release the computation's permit in that case.
             if is_offering.get() {
                 watchdog.load.start_ticks();
             }
@@ -329,8 +332,8 @@ impl Member {
         lease.as_ref().map(|lease| Offer { pool: lease.pool.clone() })
     }
 
-    /// Ends an offer. Gives up the stand-in if it was woken, since it may be a worker by now, or if it has too many
-    /// stale offers.
+    /// Ends the offer of this worker's tasks to its stand-in thread. Gives up the stand-in if it was woken, because it
+    /// may be a worker itself by now. Also gives it up after [`STALE_OFFERS`] offers, so that it can empty its queue.
     fn end_offer(&self) {
         self.is_offering.set(false);
         let has_enough_offers = self.offers.get() >= STALE_OFFERS;
@@ -370,7 +373,8 @@ impl Watchdog {
             self.add_spares(runtime);
             let is_worker_overdue = self.load.wait_until_heavy();
             self.note_calls();
-            // Tick at once, because the worker may already have been in a call for the whole time of the timer.
+            // Check for stuck calls at once, without waiting for the next tick. The worker may already have been in its
+            // blocking call for all of the 8 ms that it took the timer to wake us.
             if is_worker_overdue {
                 self.tick();
             }
