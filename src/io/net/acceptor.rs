@@ -80,8 +80,8 @@ impl Acceptor {
     /// Waits for the next connection whose handshake is complete.
     async fn next<S: Service>(&mut self, registry: &Arc<Registry>, service: &Arc<S>) -> Transport {
         loop {
-            // Allow one handshake more than the limit. A stuck handshake is closed only when a new connection needs its
-            // place, and that is not known until the connection has been accepted.
+            // Allow one handshake more than the limit. We close a stuck handshake only to make room for a new
+            // connection, and we learn of a new connection only by accepting it.
             let has_room = self.handshakes.len() <= registry.limits.load().max_handshakes;
             tokio::select! {
                 biased;
@@ -91,8 +91,8 @@ impl Acceptor {
                     }
                 }
                 () = close_stuck_handshake(registry, &self.name), if !has_room => {
-                    // Wait until a handshake's task has ended; the closed handshake's task is about to. Otherwise the
-                    // next round would close a second handshake.
+                    // The handshake that we closed stays in `handshakes` until its task is joined, so wait for a task
+                    // to end. Otherwise the next iteration would still see no room, and close a second handshake.
                     if let Some(Ok(Some(transport))) = self.handshakes.join_next().await {
                         return transport;
                     }
@@ -240,8 +240,8 @@ async fn close_stuck_handshake(registry: &Registry, listener: &str) {
     }
 }
 
-/// If a new connection has received a reserved file descriptor, closes a stuck handshake if there is one, and moves the
-/// connection to the freed descriptor.
+/// Makes room for a new connection when only reserved file descriptors are left. If a TLS handshake is stuck waiting
+/// for its client, closes that handshake, and moves the new connection to the freed descriptor.
 async fn replace_stuck_handshake(
     stream: Stream,
     reserved: Reserved,

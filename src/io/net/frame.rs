@@ -15,8 +15,8 @@ use crate::registry::Registry;
 pub struct Frame {
     /// Header and body. A small frame shares its read buffer with the frames received just before and after it.
     pub bytes: Bytes,
-    /// Accounts for these bytes in the `MemoryPool`. Drop the permit together with the bytes, not before. For a large
-    /// frame this permit is empty: the buffer behind `bytes` holds its own permit.
+    /// Accounts for these bytes in the `MemoryPool`. Drop the permit together with the bytes, not before. For a frame
+    /// above `SMALL_FRAME` this permit is empty, because the buffer behind `bytes` holds its own permit.
     pub permit: Permit,
 }
 
@@ -26,8 +26,8 @@ pub(crate) struct LargeFrame {
     bytes: Vec<u8>,
     len: usize,
     permit: Permit,
-    /// The memory that an ordinary frame, of at most `ORDINARY_FRAME` bytes, has taken from the pool that is reserved
-    /// for such frames.
+    /// The memory that this frame has taken from the separate pool for frames of up to `ORDINARY_FRAME` bytes. A frame
+    /// uses that pool when the general pool for large frames is full.
     ordinary_permit: Permit,
     buffer_pool: Arc<BufferPool>,
 }

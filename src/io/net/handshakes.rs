@@ -1,10 +1,11 @@
 //! The TLS handshakes that are in progress, and the choice of which to close when there are too many.
 //!
-//! `host::task::CpuQueue` bounds the processor time of handshakes, so the limit on their number only has to bound
-//! memory. Closing a handshake is costly, because its client reconnects and costs another signature. So a handshake is
-//! closed early only if a new connection needs its memory or its file descriptor, and only if it is *stuck*: it is
-//! waiting for its client, and has waited for [`STUCK_MS`] in total. A handshake that is waiting for a processor is
-//! never stuck.
+//! The limit on the number of handshakes exists only to bound their memory; their processor time is bounded by
+//! `host::task::CpuQueue`. Closing a handshake is costly, because its client reconnects, and the server has to sign
+//! again. So we close a handshake early only if a new connection needs its memory or its file descriptor.
+//!
+//! Even then, we close only a handshake that is *stuck*: it is waiting for its client, and has done so for [`STUCK_MS`]
+//! in total. A handshake that is waiting for a processor is never stuck.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,8 +15,9 @@ use parking_lot::Mutex;
 use tls::PeerWait;
 use tokio::sync::watch;
 
-/// How long a handshake must have waited for its client to count as stuck. Without this minimum, a storm of healthy
-/// clients would never end: each new connection would close a handshake whose client is just about to answer.
+/// How long a handshake must have waited for its client to count as stuck, so that it may be closed to make room.
+/// Without this minimum, a flood of healthy clients would never subside: each new connection would close a handshake
+/// whose client is just about to answer, and that client would connect again.
 const STUCK_MS: u64 = 2_000;
 
 /// The name of a listener, and the address of a client.

@@ -12,8 +12,8 @@ pub type SharedLimits = Arc<ArcSwap<Limits>>;
 /// A frame (a length-prefixed request) counts as small up to this size, and as large above it. Small frames share read
 /// buffers and have their own memory pool.
 pub(crate) const SMALL_FRAME: usize = 64 << 10;
-/// A large frame of up to this size counts as ordinary. The value is twice the largest request that clients send by
-/// default.
+/// A request that is larger than [`SMALL_FRAME`], but no larger than this, is called ordinary. Some memory is set aside
+/// for ordinary requests. The value is twice the largest request that clients send by default.
 pub(crate) const ORDINARY_FRAME: usize = 2 << 20;
 /// Size of the first read on a connection that was idle.
 pub(crate) const FIRST_READ: usize = 16 << 10;
@@ -32,8 +32,8 @@ pub(crate) const TICK_MS: u64 = 500;
 pub const DEFAULT_POOL_BYTES: u64 = 256 << 20;
 /// The default of [`Limits::max_handshakes`], if the process has enough memory.
 const MAX_HANDSHAKES: u64 = 10_000;
-/// The share of a process's memory limit, in bytes, for which one handshake is allowed. A client can make its handshake
-/// hold about a quarter of this amount.
+/// By default, a listener allows one concurrent TLS handshake for every this many bytes of the process's memory limit.
+/// A client can make its handshake hold about a quarter of this amount.
 const MEMORY_PER_HANDSHAKE: u64 = 256 << 10;
 
 fn max_handshakes(memory_limit: Option<u64>) -> usize {
@@ -49,9 +49,9 @@ pub struct Limits {
     /// `queued.max.request.bytes`: memory for the requests of all connections; -1 means 256 MiB, not unlimited as in
     /// Kafka. Read once, at startup.
     ///
-    /// A quarter of the memory is the pool for small frames. An eighth is reserved for ordinary frames, which are large
-    /// frames of up to 2 MiB. The rest is the pool for all large frames. In each pool, one frame at a time may exceed
-    /// the limit, so that some frame always makes progress.
+    /// The memory is split into three pools. A quarter is for requests of up to 64 KiB. An eighth is set aside for
+    /// larger requests of up to 2 MiB. The rest is for all requests above 64 KiB. In each pool, one request at a time
+    /// may exceed the limit, so that some request can always be read to its end.
     pub queued_max_request_bytes: i64,
     /// `max.connections`: at the limit no connection is accepted, except on the inter-broker listener.
     pub max_connections: u32,
@@ -72,14 +72,14 @@ pub struct Limits {
     /// The sampling window over which connection creation rates are measured.
     pub connection_rate_window: quotas::Window,
     /// Limit on the TLS handshakes in progress on a listener. At this limit, a new connection takes the place of a
-    /// stuck handshake. If no handshake is stuck, the listener accepts no further connection until a handshake gets
-    /// stuck or ends.
+    /// stuck handshake, which is one that has waited too long for its client. If there is none, the listener accepts no
+    /// further connection until a handshake gets stuck or ends.
     pub max_handshakes: usize,
     /// Time that a client has to begin its handshake.
     pub first_byte_ms: u64,
-    /// Time that a client has to finish the handshake that it has begun. The limit is generous, because all handshakes
-    /// share the processors during a connection storm, and a client that is disconnected only reconnects. Java's client
-    /// gives up after 30 seconds at most.
+    /// Time that a client has to finish the handshake that it has begun. The limit is generous, because handshakes are
+    /// slow when many clients connect at once and share the processors. Disconnecting a client then would not help,
+    /// because it would reconnect. Java's client gives up after 30 seconds at most.
     pub handshake_ms: u64,
     /// Time that a client has to authenticate after connecting to a SASL listener.
     pub login_ms: u64,

@@ -288,8 +288,9 @@ impl<S: Service> Reader<S> {
         self.service.measures_requests().then(monotonic)
     }
 
-    /// Ends the connection's trial if this request shows whether a client or a peer has sent it. Requests before the
-    /// login are not trusted for that.
+    /// Decides whether a connection may keep a file descriptor that is reserved for other nodes (see `trials.rs`). If
+    /// this request comes from another node, the connection stays. If it comes from an ordinary client, the connection
+    /// is closed. Requests that are sent before authentication are not trusted, and decide nothing.
     fn judge(&mut self, request: &[u8]) -> Step {
         if self.trial.is_none() || self.service.request_max_bytes(&self.connection).is_some() {
             return Continue(());
@@ -315,7 +316,8 @@ impl<S: Service> Reader<S> {
         }
         let len = frame.bytes.len() as u64;
         let started = arrived.map(|_| monotonic());
-        // Never abandon a frame that is sent before the login. It may only look like a request that can be abandoned.
+        // Some requests are dropped if their client disconnects. Never do that before authentication is complete,
+        // because a frame of the SASL exchange might merely look like such a request.
         let may_abandon =
             self.service.may_abandon(&frame.bytes) && self.service.request_max_bytes(&self.connection).is_none();
         let outcome = {
@@ -373,8 +375,9 @@ async fn before_login_deadline<T>(deadline: Option<Instant>, wait: impl Future<O
     }
 }
 
-/// Awaits a request, or abandons it without a response if the client disconnects first. Reading continues afterwards,
-/// because the client may have sent further writes that expect no response.
+/// Awaits the handling of a request, or drops it without a response if the client disconnects first. The reader
+/// continues in either case, because before the client left, it may have sent further requests that expect no response
+/// (`acks=0`).
 async fn unless_client_leaves(
     shared: &Shared,
     read: &ReadHalf,

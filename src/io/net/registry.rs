@@ -28,8 +28,8 @@ pub(crate) struct Registry {
     /// Memory for request frames. Small frames have a separate pool, so that large ones cannot starve them.
     pub(crate) large: Arc<MemoryPool>,
     pub(crate) small: Arc<MemoryPool>,
-    /// Memory for ordinary frames (large frames of up to 2 MiB) while `large` is full, so that a few huge frames cannot
-    /// stop all producers.
+    /// A fallback pool for requests of 64 KiB to 2 MiB, which they use while the pool `large` is full. It keeps a few
+    /// huge requests from stopping all producers.
     pub(crate) ordinary: Arc<MemoryPool>,
     pub(crate) buffer_pool: Arc<BufferPool>,
     /// Memory held by small request frames that have been only partly received.

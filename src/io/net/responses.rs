@@ -31,8 +31,8 @@ pub(crate) struct ResponseQueue {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The response that the writer polls, which is sent before all `entries`. It is taken out of this field while it
-    /// is polled.
+    /// A response that is not ready yet, and that the writer task polls itself. It is sent before all `entries`. This
+    /// field is `None` during each poll.
     awaited: Option<Awaited>,
     entries: VecDeque<Entry>,
     in_flight: usize,
@@ -204,8 +204,8 @@ impl ResponseQueue {
         }
     }
 
-    /// Polls a response once with the writer's waker, and then leaves the response to the writer. The writer then need
-    /// not wake until the response can make progress.
+    /// Hands a pending response to the writer task. First polls the response once with the writer's waker, so that the
+    /// writer need not wake until the response can make progress.
     fn leave_to_writer(&self, mut awaited: Awaited, writer: Waker) {
         let polled = awaited.poll(&mut Context::from_waker(&writer));
         if let Poll::Ready(response) = polled {
@@ -299,8 +299,9 @@ impl ResponseQueue {
         Poll::Pending
     }
 
-    /// Polls the awaited response, if there is one, and makes it the first entry once it is ready. Returns the lock, so
-    /// that no awaited response can be added before the writer has stored its waker.
+    /// Polls the response in `State::awaited`, if there is one, and moves it to the front of the queue once it is
+    /// ready. Returns with the state locked, so that the reader cannot add such a response before the writer has stored
+    /// its waker.
     fn poll_awaited(&self, cx: &mut Context<'_>) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         if state.phase == Phase::Closed {

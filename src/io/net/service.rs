@@ -28,8 +28,8 @@ pub trait Service: Send + Sync + 'static {
     /// Called when a connection is closed because the length prefix at the start of `received` is invalid.
     fn note_invalid_size(&self, _connection: &Self::Connection, _received: &[u8], _max_bytes: i32) {}
 
-    /// Returns who connects to a listener. This matters when only the file descriptors that are reserved for peers are
-    /// left.
+    /// Returns whether a listener is used by clients, by other nodes, or by both. When file descriptors run low, this
+    /// decides whether the listener's connections may use the descriptors that are reserved for other nodes.
     fn callers(&self, _listener: &str) -> Callers {
         Callers::Clients
     }
@@ -39,14 +39,14 @@ pub trait Service: Send + Sync + 'static {
         Caller::Client
     }
 
-    /// Returns true if a request changes nothing and may take long. [`Service::request`] is then dropped if the client
-    /// leaves before it has returned.
+    /// Returns true if a request may be abandoned, because it changes nothing and may take long. If the client
+    /// disconnects while such a request is handled, the future of [`Service::request`] is dropped.
     fn may_abandon(&self, _request: &[u8]) -> bool {
         false
     }
 
-    /// Returns true if the next request must wait until all earlier ones are answered, because one of their responses
-    /// may mute the connection.
+    /// Returns true if the client may be about to be throttled. Its next request then waits until all earlier ones are
+    /// answered, because one of those responses may mute the connection.
     fn expects_throttle(&self, _connection: &Self::Connection) -> bool {
         false
     }
@@ -116,8 +116,8 @@ pub struct PeerInfo {
 pub enum RequestOutcome {
     /// The response is known.
     Ready(Response),
-    /// A future that produces the response. Once it waits, later requests are handled, but their responses are sent after
-    /// this one. The future is dropped if the connection ends.
+    /// A future that produces the response. While the future is pending, later requests are handled, but their
+    /// responses are sent after this one. The future is dropped if the connection ends.
     Later(Pin<Box<dyn Future<Output = Response> + Send>>),
     /// Close the connection, after the responses to earlier requests have been sent.
     Close,

@@ -1,8 +1,8 @@
 //! Prevents clients from using up the file descriptors that are reserved for peers, on a listener that both use.
 //!
-//! Only a request shows who has connected. Until then, a connection with a reserved descriptor is *on trial*. A trial
-//! lasts for a limited time, and if there are too many, the oldest connection is closed to make room. So clients that
-//! send nothing cannot use up the reserve either.
+//! We cannot tell a client from another node until it sends a request. Until then, a connection with a reserved
+//! descriptor is *on trial*. It is closed if its trial takes too long. If too many connections are on trial, the oldest
+//! one is closed. So even clients that send nothing cannot use up the reserved descriptors.
 
 use std::collections::VecDeque;
 use std::sync::Weak;
@@ -16,8 +16,8 @@ use crate::responses::Phase;
 
 /// The time for the TLS handshake, the login and the first request.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
-/// The pause after a connection was closed to make room. It gives that connection time to close, and the newer ones
-/// time to send their requests.
+/// How long the listener pauses after it has closed the oldest unidentified connection to make room. The pause gives
+/// that connection time to close, and gives newer connections time to send their first requests.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Ends a trial successfully, by reporting that the connection comes from a peer.
