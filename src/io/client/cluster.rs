@@ -62,8 +62,8 @@ pub struct Cluster {
     /// The time limits of requests and retries.
     pub patience: Patience,
     missing: MissingList,
-    /// A client that takes over from this one once partition moves have begun, if the moves may outlast this client's
-    /// login.
+    /// A client with another login, which replaces this client once a partition reassignment has begun. The console
+    /// sets it, because a reassignment can take longer than the user's token is valid.
     pub successor: Option<Box<Self>>,
 }
 
@@ -203,9 +203,9 @@ impl Cluster {
         Ok(response)
     }
 
-    /// Sends a request to the bootstrap broker, and reconnects to any broker if the connection fails. A request that
-    /// timed out is sent again only if partial results are accepted. Otherwise it may be a change that was already
-    /// applied.
+    /// Sends a request to the bootstrap broker. If the connection fails, reconnects to any broker and retries once. A
+    /// request that timed out is not retried, because it may be a change that was already applied. The exception is a
+    /// client that accepts partial results, which is meant for queries.
     async fn call_bootstrap(&mut self, request: &dyn AnyRequest) -> Result<AnyResponse, ClientError> {
         let mut is_first = true;
         loop {
@@ -269,7 +269,8 @@ impl Cluster {
         Ok(response)
     }
 
-    /// Returns the id of the bootstrap broker, or of any broker if it was reached by a name that is not advertised.
+    /// Returns the id of the bootstrap broker. If the bootstrap address matches no broker's advertised address, the id
+    /// is unknown, and the id of any broker is returned instead.
     pub async fn bootstrap_id(&mut self) -> Result<Option<i32>, ClientError> {
         let ids = self.broker_ids().await?;
         Ok(ids.iter().find(|id| self.brokers.get(id) == Some(&self.bootstrap.0)).or(ids.first()).copied())

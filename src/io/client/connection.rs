@@ -14,7 +14,8 @@ use wire::client::{self, AnyRequest, AnyResponse, ClientRequest, Identity, PeerV
 use crate::frames::{RequestSender, ResponseReceiver, open};
 use crate::{ChannelBuilder, Login, ResponseBuffers};
 
-/// The minimum time for which a connection is kept even though its peer has not confirmed that it is the expected node.
+/// If a peer has not confirmed its node id, a fetch error may mean that we have reached the wrong node. The connection
+/// is replaced for that reason only once it is this old.
 const UNCONFIRMED_MS: u64 = 10_000;
 
 /// A connection to another node. The connection must be replaced after an I/O error or an invalid response. If a call
@@ -87,8 +88,8 @@ impl Connection {
         })
     }
 
-    /// Asks the peer which API versions it supports (ApiVersions). The first call does this by itself; a caller
-    /// negotiates earlier to learn whether the peer is a Kafka node at all.
+    /// Asks the peer which API versions it supports (ApiVersions). The first [`Connection::call`] does this
+    /// automatically. Use this method to learn earlier whether the peer is a Kafka node at all.
     ///
     /// # Errors
     /// The connection broke, the response is invalid, or it does not arrive before the deadline.
@@ -97,9 +98,9 @@ impl Connection {
         self.peer_versions(Limit::Deadline(deadline)).await.map(drop)
     }
 
-    /// Negotiates the API versions. If the channel names a cluster, also asks the peer whether it is `node` of that
-    /// cluster, because stale DNS can lead to another node that has taken over the address. A peer that cannot answer
-    /// this question is accepted.
+    /// Negotiates the API versions, and checks that the peer is `node` of the expected cluster. With stale DNS, the
+    /// peer could be another node that has taken over the address. The check is skipped if the [`ChannelBuilder`] had
+    /// no cluster id, or if the peer does not support the check.
     ///
     /// # Errors
     /// The peer is another node, or as for [`Connection::negotiate`].
@@ -123,9 +124,9 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns true if the connection should be replaced after this response, so that the peer's host name is resolved
-    /// again. That is the case if the peer does not lead a partition that it was asked for, and there is reason to
-    /// doubt that the peer is the intended broker.
+    /// Returns true if this response suggests that we have reached the wrong broker. The caller should then reconnect,
+    /// which resolves the host name again. Two things must come together: the peer does not know itself as the leader
+    /// of a requested partition, and it has not confirmed its node id or its host name has a new address.
     pub fn may_be_wrong_node_after(&self, response: &FetchResponse) -> bool {
         use ErrorCode::{NotLeaderOrFollower, UnknownLeaderEpoch, UnknownTopicId, UnknownTopicOrPartition};
         let not_led = [NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition].map(ErrorCode::code);
@@ -138,8 +139,9 @@ impl Connection {
         if denies_leading && is_unconfirmed {
             return true;
         }
-        // Stale DNS can lead to the process that a broker has replaced. That process confirms the node id until it
-        // learns that it was replaced, and it cannot learn that while it is cut off from the controllers.
+        // Even a peer that has confirmed its node id can be the wrong one. After a broker has moved, stale DNS may have
+        // led us to its old process. If that process is cut off from the controllers, it does not learn that it was
+        // replaced, and keeps confirming the id.
         (denies_leading || lacks_metadata) && self.name_leads_elsewhere()
     }
 

@@ -14,8 +14,9 @@ use telemetry::ChannelMetrics;
 use crate::channel::{ReadHalf, WriteHalf};
 use crate::{ChannelBuilder, ResponseBuffers};
 
-/// The maximum number of bytes reserved for a response up front, whatever its length prefix says, unless the last one was
-/// longer or its buffer is reused. The buffer grows as bytes arrive.
+/// Limits the memory that is reserved for a response before its bytes arrive, so that a wrong length prefix cannot
+/// cause a huge allocation. There are two exceptions: the length of the previous response may be reserved in addition,
+/// and a buffer from [`ResponseBuffers`] has its full size at once.
 const INITIAL_BUFFER: usize = 64 << 10;
 /// The least room for the first read of a response.
 const MIN_READ: usize = 512;

@@ -171,11 +171,11 @@ pub fn failures<T>(results: &Results<T>) -> Vec<(&TopicPartition, &ClientError)>
     failures.filter(|(_, error)| !error.is(ErrorCode::UnknownTopicOrPartition)).collect()
 }
 
-/// Returns the values of the partitions that succeeded. If partial results are accepted, records that `what` is missing
-/// for the partitions with a transient error.
+/// Returns the values of the partitions that succeeded. If partial results are accepted, partitions with a transient
+/// error are left out, and recorded in [`Cluster::missing`]. `what` names the missing values in that record.
 ///
 /// # Errors
-/// Any other partition has an error. The message names it.
+/// A partition has an error that cannot be tolerated in this way. The message names the partition.
 pub fn tolerate<T>(
     cluster: &Cluster,
     what: &str,

@@ -18,7 +18,7 @@ pub(crate) const MAX_IDLE: usize = 8;
 pub(crate) const MAX_IDLE_TIME: Duration = Duration::from_secs(9 * 60);
 
 /// A pool of connections. An idle connection is reused for the next request to its node, unless the node's address or
-/// its broker epoch has changed meanwhile. A new epoch also ends the requests that wait for a response.
+/// its broker epoch has changed meanwhile. When a broker's epoch changes, the requests in flight to it fail too.
 #[derive(Debug)]
 pub struct Pool {
     client_id: String,
@@ -114,8 +114,8 @@ impl Pool {
     }
 
     /// Takes an idle connection to `to` out of the pool. First drops all connections that have been idle for too long,
-    /// or whose broker has a new epoch. Also drops a connection to this node if the node has closed it or now has a
-    /// different address.
+    /// or whose broker has a new epoch. A connection to `to` is also dropped if the peer has closed it, or has moved to
+    /// another address.
     pub(crate) fn take(&self, to: &Address, now: Instant) -> Option<Connection> {
         let max_idle_ms = MAX_IDLE_TIME.as_secs() * 1_000;
         let mut idle = self.idle.lock();

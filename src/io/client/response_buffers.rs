@@ -1,8 +1,9 @@
 //! Reuses the buffers of large responses: fresh memory costs a page fault every 4 KiB.
 //!
-//! A connection holds a buffer only from the first bytes of a response until that response is dropped, so a waiting
-//! fetch holds none. If no buffer is free, a new one is allocated, because a reader that is stuck on its disk must not
-//! hold up the others.
+//! A connection takes a buffer when the first bytes of a response arrive, and the buffer is free again when that
+//! response is dropped. So a fetch that is still waiting for its response holds no buffer. If no buffer is free, we
+//! allocate a new one and do not wait: a fetcher that holds a buffer may be stuck on its disk, and must not hold up
+//! other fetchers.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -57,8 +58,8 @@ impl ResponseBuffers {
         size > SMALL && size.checked_next_power_of_two().is_some_and(|capacity| capacity <= self.max_bytes)
     }
 
-    /// Returns an empty buffer for a size that [is reused](Self::is_reused). Picks the most recently used buffer of
-    /// that size class, so that the others become idle when the load falls.
+    /// Returns an empty buffer for `size` bytes, for which [`Self::is_reused`] must be true. Picks the most recently
+    /// used buffer of that size class, so that surplus buffers stay unused and can be freed when the load falls.
     pub(crate) fn take(&self, size: usize) -> BytesMut {
         let capacity = size.next_power_of_two();
         let mut free = self.free.lock();

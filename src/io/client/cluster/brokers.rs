@@ -108,8 +108,8 @@ impl Cluster {
         }
     }
 
-    /// Sends a request to the brokers `ids` at once, and retries as [`Cluster::call_until_loaded`] does. An error code
-    /// becomes the error of its broker.
+    /// Sends a request to the brokers `ids` concurrently, and retries as [`Cluster::call_until_loaded`] does. If a
+    /// broker's response has an error code, the result for that broker is an error.
     pub async fn call_each<R: ClientRequest>(
         &mut self,
         ids: Vec<i32>,

@@ -128,12 +128,12 @@ impl Cluster {
         }
     }
 
-    /// Sends a request to all coordinators of a kind at once, and returns their node ids and responses. `what` names
-    /// the entries that a coordinator lists, in case some are missing.
+    /// Sends a request to all coordinators of a kind concurrently, and returns their node ids and responses. `what`
+    /// says what the request lists, such as "groups". It is used in the message about a partial result.
     ///
     /// # Errors
-    /// A response has an error code. Unless partial results are accepted, the call also fails if a broker does not
-    /// respond, or if a partition of the coordinators' topic has no leader to list its entries.
+    /// A response has an error code, a broker does not respond, or a partition of the coordinators' internal topic has
+    /// no leader. If partial results are accepted, transient errors are recorded in [`Cluster::missing`] instead.
     pub async fn call_coordinators<R: ClientRequest>(
         &mut self,
         kind: CoordinatorType,

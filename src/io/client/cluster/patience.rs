@@ -10,9 +10,10 @@ use crate::error::ClientError;
 
 /// The time limits of a client.
 ///
-/// A client that needs complete results waits the whole timeout for each step. A client that accepts partial results
-/// waits only a third of the remaining timeout, so that it still has time to ask the healthy nodes after a frozen one.
-/// Only unsuccessful waits use up the timeout, so long work on a healthy cluster is never cut short.
+/// A client that needs complete results may wait the whole timeout for each request. A client that accepts partial
+/// results has one timeout as a budget for all its requests. Each wait may take a third of the remaining budget, so
+/// that a frozen node leaves time to ask the healthy ones. Only waits that end without success are subtracted from the
+/// budget, so long work on a healthy cluster is never cut short.
 #[derive(Debug)]
 pub struct Patience {
     timeout: Duration,
@@ -52,8 +53,8 @@ impl Patience {
         self.left.is_some()
     }
 
-    /// Returns the time to wait for a connection or a response. This is at least a tenth of the timeout, because even a
-    /// healthy node needs some time.
+    /// Returns how long to wait for a connection or a response. Even if earlier waits have used up the timeout, this is
+    /// at least a tenth of the timeout, so that a healthy node can still respond.
     pub fn for_response(&self) -> Duration {
         self.for_retries().max(self.timeout / 10)
     }

@@ -19,7 +19,8 @@ use crate::error::ClientError;
 const INTERVAL_MS: u64 = 5_000;
 /// The number of brokers that a check asks.
 const SAMPLE: usize = 2;
-/// The longest wait for the sampled brokers. It is short because a dead broker is still listed for some seconds.
+/// How long to wait for the other brokers that a check asks. The time is short because one of them may be dead: the
+/// metadata still lists a dead broker for some seconds.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn ids(response: &MetadataResponse) -> BTreeSet<i32> {
@@ -32,8 +33,9 @@ fn testimony(answer: Result<MetadataResponse, ClientError>, own: &MetadataRespon
 }
 
 impl Cluster {
-    /// Works like [`Cluster::metadata`], but from time to time also asks other brokers. If one of them no longer lists
-    /// the bootstrap broker, that broker becomes the new bootstrap broker.
+    /// Works like [`Cluster::metadata`], but from time to time also asks other brokers for their metadata. If broker 2,
+    /// say, no longer lists the bootstrap broker, this client makes broker 2 its bootstrap broker and repeats the
+    /// request.
     ///
     /// # Errors
     /// As for [`Cluster::call`].
@@ -95,7 +97,8 @@ impl Cluster {
         Ok((2 * agreeing <= listed.len()).then(|| format!("only {agreeing} of {} brokers answer", listed.len())))
     }
 
-    /// Returns the ids that the bootstrap broker may have: all, if it was reached by a name that is not advertised.
+    /// Returns the id of the bootstrap broker. If the bootstrap address matches no advertised address, it could be any
+    /// broker, so all ids are returned.
     fn own_ids(&self, response: &MetadataResponse) -> BTreeSet<i32> {
         let own = ids(response).into_iter().find(|id| self.brokers.get(id) == Some(&self.bootstrap.0));
         own.map_or_else(|| ids(response), |id| [id].collect_set())

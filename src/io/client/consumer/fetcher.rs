@@ -27,7 +27,8 @@ const MAX_WAIT_MS: i32 = 500;
 const MAX_BYTES: i32 = 16 << 20;
 /// The default fetch size per partition.
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
-/// After this many empty responses in a row, the remaining offsets of a partition may be assumed to be compacted away.
+/// If a partition returns this many empty responses in a row before its end offset is reached, compaction has probably
+/// removed its last records.
 const EMPTY_FETCHES: u32 = 3;
 /// The ListOffsets timestamp that requests the start of the local log (KIP-405).
 const EARLIEST_LOCAL: i64 = -4;
@@ -322,9 +323,9 @@ impl Fetcher {
         Ok(fetched)
     }
 
-    /// Stops reading the partitions whose fetches stay empty below their end offset because compaction has removed the
-    /// last records. This applies only to offsets in the local log. For remote offsets, a broker also sends empty
-    /// responses while a quota holds back its reads (KIP-956).
+    /// Stops reading the `stuck` partitions, whose fetches stay empty although the end offset is not reached. We assume
+    /// that compaction has removed their last records. A partition whose fetch offset is in remote storage is kept,
+    /// because there an empty response can also mean that a quota is delaying the read (KIP-956).
     async fn end_compacted(&mut self, stuck: &[TopicPartition]) {
         let local_starts = leaders::list_offsets(&mut self.cluster, &leaders::at(stuck, EARLIEST_LOCAL), false).await;
         for (key, local_start) in local_starts.unwrap_or_default() {

@@ -32,7 +32,8 @@ pub trait Sink {
     /// Takes a record.
     fn write(&mut self, record: ConsumedRecord<'_>);
 
-    /// Delivers the records taken so far. Returns false if the sink is closed; they then do not count as read.
+    /// Delivers the records that were passed to [`Sink::write`]. Returns false if the sink is closed. In that case, the
+    /// consumer does not count those records as read.
     ///
     /// # Errors
     /// The records cannot be delivered.
@@ -109,8 +110,8 @@ impl GroupConsumer {
             if !sink.flush()? {
                 return Ok(());
             }
-            // Prefer the fetcher's positions, because they advance past transaction markers. Once the limit is
-            // reached, the fetcher may be ahead of the sink, so advance only past the delivered records.
+            // Prefer the fetcher's positions, because they advance past transaction markers. But once `remaining` is 0,
+            // the fetcher may have read records that the sink never got, so advance only past the delivered ones.
             if remaining > 0 {
                 self.positions = self.fetcher.positions()
             } else {

@@ -1,8 +1,8 @@
 //! Reads as a member of a share group (KIP-932, `ShareConsumerImpl`).
 //!
-//! A record is accepted after it is delivered. Delivery is at least once: if a leader does not get the acknowledgement
-//! in time, it hands the record out again. Each hand-out counts towards the group's delivery limit, so the consumer
-//! never asks for more records than it is going to deliver.
+//! The consumer acknowledges a record as accepted after it has delivered the record to its sink. Delivery is at least
+//! once: if a leader does not get the acknowledgement in time, it hands the record out again. The group limits how
+//! often a record is handed out, so the consumer never fetches more records than it is going to deliver.
 
 mod acquired;
 mod member;
@@ -65,9 +65,9 @@ struct Round {
 }
 
 impl ShareConsumer {
-    /// Joins a share group that reads `topics`. Heartbeats use the connections of `heartbeats`, so that they do not
-    /// wait for other requests. `on_unacknowledged` is called when an acknowledgement fails, so that delivered records
-    /// may be delivered again.
+    /// Joins a share group that reads `topics`. Heartbeats use the separate client `heartbeats`, so that they do not
+    /// wait for other requests. `on_unacknowledged` is called when an acknowledgement fails, which means that records
+    /// that were already delivered may be delivered again.
     pub fn join(
         cluster: Cluster,
         heartbeats: Cluster,
@@ -95,7 +95,7 @@ impl ShareConsumer {
     }
 
     /// Delivers records until `remaining` of them are delivered or the sink is closed. Cancel safe: a record is
-    /// accepted only after it was flushed. Call [`ShareConsumer::leave`] afterwards.
+    /// acknowledged only after the sink has flushed it. Call [`ShareConsumer::leave`] afterwards.
     ///
     /// # Errors
     /// The group or a partition cannot be read, or the sink fails.
@@ -183,8 +183,8 @@ impl ShareConsumer {
         });
     }
 
-    /// Looks up the leaders. A deleted topic is not an error: it will leave the assignment, and must not stop the other
-    /// topics until then.
+    /// Looks up the partition leaders. A deleted topic is not an error: the coordinator will remove it from the
+    /// assignment, and until then the other topics must still be read.
     async fn find_leaders(&mut self) -> Result<(), ClientError> {
         let topics = self.topics.iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
         let request = MetadataRequest::default().with_topics(Some(topics.collect()));

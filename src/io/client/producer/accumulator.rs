@@ -32,8 +32,9 @@ pub struct Accumulator {
     partitions: Vec<Partition>,
     /// The size above which the topic is expected to refuse a batch.
     limit: usize,
-    /// The records larger than `limit` that are not acknowledged yet. Only the leader can tell whether such a record
-    /// fits. Later records wait for its answer, so that a refusal does not leave a gap in what was written.
+    /// The numbers of the records that are larger than `limit` and not acknowledged yet. `limit` is only an estimate,
+    /// so such a record is sent anyway. Later records wait for the leader's answer. Otherwise they could be written
+    /// although the oversized record before them is refused.
     oversized: VecDeque<u64>,
     /// The first record that was refused. Only those before it are still sent.
     refused: Option<u64>,
@@ -273,8 +274,8 @@ impl Partition {
         self.open.as_ref().is_some_and(|open| open.uncompressed_len() > max_open_len)
     }
 
-    /// Splits the first ready batch at the index that `at` chooses from its record numbers. Does nothing if the batch
-    /// may already have been written.
+    /// Splits the first ready batch in two. `at` gets the numbers of the batch's records, and returns the index at
+    /// which to split. Does nothing if the batch may already have been written, because a retry must be identical.
     fn split_first(&mut self, settings: BatchSettings, at: impl FnOnce(&[u64]) -> usize) -> Result<(), BatchError> {
         let Some(first) = self.ready.front_mut().filter(|first| !first.may_be_written) else { return Ok(()) };
         let at = at(&first.numbers);

@@ -17,7 +17,8 @@ use crate::protocol::topic_name;
 /// How long the leader waits for the in-sync replicas, and how long a missing leader is waited for.
 const TIMEOUT_MS: i32 = 10_000;
 
-/// Writes a record with acks=all, and returns its partition and offset. It is sent again only if it was not appended.
+/// Writes a record with acks=all, and returns its partition and offset. Retries while the leader does not know the
+/// topic yet, which can happen just after the topic was created.
 ///
 /// # Errors
 /// The topic or partition does not exist, the leader does not respond, or it rejects the record.

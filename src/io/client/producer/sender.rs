@@ -60,9 +60,9 @@ pub trait Input: Send + 'static {
     /// The input cannot be read.
     fn fill(&mut self) -> io::Result<()>;
 
-    /// Calls `visit` for the records that [`Input::fill`] has completed. Returns false if the input has ended. If a
-    /// record names a partition, that partition must be below `partition_count`. Each record has a number, such as its
-    /// line number, which is higher than that of the previous record.
+    /// Calls `visit` for each complete record that [`Input::fill`] has read. Returns false if the input has ended. If a
+    /// record names a partition, that partition must be below `partition_count`. `visit` also gets a number for the
+    /// record, such as its line number, which must increase from record to record.
     ///
     /// # Errors
     /// A record is invalid. `visit` has already been called for the earlier ones.

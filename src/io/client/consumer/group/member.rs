@@ -190,8 +190,8 @@ impl Task {
     ) -> Result<ConsumerGroupHeartbeatResponse, ClientError> {
         let group = self.membership.group();
         let code = |response: &ConsumerGroupHeartbeatResponse| response.error_code;
-        // Do not retry after a connection error. A response may have been lost, so the next
-        // heartbeat must carry all fields, and this one may omit some. The caller builds the new heartbeat.
+        // Do not resend `request` after a connection error. The response may have been lost, and then the next
+        // heartbeat must carry all fields, whereas `request` may omit some. The caller builds that full heartbeat.
         let response =
             self.cluster.call_coordinator_resending(false, CoordinatorType::Group, group, request, code).await;
         let (_, response) = response?;

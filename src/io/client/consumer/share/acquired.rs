@@ -9,9 +9,9 @@ use wire::messages::share_fetch::PartitionData;
 use crate::consumer::{ConsumedRecord, Fetched};
 use crate::error::ClientError;
 
-/// Calls `write` for up to `remaining` acquired records, and returns the offsets that can be acknowledged. These
-/// include offsets without a record, such as compacted ones. Records in the batches that were not acquired belong to
-/// other members, and are skipped.
+/// Calls `write` for up to `remaining` of the records that this member has acquired, and returns the offsets that can
+/// be acknowledged. The result includes offsets that have no record, for example after compaction. A batch may also
+/// contain records that this member has not acquired. They belong to other members, and are skipped.
 ///
 /// # Errors
 /// The records are corrupt.

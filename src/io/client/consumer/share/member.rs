@@ -18,8 +18,8 @@ use crate::error::{self, ClientError};
 const JOIN: i32 = 0;
 /// The member epoch with which a member leaves.
 const LEAVE: i32 = -1;
-/// The heartbeat interval of a member without partitions. It is short because a new group gets its partitions only
-/// after their state is stored.
+/// The heartbeat interval of a member that has no partitions yet. In a new group, the coordinator assigns partitions
+/// only after their share state has been stored. With a short interval, the member gets them soon after that.
 const UNASSIGNED_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The ids that a member's requests carry.
