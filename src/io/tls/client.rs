@@ -62,7 +62,8 @@ pub(crate) fn build(
     checks_names: bool,
 ) -> Result<ClientConfig, TlsError> {
     let mut provider = settings.provider()?;
-    // Offer this slow key exchange group only as a client. A server that had it would prefer it to faster groups.
+    // Offer the slow key exchange group secp521r1 only as a client. If our server supported it too, the server would
+    // choose it over faster groups.
     provider.kx_groups.push(&KeyExchange);
     let builder = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(&settings.protocols()?);
     let builder = builder.map_err(|error| settings.invalid(&error.to_string()))?;

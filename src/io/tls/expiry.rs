@@ -20,8 +20,9 @@ pub(crate) struct Validity {
     subject: String,
     from: DateTime,
     until: DateTime,
-    /// True if every peer checks these dates. Many peers ignore the dates of a trusted CA, and may not need the rest of
-    /// a chain.
+    /// True if every peer checks this certificate's dates. That holds for the node's own certificate, and for the
+    /// intermediate CA that issued it. Many peers ignore the dates of a CA that they trust, and they may not need the
+    /// certificates further up the chain.
     pub(crate) is_essential: bool,
 }
 

@@ -16,8 +16,8 @@ use crate::{SharedConfig, TlsError, trial};
 pub struct ListenerTls(Arc<Reloading>);
 
 impl ListenerTls {
-    /// Reads the stores of all listeners with TLS. A [`crate::ServerTls`] or [`crate::ClientTls`] that is made from the
-    /// same `shared` afterwards uses these.
+    /// Reads the key stores and trust stores of all listeners with TLS. A [`crate::ServerTls`] or [`crate::ClientTls`]
+    /// that is created later from the same `shared` configuration reuses these stores.
     ///
     /// # Errors
     /// An `ssl.*` setting is missing or invalid, or a store cannot be read.
@@ -88,8 +88,8 @@ impl ListenerTls {
             troubles.push((Trouble::CertificateExpiring, expiring.join(", ")));
         }
         let stores = &self.0.current.load_full().loaded.stores;
-        // Skip the handshakes if there is no key. A broker needs none for controllers that request a certificate but do
-        // not require it.
+        // Skip the test handshakes if there is no private key. That is a valid setup: a broker needs no key for
+        // controllers that request a client certificate but do not require one.
         if stores.keys.is_some()
             && let Some((_, reason)) = trial::failures(stores, self.0.was_asked.load(Relaxed)).pop_first()
         {
@@ -98,11 +98,13 @@ impl ListenerTls {
         troubles
     }
 
-    /// Checks the stores as a running node would check renewed ones. Returns a warning if the result would depend on
-    /// the node's previous stores.
+    /// Predicts whether a running node would accept these stores as a replacement for its current ones. Returns a
+    /// warning if the certificate seems to lack its chain, because the answer then depends on the stores that the node
+    /// had before.
     ///
     /// # Errors
-    /// The certificate cannot work in one of the node's roles, whatever its peers trust.
+    /// The certificate cannot work, whichever CAs the peers trust: for example, it has expired or has the wrong key
+    /// usage.
     pub fn check_as_renewal(&self) -> Result<Option<&'static str>, String> {
         let stores = &self.0.current.load_full().loaded.stores;
         if stores.keys.is_none() {

@@ -57,8 +57,8 @@ impl OwnKeys {
         self.0.iter().map(|entry| &entry.cert[..])
     }
 
-    /// Returns the first entry that suits a peer. If none does, returns the first entry, and leaves it to the peer to
-    /// reject it.
+    /// Returns the first key that suits the signature schemes and CAs that the peer accepts. If no key does, returns
+    /// the first key anyway, and leaves it to the peer to reject it.
     fn choose(&self, schemes: &[SignatureScheme], authorities: &[&[u8]]) -> Option<Arc<CertifiedKey>> {
         let is_known = |certificate: &CertificateDer<'_>| {
             let names = Fields::parse(certificate).into_iter().flat_map(|fields| [fields.issuer, fields.subject]);

@@ -33,8 +33,8 @@ const INHIBIT_ANY_POLICY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.2
 const NETSCAPE_TYPE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.113730.1.1");
 const EMAIL_ADDRESS: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.9.1");
 
-/// The extensions that may be critical. rustls would also accept and ignore a critical list of CRLs, although that
-/// extension demands a check for revocation.
+/// The extensions that a certificate may mark as critical. CRL distribution points are not among them: if critical,
+/// that extension demands a revocation check, but rustls would accept the extension and ignore it.
 const MAY_BE_CRITICAL: [ObjectIdentifier; 9] = [
     KEY_USAGE,
     SUBJECT_ALT_NAME,
@@ -194,8 +194,9 @@ fn allows(certificate: &Certificate, id: ObjectIdentifier, bit: u8) -> bool {
     })
 }
 
-/// Applies name constraints to the parts of the subject that are used when alternative names are missing
-/// (`NameConstraintsExtension.verify`). This matters because the subject becomes a client's principal.
+/// Checks the common name and the email address in a certificate's subject against a CA's name constraints. As in Java,
+/// they are checked only if subject alternative names are missing (`NameConstraintsExtension.verify`). The check
+/// matters because the subject becomes a client's principal.
 fn permits_subject(constraints: &NameConstraints, leaf: &[u8]) -> Result<bool, &'static str> {
     let (common_name, leaf) = (common_name(leaf), parse(leaf)?);
     let names = leaf.tbs_certificate().get_extension::<SubjectAltName>().map_err(|_| MALFORMED)?;

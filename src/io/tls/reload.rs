@@ -2,8 +2,8 @@
 //! configuration is reloaded if a setting or a store file has changed. Apache Kafka, by contrast, reloads a changed
 //! file only after an IncrementalAlterConfigs request.
 //!
-//! New stores must pass the [`trial`]. If the new key store and the new trust store fail it together, one of the two
-//! may still be put into use.
+//! New stores are used only if they pass test handshakes in memory ([`trial`]). If the new key store and the new trust
+//! store fail together, each is tested with the other's old version, and one of them may still be put into use.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
@@ -148,8 +148,8 @@ impl Reloading {
             Ok(loaded) => return (loaded, None),
             Err(error) => error,
         };
-        // Try each new store by itself. A bad key store must not keep a removed CA trusted, and a bad trust store must
-        // not prevent the renewal of a certificate.
+        // Try the new trust store with the old key store, and then the reverse. A bad key store must not delay the
+        // removal of a CA from the trust store, and a bad trust store must not prevent the renewal of a certificate.
         let partial = attempt(old.with_trust_of(config)).or_else(|_| attempt(old.with_keys_of(config)));
         (partial.unwrap_or_else(|_| before.clone()), Some(error))
     }

@@ -4,13 +4,13 @@
 //! and extensions, except for the extensions that [`path_rules`](crate::path_rules) checks. rustls builds the path from
 //! the stand-ins, and checks validity, path lengths, name constraints and critical extensions.
 //!
-//! A stand-in's key field holds the whole key info of its original, and its signature field holds its position in the
-//! chain. So when rustls asks [`StandIns`] to verify a signature, we can find the original, and verify its real
-//! signature with the issuer's real key.
+//! A stand-in has no real key or signature. Its key field holds the original's whole `SubjectPublicKeyInfo`, and its
+//! signature field holds its position in the chain. When rustls asks [`StandIns`] to verify a signature, we use that
+//! position to find the original certificate, and verify its real signature with the issuer's real key.
 //!
-//! Before rustls looks at any signature, it tries every order of the issuers whose names match, which can take very
-//! long. So rustls gets only the issuers to which valid signatures lead from a trusted key, and only if those have few
-//! possible orders.
+//! Before rustls checks any signature, it tries every order of the issuers whose names match, which can take very long.
+//! So we give rustls only the issuers that a chain of valid signatures links to a trusted CA. If even those can be
+//! ordered in too many ways, we reject the certificate.
 
 use std::collections::BTreeMap;
 
@@ -93,8 +93,9 @@ impl<'a> StandIns<'a> {
         }
     }
 
-    /// Returns the positions of the issuers to which a chain of valid signatures leads from one of `anchors`. The
-    /// search starts at the anchors, so it never verifies with a key that the peer has made up.
+    /// Returns the positions of the issuer certificates that a chain of valid signatures links to a trusted CA in
+    /// `anchors`. The search starts at the trusted CAs, so it never verifies a signature with a key that the peer has
+    /// made up.
     fn vouched_issuers(&self, anchors: &RootCertStore) -> Vec<usize> {
         let mut vouched = Vec::new();
         let mut add_issued_by = |name: &[u8], key_info: &[u8], new: &mut Vec<usize>| {

@@ -23,8 +23,8 @@ pub(crate) fn own_keys(settings: &dyn SslSettings) -> Result<Option<OwnKeys>, Tl
     read_keys(settings, OwnKeys::new)
 }
 
-/// Reads the key store. `choose` builds the result from the store's entries, and also returns the reasons why it has
-/// skipped any.
+/// Reads the key store. `choose` builds the result from the store's entries. It also returns a reason for each entry
+/// that it has skipped.
 fn read_keys<T>(
     settings: &dyn SslSettings,
     choose: impl Fn(Vec<Result<KeyEntry, String>>) -> Result<(T, Vec<String>), String>,

@@ -1,8 +1,9 @@
 //! Tests a key store and a trust store with handshakes in memory, before connections depend on them
 //! (`SslEngineValidator`).
 //!
-//! The node cannot see its peers' stores, so it plays the peer itself. But in some working clusters a node does not
-//! trust its own certificate. So new stores are refused for a failed check only if the stores in use pass that check.
+//! The node cannot see its peers' stores, so it uses its own stores for both sides of each handshake. Such a check can
+//! fail in a cluster that works, because some nodes do not trust their own certificate. So new stores are refused only
+//! if they fail a check that the stores in use pass.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -111,8 +112,9 @@ pub(crate) fn check_no_worse(old: &Stores, new: &Stores, was_asked: bool) -> Res
     }
 }
 
-/// Returns true if a certificate comes without a chain, and no known root has signed it. An intermediate certificate is
-/// then probably missing, and clients do not have those. The roots in the chains of `known` count as known roots too.
+/// Returns true if a certificate probably lacks its intermediate CA, without which clients cannot verify it. We assume
+/// so if the certificate comes without a chain, and no known root CA has signed it. The known roots are those in the
+/// trust store, those of the operating system, and those in the certificate chains of `known`.
 pub(crate) fn lacks_chain(stores: &Stores, known: &Stores) -> bool {
     let mut chains = stores.keys.iter().flat_map(|keys| keys.chains());
     if !chains.any(|chain| matches!(chain, [leaf] if !expiry::is_self_issued(leaf))) || check_dates(stores).is_err() {
@@ -126,8 +128,9 @@ pub(crate) fn lacks_chain(stores: &Stores, known: &Stores) -> bool {
     !is_signed_by(roots) && !is_signed_by(rustls_native_certs::load_native_certs().certs)
 }
 
-/// Checks that a broker would still trust its controllers. Their certificates are not available here, so the broker's
-/// own certificate is tested instead, provided that the old trust store has trusted it.
+/// Checks that a broker would still trust its controllers with the new trust store. The controllers' certificates are
+/// not available here, so we test the broker's own certificate in their place. The check is skipped if the old trust
+/// store did not trust the broker's certificate either.
 fn check_trusts_controllers(old: &Stores, new: &Stores) -> Result<(), String> {
     if try_server(old, old, None).is_err() || try_server(old, new, None).is_ok() {
         return Ok(());

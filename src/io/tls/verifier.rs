@@ -1,8 +1,9 @@
 //! Certificate verification. As in Java, a peer's certificate is accepted if it is in the trust store, even if it is
 //! marked as a CA. Self-signed certificates from `openssl req -x509` are marked that way.
 //!
-//! For any other certificate, rustls searches for a path. It is given only the issuers that [`path_rules`] permits,
-//! and gets all certificates as [`StandIns`].
+//! For any other certificate, rustls searches for a path to a trusted CA. We give rustls only the issuers that Java's
+//! rules ([`path_rules`]) permit, and we replace each certificate with a simplified one that rustls can parse
+//! ([`StandIns`]).
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! The signed fields of a certificate, as its issuer encoded them, and the algorithms that they name. An error is the
-//! reason why the certificate cannot be used.
+//! Parses the signed fields of a certificate, and the algorithms that they name. The fields are kept as the issuer
+//! encoded them. Each error in this module is a text that says why the certificate cannot be used.
 
 use x509_cert::der::asn1::{AnyRef, BitStringRef, ObjectIdentifier, UintRef};
 use x509_cert::der::{Decode, Encode, Tagged};

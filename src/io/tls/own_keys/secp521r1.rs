@@ -40,7 +40,8 @@ impl Signer for Key {
     }
 }
 
-/// The group secp521r1. In TLS 1.2, a server presents a certificate on this curve only to clients that offer it.
+/// The key exchange group secp521r1. Our client offers it because, in TLS 1.2, a server presents a certificate on this
+/// curve only to clients that offer the group.
 #[derive(Debug)]
 pub(crate) struct KeyExchange;
 
@@ -51,8 +52,8 @@ struct Started {
 
 impl SupportedKxGroup for KeyExchange {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        // Use `ring` for the random bytes. The random source of `p521` is a Cargo feature, which would also be enabled
-        // in the crates without I/O, through the hash functions that they share.
+        // Use `ring` for the random bytes. `p521` has its own random source behind a Cargo feature. But that feature
+        // would spread, through shared hash crates, to our crates that must do no I/O.
         let mut scalar = p521::elliptic_curve::zeroize::Zeroizing::new([0_u8; 66]);
         SystemRandom::new().fill(&mut scalar[..]).map_err(|_| Error::FailedToGetRandomBytes)?;
         // Keep 521 bits. Only about one in 2^260 such numbers is out of range for a key.

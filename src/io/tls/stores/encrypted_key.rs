@@ -23,8 +23,8 @@ use crate::x509::items;
 const MALFORMED: &str = "the encrypted private key is malformed";
 /// Java's limit for the number of rounds.
 const MAX_ITERATIONS: i32 = 5_000_000;
-/// The memory limit for scrypt: twice what the cost that OWASP recommends needs. The limit applies to all parallel runs
-/// together, so it also bounds the time.
+/// The memory limit for scrypt. It is twice the memory that OWASP's recommended parameters need. The limit applies to
+/// the sum over all of scrypt's parallel runs (the parameter `p`), so it also bounds the time.
 const MAX_SCRYPT_BYTES: u128 = 256 << 20;
 
 /// Returns the key in PKCS#8 format, or why it cannot be decrypted.

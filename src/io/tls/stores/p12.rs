@@ -19,8 +19,9 @@ const DATA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.7.
 pub(super) fn keys(file: &[u8], password: &str, key_password: &str) -> Result<Vec<KeyEntry>, String> {
     let open = |file: &[u8]| KeyStore::from_pkcs12(file, password, Pkcs12ImportPolicy::Strict);
     let store = match open(file) {
-        // The library uses one password for both the file and its keys, so decrypt the keys ourselves and try again. A
-        // wrong store password does not get here: the MAC is checked first, with a different error.
+        // The keys have their own password, but the PKCS#12 library uses one password for both the file and its keys.
+        // So decrypt the keys ourselves and try again. A wrong store password cannot be the cause here, because it
+        // fails the earlier MAC check, with a different error.
         Err(Error::Pkcs5Error(_) | Error::UnpadError | Error::DerError(_) | Error::InvalidPrivateKey)
             if key_password != password =>
         {
@@ -41,8 +42,9 @@ pub(super) fn keys(file: &[u8], password: &str, key_password: &str) -> Result<Ve
 /// Returns the trusted certificates, and those of the keys.
 pub(super) fn certificates(file: &[u8], password: Option<&str>) -> Result<Vec<CertificateDer<'static>>, String> {
     let open = |policy| KeyStore::from_pkcs12(file, password.unwrap_or_default(), policy).map_err(explain);
-    // OpenSSL does not mark certificates as trusted, so in a file without keys we trust all of them. In a file with a
-    // key, the unmarked certificates are the key's issuers, which Java does not trust.
+    // Java's `keytool` marks the certificates that are trusted, but OpenSSL does not. So in a file without keys, we
+    // trust all certificates. In a file with a key, the unmarked certificates are the issuers of the key's certificate.
+    // Java does not trust those, so we leave them out.
     let all = open(Pkcs12ImportPolicy::Raw)?;
     let store = if all.private_key_chain().is_some() { open(Pkcs12ImportPolicy::Strict)? } else { all };
     let certificates = store.entries().filter_map(|(_, entry)| match entry {
