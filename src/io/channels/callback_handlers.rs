@@ -44,11 +44,11 @@ impl Handler {
     }
 }
 
-/// Checks one of a broker's settings, if that setting names a callback handler. The check does not need the login
-/// module, because brokers do not reveal it.
+/// If the broker setting `name` names a callback handler, checks that Ottla supports that handler. The check does not
+/// look at the JAAS login module, because a running broker does not reveal `sasl.jaas.config`.
 ///
 /// # Errors
-/// A node would need this class, and does not implement it.
+/// The broker uses this handler class, and Ottla does not reimplement it.
 pub fn check_callback_handler(settings: &Settings, name: &str, class: &str) -> Result<(), SettingsError> {
     let parts: Vec<&str> = name.splitn(5, '.').collect();
     let ["listener", "name", listener, mechanism, key] = parts[..] else { return Ok(()) };

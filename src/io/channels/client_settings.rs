@@ -38,7 +38,7 @@ pub fn channel_of_client(client: Settings, variables: &Settings) -> Result<Chann
 /// Returns the name of a setting or a JAAS option that would make a client read a file.
 ///
 /// # Errors
-/// `sasl.jaas.config` cannot be parsed, so it may name one.
+/// `sasl.jaas.config` cannot be parsed, so we cannot tell whether it names a file.
 pub fn setting_with_file(client: &Settings) -> Result<Option<String>, String> {
     // Parse the module instead of searching its text, because quotes and escapes could hide an option's name.
     let options = match client.get("sasl.jaas.config") {
@@ -55,8 +55,9 @@ pub fn setting_with_file(client: &Settings) -> Result<Option<String>, String> {
     Ok(None)
 }
 
-/// Returns the Strimzi variables that a tool's login may read. Returns none if the login module is complete, because
-/// variables such as `OAUTH_SCOPE` in a user's shell may be meant for another program.
+/// Returns the `OAUTH_*` variables of Strimzi's OAuth library that a command may use to log in. Returns none if
+/// `sasl.jaas.config` already has all that is needed to get a token, because a variable such as `OAUTH_SCOPE` in a
+/// user's shell may be meant for another program.
 pub fn strimzi_variables(client: &Settings) -> Settings {
     if let Some(text) = client.get("sasl.jaas.config")
         && let Ok(module) = security::jaas::parse(text)

@@ -1,8 +1,9 @@
 //! A cache of the JSON web keys (JWKS) that verify OAUTHBEARER tokens (`RefreshingHttpsJwks`,
 //! `JwksFileVerificationKeyResolver`).
 //!
-//! Apache Kafka does not start without its keys, which stops a rolling restart at the first misconfigured node. This
-//! node does start, but reports [`Trouble::OAuthKeys`] until it has keys, which serves the same purpose.
+//! Apache Kafka refuses to start if it cannot get the keys, so a rolling restart stops at the first misconfigured node.
+//! An Ottla node does start, but reports the failure [`Trouble::OAuthKeys`] until it has keys. A rolling restart that
+//! checks the cluster's health therefore also stops at that node.
 
 #[cfg(test)]
 mod tests;
@@ -29,7 +30,7 @@ use crate::{SaslListener, TokenRules};
 /// Minimum interval between fetches of the keys, in milliseconds. Without this limit, every token with an unknown key
 /// id would trigger a fetch.
 const MIN_INTERVAL_MS: u64 = 10_000;
-/// The first pause of a node that has no keys yet. It doubles up to [`MIN_INTERVAL_MS`].
+/// The first pause between fetches while a node has no keys yet. The pause doubles up to [`MIN_INTERVAL_MS`].
 const FIRST_BACKOFF_MS: u64 = 250;
 
 /// The JWKS URL and its refresh interval.
@@ -61,7 +62,7 @@ struct KeySet {
 
 /// Whether a source has supplied a usable key since the node started.
 enum FirstKeys {
-    /// No key has arrived yet. Holds the reported trouble of each listener that needs the keys.
+    /// No key has arrived yet. For each listener that needs the keys, holds the failure that the node reports.
     Awaited(BTreeMap<String, Option<Held>>),
     Arrived,
 }
@@ -158,8 +159,8 @@ impl JsonWebKeys {
             }
         }
         self.0.lock().retain(|source, cached| match &mut *cached.set.first_keys.lock() {
-            // Keep a source that has keys, even if no listener names it any more: open connections re-authenticate with
-            // their original settings.
+            // Keep the keys of a JWKS URL even if no listener uses that URL any more. Connections that are already open
+            // still need the keys, because they re-authenticate with their original settings.
             FirstKeys::Arrived => true,
             FirstKeys::Awaited(outages) => {
                 outages.retain(|listener, _| needed.iter().any(|(name, its)| name == listener && its == source));

@@ -1,14 +1,14 @@
 //! The TLS and SASL settings of connections, read from a node's configuration (`ChannelBuilders`).
 //!
 //! For the connections that a listener accepts:
-//! - [`SaslListener`] has its mechanisms, and [`principal_mapper`] its rules for client certificates. [`LoginSettings`]
-//!   caches both.
+//! - [`SaslListener`] holds the listener's SASL mechanisms, and [`principal_mapper`] returns its rules for mapping
+//!   client certificates to principals. [`LoginSettings`] caches both.
 //! - [`JsonWebKeys`] caches the keys that verify OAUTHBEARER tokens.
 //!
 //! For the connections that a node opens:
-//! - [`inter_broker_channel`] and [`controller_channel`] lead to other nodes, and [`channel_of_client`] leads a
-//!   command or a mirror to a cluster.
-//! - [`UserListener`] leads to the node itself, on behalf of the web console's users.
+//! - [`inter_broker_channel`] and [`controller_channel`] set up connections to other nodes.
+//! - [`channel_of_client`] sets up the connections of a command or a mirror to a cluster.
+//! - [`UserListener`] sets up the web console's connections to its own node, on behalf of the console's users.
 
 mod callback_handlers;
 mod client_settings;

@@ -15,7 +15,8 @@ use crate::{SaslProblem, SettingsError, strimzi};
 const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
 
 /// Returns the channel builder for this node's connections to the inter-broker listener of other brokers. As in Apache
-/// Kafka, its login module need not have credentials: the result then has a [`Login::Missing`].
+/// Kafka, a JAAS login module without credentials is accepted. The builder then has a [`Login::Missing`], with which
+/// every login fails.
 ///
 /// # Errors
 /// The TLS configuration is invalid; the SASL mechanism is not supported, or its `sasl.jaas.config` is missing or
@@ -32,7 +33,8 @@ pub fn inter_broker_channel(shared_config: &SharedConfig) -> Result<ChannelBuild
     channel(shared_config, listener, login)
 }
 
-/// Returns the channel builder of a command, whose settings are those of an inter-broker listener.
+/// Returns the channel builder for a client, such as a command. The client's settings must already be translated into
+/// the settings of an inter-broker listener.
 ///
 /// # Errors
 /// As for [`inter_broker_channel`], or the login module has no credentials.

@@ -74,8 +74,8 @@ pub(crate) fn login_variables(module: &Settings, variables: &Settings) -> Settin
 
 /// Reads where a node, a tool or a mirror gets its token.
 pub(crate) fn token_source(module: &Settings, variables: &Settings) -> Result<TokenSource, SaslProblem> {
-    // Check the variables only if the module is incomplete. With a complete module, a variable for another kind of
-    // login is meant for another program.
+    // Check the environment variables for unsupported options only if the login module is not enough to get a token. If
+    // the module is enough, we assume that such a variable is meant for another program.
     if read_token_source(module).is_err() {
         options::check(variables, Side::Login)?;
     }
@@ -141,8 +141,8 @@ impl Options<'_> {
             if self.text(&key).or(prefix).is_some() {
                 self.required("username.claim")?;
                 let path = ClaimPath::parse(self.required(&key)?).map_err(|problem| invalid(&key, &problem))?;
-                // Reject a path that begins with `$`. Strimzi would treat it as the name of a single claim, and would
-                // then use the fallback claim.
+                // Reject a claim path such as `$.user.name`, because Strimzi would choose a different user name than we
+                // do. It would take the whole path as the name of one claim, not find it, and use the fallback claim.
                 if self.required(&key)?.trim().starts_with('$') {
                     return Err(invalid(&key, "write a path as ['user']['name']"));
                 }

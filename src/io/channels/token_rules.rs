@@ -11,8 +11,8 @@ use crate::sasl_settings::{callback_handler, duration, login_module, oauthbearer
 use crate::strimzi::{self, Side};
 use crate::{SaslProblem, SettingsError, token_login};
 
-/// This is an option of the login module, not a node-wide key, so that it never applies to a listener with another
-/// issuer.
+/// The option that names the token claim with the user's groups. It is set in a listener's login module and not for the
+/// whole node, so that it never applies to another listener, whose tokens may come from another issuer.
 const GROUPS_CLAIM: &str = "ottla.groups.claim";
 
 /// The rules for OAUTHBEARER tokens.
@@ -65,9 +65,9 @@ fn has_strimzis_variables(options: &Settings) -> bool {
     options.keys().any(|name| name.starts_with("oauth.")) && strimzi::names_issuer(&strimzi::of_process())
 }
 
-/// Fails if the configuration seems to name keys or an issuer that are not in effect, because the listener would then
-/// accept unsigned tokens. Such a setting may be misspelled, misplaced, meant for another library, or hidden by a
-/// dynamic config.
+/// Guards against a listener that accepts unsigned tokens by mistake. Fails if one of the listener's settings looks as
+/// if it named signing keys or an issuer, but has no effect. Such a setting may be misspelled, misplaced, meant for
+/// another library, or overridden by a dynamic config.
 fn check_no_keys_are_meant(config: &NodeConfig, listener: &str) -> Result<(), SaslProblem> {
     const WORDS: [&str; 7] = [
         "jwks.endpoint.ur",

@@ -16,21 +16,22 @@ use crate::{SaslListener, SettingsError};
 pub struct UserListener {
     /// The listener's advertised address, as `HOST:PORT`.
     pub address: String,
-    /// The address at which this node itself reaches the listener. The advertised address may not work, because a
-    /// mapped port is reachable only from outside its container.
+    /// The address at which this node reaches its own listener. The advertised address may not work for that: in a
+    /// container, it may have a mapped port that is reachable only from outside.
     shortcut: Shortcut,
     tls: Option<ClientTls>,
     /// The SASL mechanisms with which users can log in; empty if the listener needs no login.
     mechanisms: Vec<Mechanism>,
     /// Set if users log in with an access token instead of a password.
     pub token_rules: Option<SignedTokenRules>,
-    /// The address and the channel with which the node reaches the cluster under its own login. Set only together with
-    /// `token_rules`.
+    /// The address and the channel with which the node connects to the cluster as itself, to finish a change that may
+    /// outlast a user's token. Set only if `token_rules` is set.
     pub of_node: Option<(String, ChannelBuilder)>,
 }
 
 impl UserListener {
-    /// Returns the listener of `ottla.console.token.listener` with its rules, if that is set.
+    /// Returns the name of the listener in `ottla.console.token.listener`, and its rules for validating tokens. Returns
+    /// `None` if that setting is absent.
     ///
     /// # Errors
     /// That listener would accept tokens that are unsigned, or that are meant for another service.
