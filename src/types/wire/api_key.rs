@@ -46,8 +46,8 @@ impl ApiKey {
         1 + i16::from(version >= self.first_flexible_version())
     }
 
-    /// Returns the version of the header of a response in `version`. That of ApiVersions is always 0, because a client
-    /// reads it before it knows which versions the broker has (KIP-511).
+    /// Returns the response header version for a response in `version`. For ApiVersions it is always 0, because a
+    /// client reads that header before it knows which versions the broker supports (KIP-511).
     pub fn response_header_version(self, version: i16) -> i16 {
         i16::from(self != Self::ApiVersions && version >= self.first_flexible_version())
     }

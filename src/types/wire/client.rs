@@ -46,8 +46,8 @@ pub trait ClientRequest: Request<Response: Send + 'static> + Send + Sync {
         response
     }
 
-    /// Returns true if the peer refused the whole request with NOT_CONTROLLER. Brokers of a cluster with ZooKeeper do
-    /// not forward requests to the controller.
+    /// Returns true if the peer refused the whole request with NOT_CONTROLLER, so the request must be sent to the
+    /// controller. That happens in clusters with ZooKeeper, whose brokers do not forward requests.
     fn needs_controller(_response: &Self::Response) -> bool {
         false
     }
@@ -61,8 +61,8 @@ impl ClientRequest for BrokerHeartbeatRequest {
         if self.cordoned_log_dirs.is_some() { 2 } else { Self::VERSION }
     }
 
-    /// A controller without v2 cannot cordon directories, so leave them out. After its upgrade, the controller learns
-    /// of them from the next heartbeat.
+    /// Leaves out the cordoned log directories for a controller that lacks BrokerHeartbeat v2, and so cannot cordon
+    /// them. Once that controller is upgraded, it learns of the directories from the next heartbeat.
     fn downgraded(&self, version: i16) -> Option<Self> {
         (version < self.version()).then(|| Self { cordoned_log_dirs: None, ..self.clone() })
     }

@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 use crate::guard::{Field, Kind, Shape};
 use crate::{ApiKey, Chunk, Context, Slice, response_shapes, tool_response_shapes};
 
-/// The layouts of the responses that no Ottla node or tool receives, and that the other tables therefore lack. Each
-/// layout goes only as far as is needed to find all error codes.
+/// The layouts of the responses that Ottla only sends and never receives. The other tables of layouts lack them,
+/// because those tables cover only what Ottla decodes. Each layout here ends once all its error codes are covered.
 mod beginnings {
     crate::guard::shapes! {
         AddOffsetsToTxn, flexible 3+ { throttle_time_ms 0+: int32; error_code 0+: int16; }

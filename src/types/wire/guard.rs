@@ -39,10 +39,10 @@ pub const MAX_ENTRIES: usize = 250_000;
 /// prefix could express a greater length.
 pub(crate) const MAX_STRING: usize = i16::MAX as usize;
 
-/// Limit on the bytes that a handler may have to copy or compare for the strings of one request. Each string counts
-/// once for every entry in the structure that contains the string. For example, a topic name counts once for each
-/// partition listed under that topic. Topic names of legal length (up to 249 bytes) reach this limit only together
-/// with other long strings.
+/// Limit on the bytes that a handler may have to copy or compare for the strings of one request. A handler may use a
+/// string once for each entry that is listed with it, so the string counts that many times. For example, a topic name
+/// of 100 bytes with 50 partitions counts as about 5,000 bytes. Topic names of legal length (up to 249 bytes) cannot
+/// reach this limit by themselves.
 const MAX_REPEATED_BYTES: usize = 64 << 20;
 
 /// The layout of a message.
@@ -84,8 +84,8 @@ pub enum Kind {
     Nullable(&'static [Field]),
 }
 
-/// Declares a [`Shape`] for each message. A field is its name, versions, tag and type. Booleans and floats appear as
-/// integers of the same size. `flexible 32767+` means that no version is flexible (KIP-482).
+/// Declares a [`Shape`] for each message. Each field is declared with its name, versions, tag and type. Booleans and
+/// floats are declared as integers of the same size. `flexible 32767+` means that no version is flexible (KIP-482).
 macro_rules! shapes {
     ($( $api:ident, flexible $flexible:literal + { $($fields:tt)* } )*) => { $(
         #[doc = concat!("The layout of ", stringify!($api), ".")]

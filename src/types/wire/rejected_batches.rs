@@ -1,9 +1,9 @@
 //! Keeps the pipelined batches of an idempotent producer in order after one of them was rejected (KAFKA-15591).
 //!
-//! A partition accepts any sequence number from a producer that it does not know. So if the first batch fails with a
-//! retriable error, for example because the broker does not lead a new partition yet, the batch behind it may be
-//! appended, and every retry of the first is then out of order. To prevent that, the batches that follow a rejected one
-//! on its connection get the same error, until the client starts to retry.
+//! A partition accepts any sequence number from a producer that it does not know. Suppose that a new producer's first
+//! batch fails with a retriable error, for example because the broker does not lead the partition yet. The second batch
+//! is already in flight and may be appended, and then every retry of the first is out of order. To prevent that, the
+//! batches that follow a rejected one on its connection get the same error, until the client starts to retry.
 
 use std::collections::BTreeMap;
 
@@ -11,19 +11,20 @@ use model::batch::Batch;
 use model::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use parking_lot::Mutex;
 
-/// The most partitions that are remembered. An entry is left behind if the client retries on another connection, so the
-/// older half of the entries is dropped when the limit is reached. Only the newer entries can still have batches in
-/// flight behind them.
+/// The maximum number of partitions for which a rejected batch is remembered. If the client retries on another
+/// connection, the entry is never removed, so we drop the older half of the entries at this limit. That is safe because
+/// an entry matters only while the batches that followed the rejected one are still in flight.
 const MAX_PARTITIONS: usize = 16_384;
 
-/// For each partition whose last batch on a connection was rejected: the batch that would follow it, and the error.
-/// The caller identifies a partition by any number, such as a hash.
+/// Remembers the partitions whose last batch on a connection was rejected. For each, it stores the error, and the
+/// sequence number with which the producer's next batch would start. The caller identifies a partition by any number,
+/// such as a hash.
 #[derive(Debug, Default)]
 pub struct RejectedBatches(Mutex<Rejections>);
 
 #[derive(Debug, Default)]
 struct Rejections {
-    /// The last number of an entry is the value that `count` had when the entry was added. It shows the entry's age.
+    /// The `usize` in an entry is the value that `count` had when the entry was added, so it shows the entry's age.
     by_partition: BTreeMap<u64, (Position, ErrorCode, usize)>,
     count: usize,
 }

@@ -64,8 +64,8 @@ impl RemovedVersion {
     pub fn rewrite_request(&self, frame: &[u8]) -> Result<Rewritten, Malformed> {
         let mut rewriter = Rewriter { rest: frame, out: Vec::new(), entries_left: MAX_ENTRIES };
         let Some(version) = self.served_as else {
-            // Copy the API key, the version and the correlation id. `with_length` then overwrites the key and the
-            // version with the length prefix of the response.
+            // The response starts with a length prefix and the correlation id. So copy the request's first 8 bytes: the
+            // API key, the version and the correlation id. `with_length` then overwrites the first 4 with the length.
             rewriter.run(&[Step::Keep(8), Step::Omit(&[Step::KeepString])])?;
             rewriter.run(self.request)?;
             return Ok(Rewritten::Response(with_length(rewriter.out)));

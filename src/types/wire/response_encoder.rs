@@ -24,7 +24,8 @@ impl ResponseEncoder {
         Self { correlation_id, version, quota, handler_time: Duration::ZERO }
     }
 
-    /// Encodes a response, and throttles the client for the time of the quotas or of the handler, whichever is longer.
+    /// Encodes a response, and throttles the client. If both a quota and the handler ask for a throttle time, the
+    /// longer time applies.
     pub(crate) fn encode<T, S>(mut self, response: HandlerResponse<T, S>, set: SetThrottleTime<T>) -> EncodedResponse<S>
     where
         T: Default + Encodable + HeaderVersion + Send + 'static,

@@ -59,8 +59,9 @@ pub trait ApiRequestHandler: Send + Sync {
         work: Work<'_, Self::Slice>,
     ) -> impl Future<Output = ServeResult<Self::Slice>> + Send;
 
-    /// Runs the second part of the work of [`Self::run`], which handles the request and encodes the response. This
-    /// method is only used if [`Handle::has_long_response`] returns true for the request.
+    /// Runs `work`, which handles a decoded request whose response may be long, and encodes that response. The node may
+    /// make such work wait in a queue. This method is called within the work of [`Self::run`], and only if
+    /// [`Handle::has_long_response`] returns true for the request.
     fn run_listing(
         &self,
         _api: ApiKey,
@@ -100,7 +101,8 @@ pub trait Handle<R: Request>: ApiRequestHandler {
         request: R,
     ) -> impl Future<Output = HandlerResponse<R::Response, Self::Slice>> + Send;
 
-    /// Returns true if the response may be far longer than this request, in an API whose responses usually are not.
+    /// Returns true if this request may have a very long response, although the API's responses are usually short. An
+    /// example is a Metadata request for all topics.
     fn has_long_response(&self, _context: &Context, _request: &R) -> bool {
         false
     }
@@ -178,8 +180,8 @@ pub enum InvalidRequest {
 
 /// How a node serves one API: a row of [`apis!`](crate::apis).
 pub struct Route<N: ApiRequestHandler> {
-    /// The newest API version that `kafka_protocol` supports. Any later version has the same wire format, so it is
-    /// decoded and encoded as that version.
+    /// The newest version of this API that the `kafka_protocol` crate supports. Any later version that the node serves
+    /// has the same wire format, so it is decoded and encoded as version `newest_layout`.
     pub newest_layout: i16,
     /// Calls [`Incoming::decode`] with the API's types.
     pub decode: for<'a> fn(Incoming<'a, N>) -> DecodeResult<'a, N::Slice>,

@@ -147,12 +147,13 @@ pub fn encode_principal(session: &Session) -> Result<Bytes, String> {
     Ok(bytes.freeze())
 }
 
-/// A special version number of an encoded principal, with the same layout as version 0. Only controllers that
-/// understand groups accept it.
+/// A special version number for the principal in an Envelope, with the same layout as version 0. Only a controller that
+/// applies ACLs to a user's groups accepts this version. Other controllers reject the request.
 const ONLY_WITH_GROUPS: i16 = 0x4f00;
 
-/// Changes the version of an encoded principal, so that a controller that would ignore the principal's groups rejects
-/// it instead.
+/// Changes the version of an encoded principal, so that a controller that does not know about user groups rejects the
+/// request. Use it if an ACL denies something to one of the user's groups, because such a controller would ignore that
+/// ACL.
 pub fn insist_on_groups(principal: &[u8]) -> Bytes {
     [&ONLY_WITH_GROUPS.to_be_bytes(), principal.get(2..).unwrap_or_default()].concat().into()
 }

@@ -7,8 +7,9 @@ use model::Timestamp;
 
 const NEVER: i64 = i64::MIN;
 
-/// The requests of one connection that were *in vain*: they went to cut-off partitions, which refused them or had
-/// nothing to read.
+/// Tracks a connection's futile requests while this broker is cut off from its cluster, so that the broker can close
+/// the connection and make the client ask another broker. A request is futile (*in vain*) if its partition is cut off,
+/// and refuses the write or has nothing to read.
 #[derive(Debug)]
 pub struct StaleLeader {
     /// True once a write was refused while the broker was alone, that is, cut off and without any follower that fetches
@@ -19,7 +20,8 @@ pub struct StaleLeader {
     waiting_writes: AtomicUsize,
 }
 
-/// A write that is in the log, and waits for its response. The connection counts as served when this is dropped.
+/// A guard for a write that has been appended to the log, and has no response yet. Dropping the guard records that the
+/// connection has been served ([`StaleLeader::note_served`]).
 #[derive(Debug)]
 pub struct WaitingWrite(Arc<StaleLeader>);
 
@@ -30,8 +32,8 @@ impl Default for StaleLeader {
 }
 
 impl StaleLeader {
-    /// Notes a request that was in vain. Requests from before `cut_off_since` belong to an earlier loss of contact, and
-    /// are forgotten.
+    /// Records a request that was refused, or found nothing to read, because this broker is cut off from its cluster.
+    /// Such requests from before `cut_off_since` belong to an earlier loss of contact, and are forgotten.
     pub fn note_in_vain(&self, cut_off_since: Timestamp, now: Timestamp) {
         if self.in_vain_since.load(Relaxed) < cut_off_since.0 {
             self.in_vain_since.store(now.0, Relaxed);

@@ -13,8 +13,8 @@ use crate::guard::Malformed;
 /// The API key, far above those that Kafka uses.
 const KEY: i16 = 0x4f74;
 
-/// Returns true if the voter with these API versions accepts Raft entries in parts. The voters of format 1 do not; they
-/// are the only ones that lack BrokerHeartbeat v2.
+/// Returns true if a voter accepts Raft entries that are split over several messages. Voters that run an early version
+/// of Ottla do not. They are recognized by their API versions: they are the only voters that lack BrokerHeartbeat v2.
 pub fn accepts_parts(voter: &PeerVersions) -> bool {
     voter.serves(ApiKey::BrokerHeartbeat as i16, 2)
 }

@@ -9,8 +9,8 @@ use crate::{Chunk, Context, Slice};
 /// A version of Fetch with compact lengths and tagged fields, which all versions of ShareFetch have.
 const FLEXIBLE: i16 = 12;
 
-/// Encodes `response` as the chunks of one frame. `records` has an entry for each partition of the response, in order,
-/// which is sent in place of its field `records`.
+/// Encodes `response` as the chunks of one frame. The argument `records` has one entry for each partition of the
+/// response, in the same order. Each entry is sent in place of that partition's own `records` field.
 pub fn encode<S: Slice>(
     context: &Context,
     response: &ShareFetchResponse,

@@ -43,7 +43,7 @@ schema! {
         skipped_to: Offset, 0+;
         /// True if the search has found a record at `skipped_to`.
         has_record: bool, 0+;
-        /// How much of its retention the position has used up, in percent.
+        /// How close the segment with `skipped_to` is to deletion by retention, in percent. At 100 it is deleted.
         retention_used: i8, 0+;
     }
 

@@ -10,13 +10,15 @@ use crate::schema;
 pub const DIGESTS: usize = 32;
 
 schema! {
-    /// Marks the Fetch request of a broker that repairs its replica. Such a request needs CLUSTER_ACTION. Any replica
-    /// may answer it, with checked batches up to the log end offset.
+    /// Marks a Fetch request with which a broker gets records to repair its damaged replica. Such a request needs
+    /// CLUSTER_ACTION. Followers may answer it too, not only the leader. The response has verified batches, and may go
+    /// up to the log end offset.
     message RepairFetch versions 0-0, flexible 0+ {}
 
-    /// An empty field that marks a partition in a Fetch response to a follower. It says that the follower's log ends in
-    /// a gap that compaction has left before a later epoch (`storage/log/divergence.rs`). A leader that runs Ottla
-    /// 0.4.0 also orders a truncation to the gap's start.
+    /// An empty field that a leader adds to a partition in its Fetch response to a follower. It says that the leader
+    /// cannot check the end of the follower's log: compaction has removed those offsets from the leader's log, and may
+    /// have hidden the start of a later epoch (`storage/log/divergence.rs`). A leader that runs Ottla 0.4.0 also tells
+    /// the follower to truncate to the first of the removed offsets.
     message CompactedTail versions 0-0, flexible 0+ {}
 
     /// Asks for [`ReplicaReports`], in a DescribeLogDirs request.
@@ -44,8 +46,8 @@ schema! {
         producers: Bytes, 0+;
     }
 
-    /// The committed records that the replicas of a broker have dropped lately. A DescribeLogDirs response has this
-    /// field together with `NodeTroubles`.
+    /// The committed records that a broker's replicas have recently lost for good, as after an unclean election. A
+    /// DescribeLogDirs response has this field together with `NodeTroubles`.
     message DroppedRecords versions 0-0, flexible 0+ {
         /// The stretches of offsets.
         stretches: Vec<DroppedOffsets>, 0+;
@@ -153,8 +155,8 @@ schema! {
         failure: String, 0+;
         /// The number of segments that were damaged.
         damaged_segments: i32, 0+;
-        /// The order's range of offsets is divided into [`DIGESTS`] equal parts. This list has one hash for each part,
-        /// over the batches that begin in it.
+        /// Hashes for comparing this replica with other replicas. The requested range of offsets is divided into
+        /// [`DIGESTS`] equal parts, and each hash covers the batches that begin in one part.
         digests: Vec<i64>, 0+;
     }
 
@@ -180,8 +182,9 @@ schema! {
         error_code: i16, 0+;
     }
 
-    /// What the controller needs to know in order to heal the cluster, in a BrokerHeartbeat request. A broker announces
-    /// that it sends this field by putting an empty one into its BrokerRegistration request.
+    /// A field of a BrokerHeartbeat request, with the state that the controller needs to elect leaders for offline
+    /// partitions and to place replicas. A broker announces that it will send this field by putting an empty one into
+    /// its BrokerRegistration request.
     message BrokerState versions 0-0, flexible 0+ {
         /// The replicas whose partitions have no leader.
         leaderless: Vec<LogExtent>, 0+;
@@ -189,7 +192,7 @@ schema! {
         usable_bytes: i64, 0+;
         /// The replication factors that the broker's configuration gives the internal topics.
         internal_topics: Vec<WantedReplicas>, 0+;
-        /// True if a listener has had no keys to verify OAuth tokens with, so that its clients cannot log in.
+        /// True if a listener has never obtained the keys that verify OAuth tokens, so its clients cannot log in.
         lacks_oauth_keys: bool, 0+, tag 0;
     }
 
@@ -211,10 +214,11 @@ schema! {
         objections: Vec<LogExtent>, 0+;
     }
 
-    /// The controller's answer to [`Doubts`]. A controller that understands doubts puts this field into each heartbeat
-    /// response to an Ottla broker.
+    /// The controller's decisions about the replicas that a broker has reported in [`Doubts`], because they may lack
+    /// committed records. A controller that supports that report puts this field into each heartbeat response to an
+    /// Ottla broker.
     message Rulings versions 0-0, flexible 0+ {
-        /// The followers that keep their records. All other objections of the request are overruled.
+        /// The objecting followers that may keep their records. The request's other objecting followers must truncate.
         upheld: Vec<PartitionId>, 0+;
         /// The replicas that must delete records before they are elected.
         starts: Vec<RequiredStart>, 0+;
@@ -236,7 +240,8 @@ schema! {
         name: String, 0+;
         /// The number of replicas.
         replicas: i16, 0+;
-        /// True if the broker, as a leader, does not count new replicas towards `min.insync.replicas`.
+        /// True if the broker, as a leader, keeps committing records while the controller adds replicas, because it
+        /// does not count the new replicas towards `min.insync.replicas`.
         commits_meanwhile: bool, 0+, tag 0;
     }
 }

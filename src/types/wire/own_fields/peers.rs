@@ -39,8 +39,9 @@ schema! {
         broker_id: NodeId, 0+;
         /// The broker's incarnation.
         broker_epoch: BrokerEpoch, 0+;
-        /// The broker's *claims*: the topics whose records it acknowledges without waiting for its followers. It must
-        /// therefore stay their leader until its session expires. The id zero stands for all topics.
+        /// The topics for which the broker acknowledges writes without waiting for its followers (`acks=1`). Electing
+        /// another leader early could lose those writes, so the broker must stay the leader of these topics until its
+        /// session expires. The topic id zero stands for all topics.
         claims: Vec<TopicId>, 0+, tag 0;
         /// Increases whenever the claims change.
         claims_version: i64, 0+, tag 1;

@@ -1,5 +1,5 @@
-//! Requests to the schema registry over Kafka's protocol. The tools send them, and brokers use them to forward writes
-//! to the leader.
+//! Requests to the schema registry, carried over Kafka's protocol. The command-line tools send them, and brokers use
+//! them to forward writes to the leader of `_schemas`.
 
 use bytes::Bytes;
 use model::{UserGroups, own_tags};
@@ -44,7 +44,8 @@ schema! {
         has_schemas: bool, 0+, tag 0;
     }
 
-    /// Sent instead of the answer if a broker does not allow the sender to call on behalf of a client.
+    /// A broker sends this in place of a [`RegistryAnswer`] if the sender has forwarded a client's call, and is not
+    /// allowed to act on behalf of clients.
     message IgnoredRegistryCall versions 0-0, flexible 0+ {
         /// The only listener on which the broker takes such calls. Empty if the sender lacks ClusterAction.
         inter_broker_listener: String, 0+;

@@ -66,8 +66,9 @@ schema! {
         client_id: String, 0+;
         /// The address.
         host: String, 0+;
-        /// The size of the client's batches in the last `measured_ms`. This is a size and not a rate, because the sizes
-        /// from several brokers can be added up even if a leadership has moved between them.
+        /// The total size of the client's batches in the last `measured_ms`. We report a size and not a rate, so that
+        /// the values of several brokers can be added up. If a leader has moved from one broker to another, adding
+        /// their rates could count the same traffic twice.
         bytes: i64, 0+;
         /// The time in which they were counted.
         measured_ms: i64, 0+;

@@ -10,10 +10,10 @@ schema! {
     message NodeTroubles versions 0-0, flexible 0+ {
         /// The first few failures of each kind.
         troubles: Vec<NodeTrouble>, 0+;
-        /// The same for warnings, which announce what has not failed yet. A tool that does not know this tag skips the
-        /// warnings, and so does not treat them as failures.
+        /// The first few warnings of each kind. A warning is about something that has not failed yet. Warnings have
+        /// their own tagged field, so that an older tool skips them and does not show them as failures.
         warnings: Vec<NodeTrouble>, 0+, tag 0;
-        /// True if a listener has had no keys to verify OAuth tokens with, so that its clients cannot log in.
+        /// True if a listener has never obtained the keys that verify OAuth tokens, so its clients cannot log in.
         lacks_oauth_keys: bool, 0+, tag 1;
         /// True if the broker has schemas in memory that `_schemas` has lost.
         keeps_lost_schemas: bool, 0+, tag 2;
