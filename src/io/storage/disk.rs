@@ -1,5 +1,7 @@
-//! The state that the logs of one log directory share: *turns*, which are permits to use the disk, and hints, which let
-//! the periodic tasks skip idle logs.
+//! The state that the logs of one log directory share.
+//!
+//! It includes *turns* and *hints*. A turn is a permit to use the disk. A hint is a flag that tells a periodic task
+//! that some log has changed, so that the task need not visit the logs while they are idle.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -19,12 +21,12 @@ pub const STALL_MS: i64 = 5_000;
 /// The disk of a log directory.
 #[derive(Debug)]
 pub struct Disk {
-    /// A task takes one of these turns before it changes a log.
+    /// Permits for writes. A task takes one before it changes a log.
     pub writes: Arc<Turns>,
-    /// A task takes one of these turns to sync a leader's log. They are separate from `writes`, so that appends to
-    /// other logs do not queue behind syncs.
+    /// Permits for syncs. A task takes one before it syncs a leader's log. These permits are separate from those in
+    /// `writes`, so that appends to other logs do not queue behind syncs.
     pub syncs: Arc<Turns>,
-    /// A task takes one of these turns before a read that may miss the page cache.
+    /// Permits for reads. A task takes one before a read that may miss the page cache.
     pub reads: Arc<Turns>,
     /// The appended records that should go to the disk now.
     pub write_back: WriteBack,

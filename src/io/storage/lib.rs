@@ -6,8 +6,8 @@
 //! 2. `survey_dirs` finds the directories that are missing. `load` opens every log, with recovery after an unclean
 //!    shutdown.
 //! 3. `get_or_create_all` returns the logs of the given partitions; `delete` deletes a log.
-//! 4. `tick` runs about once a second, for retention, flushing and checkpointing. `flush_sealed` syncs rolled segments;
-//!    `clean_filthiest` starts a compaction.
+//! 4. `maintain` runs about once a second for each directory, for retention, flushing and checkpointing.
+//!    `flush_sealed_in` syncs rolled segments; `clean_filthiest` starts a compaction.
 //! 5. `failed` must be called with every storage error. It takes the log directory offline if the disk failed.
 //! 6. `shutdown` closes all logs and writes the clean shutdown markers.
 //!

@@ -111,8 +111,8 @@ use view::{LogEnd, View};
 
 /// The log of one partition. All methods take `&self` and may be called from any thread.
 ///
-/// Lock order: a flush, `writer`, `head_file`, the checkpoints, `producers`, `epochs`, `view`. Only the first four are
-/// held during slow disk I/O.
+/// Locks are taken in this order: the lock that serializes flushes, `writer`, `head_file`, the directory's checkpoints,
+/// `producers`, `epochs`, `view`. Only the first four are held during slow disk I/O.
 #[derive(Debug)]
 pub struct Log {
     partition_dir: Arc<PartitionDir>,
@@ -160,9 +160,11 @@ struct Writer {
     deleted_files: DeletedFiles,
     last_flush: Timestamp,
     unsynced: Unsynced,
-    /// True if the recovery point was lowered in memory, but not yet on disk. A pending
-    /// [`Limit`](crate::checkpoints::Limit) holds the lower value, which must be checkpointed before the next roll.
-    /// Otherwise recovery could trust the rolled segment's indexes, although they were rebuilt and are not synced yet.
+    /// True if the recovery point was lowered in memory, but not yet on disk. The lower value waits in a
+    /// [`Limit`](crate::checkpoints::Limit), and must be checkpointed before the next roll.
+    ///
+    /// After a crash, recovery trusts the indexes of the rolled segments below the stored recovery point. With the old,
+    /// higher value, it could trust indexes that were rebuilt and never synced.
     has_pending_limit: bool,
     closed: bool,
 }
@@ -221,8 +223,8 @@ impl Log {
         self.head_file.confirmed_start().min(self.start_offset())
     }
 
-    /// Returns true if the log's head has to be stored, with [`Log::store_head`] and then [`Log::confirm_start`]. Does
-    /// not wait for the disk.
+    /// Returns true if the log start offset, or another part of the log's [`Head`], may have changed since it was
+    /// stored. To store it, call [`Log::store_head`] and then [`Log::confirm_start`]. Does not wait for the disk.
     pub(crate) fn has_unstored_head(&self) -> bool {
         !self.head_file.has(&self.head())
     }
@@ -244,8 +246,10 @@ impl Log {
         self.view.lost_end()
     }
 
-    /// Records whether this replica is the leader. Only a leader's retention moves the log start offset. A short log
-    /// that becomes the leader appends at its current end, so it gives up the records that it has lost.
+    /// Records whether this replica is the leader. Only a leader's retention moves the log start offset.
+    ///
+    /// If a replica that has lost its newest records becomes the leader, it appends new records at their offsets. So
+    /// this method records the lost records as dropped for good.
     pub fn set_leading(&self, is_leading: bool, now: Timestamp) {
         self.is_leading.store(is_leading, Ordering::Release);
         if is_leading && let Some(had) = self.lost_end() {
@@ -333,8 +337,8 @@ impl Log {
         self.failure.get().is_some_and(|failure| failure.is_corruption)
     }
 
-    /// Marks the log's corruption as reported; returns true the first time. The log stays online, and
-    /// [`Log::is_corrupt`] is not affected.
+    /// Notes that corruption in this log has been logged as an error. Returns true the first time, so that the caller
+    /// logs it only once. The log stays online, and [`Log::is_corrupt`] is not affected.
     pub fn mark_corruption_reported(&self) -> bool {
         !self.damage.is_reported.swap(true, Ordering::AcqRel)
     }

@@ -176,8 +176,8 @@ struct Deleted {
     due: Timestamp,
 }
 
-/// A log that could not be opened: its files are corrupt, the disk has no room for its recovery, or it may be the wrong
-/// copy of the partition.
+/// A log that could not be opened: its files are corrupt, the disk has no room for its recovery, or the broker cannot
+/// tell yet whether it is the partition's most recent log.
 #[derive(Debug)]
 struct Unopened {
     path: PathBuf,

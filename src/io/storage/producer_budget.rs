@@ -28,8 +28,9 @@ impl ProducerBudget {
         self.held.load(Relaxed)
     }
 
-    /// Sets the broker's budget, the number of producers that this directory may load without forgetting any, and the
-    /// time for which a producer must have been idle to be forgotten.
+    /// Sets the limits. `of_broker` is the number of producers that the whole broker should keep state for. Once this
+    /// directory has more than `relaxed_upto` producers, a log that loads its producer state forgets those that have
+    /// been idle for `idle_ms`.
     pub fn set(&self, of_broker: usize, relaxed_upto: usize, idle_ms: i64) {
         self.of_broker.store(of_broker, Relaxed);
         self.relaxed_upto.store(relaxed_upto, Relaxed);
@@ -43,8 +44,8 @@ impl ProducerBudget {
 
     /// Limits the number of producers in a state during a replay. Call this after each batch.
     ///
-    /// The limit is twice the broker's budget, because a running log may exceed the budget a little. So a producer is
-    /// dropped only once that many newer producers follow it.
+    /// The limit is twice the number of producers that the whole broker should keep, because a running log may exceed
+    /// that number a little. A producer is dropped only once the state has that many newer producers.
     pub(crate) fn bound(&self, replayed: &mut Producers) {
         replayed.keep_latest(self.of_broker.load(Relaxed).saturating_mul(2));
     }

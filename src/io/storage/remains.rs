@@ -26,8 +26,8 @@ pub struct Remains {
     pub producer_id: ProducerId,
 }
 
-/// Reads the current logs of a log directory, each from its recovery point or an earlier producer snapshot on.
-/// Changes nothing.
+/// Reads the state of each log in a log directory, except future logs. Each log is read from its recovery point on, or
+/// from its newest producer snapshot if that is earlier. Changes no file.
 ///
 /// # Errors
 /// A directory or a segment cannot be read.

@@ -7,16 +7,16 @@
 //! still finds the disk full.
 //!
 //! For example, broker 1 has a disk of 100 GiB, so `ottla.disk.min.free.bytes` is 1 GiB by default. The levels are half
-//! of that apart. The topic `clicks` grows fast, and `orders` grows slowly.
+//! that amount apart, which is 512 MiB. The topic `clicks` grows fast, and `orders` grows slowly.
 //!
 //! 1. At 2.5 GiB free, the level is `Low`. Mirrors wait, as do repairs and moves of more than 128 MiB. Retention runs
 //!    every five seconds.
 //! 2. At 2 GiB, the level is `Tight`. The producers of `clicks` are refused, and those of `orders` continue.
 //! 3. If the free space still falls to 1 GiB, the level is `Full`, and the producers of `orders` are refused too.
 //!    Offset commits and the metadata log are still written.
-//! 4. The operator shortens the retention of `clicks`. Each of these levels ends only 256 MiB above its threshold, so
-//!    that producers do not stop and start all the time: `orders` is accepted again above 1.25 GiB, and `clicks` above
-//!    2.25 GiB.
+//! 4. The operator shortens the retention of `clicks`. A level ends only once the free space is 256 MiB above its
+//!    threshold, so that producers do not stop and start all the time: `orders` is accepted again above 1.25 GiB, and
+//!    `clicks` above 2.25 GiB.
 //!
 //! `rule` has the thresholds, `watch` measures twice a second and refills the reserve file, and `report` informs the
 //! operator. Between two measurements, a volume subtracts the bytes that the node writes.
@@ -93,7 +93,8 @@ pub struct Volume {
 pub struct Status {
     /// The level and the fastest-growing topics, which together decide who may write.
     pub shortage: Shortage,
-    /// The time until producers are refused; `None` if the free space is not shrinking, or that time is too far off.
+    /// The predicted time until producers are refused for lack of space. `None` if the free space is not shrinking, or
+    /// if that time is too far off to predict.
     pub full_in: Option<Duration>,
     /// The topics that have grown most, the fastest first.
     pub growing: Vec<GrowingTopic>,
@@ -164,8 +165,9 @@ impl Volume {
             return true;
         }
         let status = self.status.load();
-        // If more than one step was written since the last measurement, any topic may have become the fastest-growing
-        // one. Treat all topics as such until the next measurement.
+        // The fastest-growing topics are refused first. But if more bytes were written since the last measurement than
+        // lie between two levels, any topic may have become the fastest. So treat every topic as the fastest until the
+        // next measurement.
         let is_flood = writer == Writer::Client && self.written_after(&status) > status.thresholds.step;
         let is_fastest = is_flood || status.shortage.fastest.contains(topic);
         self.level().admits(writer, TopicKind::of(topic, is_fastest))
@@ -182,8 +184,8 @@ impl Volume {
             return Ok(());
         }
         let dir = self.dirs().next().map(PathBuf::from).unwrap_or_default();
-        // Report the total size, because work that gives up removes what it has written, and later starts from the
-        // beginning.
+        // Report the total size, not just `left`. Work that is refused, such as a compaction, removes what it has
+        // written, and later starts again from the beginning.
         Err(NoRoom { dir, work, size: done.saturating_add(left), lacking: (needed - balance).max(0).unsigned_abs() })
     }
 
@@ -236,8 +238,8 @@ impl Volume {
         self.max_segment_bytes.load(Relaxed)
     }
 
-    /// Returns true if the logs have not grown since the last measurement, and the room is more than a disk can write
-    /// within a few seconds.
+    /// Returns true if the logs have not grown since the last measurement, and the disk has so much free space that it
+    /// cannot run low within a few seconds.
     pub fn is_idle_with_room(&self) -> bool {
         const ROOM: i64 = 16 << 30;
         let status = self.status.load();

@@ -43,7 +43,9 @@ struct Known {
     /// From this offset on, the indexes and leader epochs may lag behind the batches after a crash.
     flushed: Offset,
     was_compacted: bool,
-    /// True if the first leader epoch must begin in a local segment: the log is neither tiered nor being trimmed.
+    /// True if the first segment should begin no later than the first leader epoch, so that a later beginning means
+    /// lost segments. That holds after a clean shutdown, for a log that has a checkpointed recovery point but no
+    /// checkpointed start offset. Such a log is not tiered, and starts at 0.
     starts_with_epochs: bool,
 }
 
@@ -111,7 +113,8 @@ impl LogDirCheck {
     /// checkpointed offsets, and that no segment is missing.
     ///
     /// # Errors
-    /// A file cannot be opened. A bad sector is a problem, and ends the check of its log.
+    /// A file cannot be opened. A bad sector is not an error: it is returned as a [`Problem`], and ends the check of
+    /// this log.
     pub fn check(&self, log: &Path) -> io::Result<LogCheck> {
         let name = log.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let partition = if let DirKind::Current(partition) = names::parse(name) { Some(partition) } else { None };

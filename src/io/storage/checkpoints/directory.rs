@@ -112,16 +112,16 @@ impl DirCheckpoints {
         Ok(())
     }
 
-    /// Drops the limit of a deleted log, and returns the checkpoints that still list the log. Those checkpoints must be
-    /// rewritten before a new log of the same name is created.
+    /// Forgets a deleted log, including any pending [`Limit`] on its offsets. Returns the checkpoints that still list
+    /// the log. Those checkpoints must be rewritten before a new log of the same name is created.
     pub fn forget(&self, at: &TopicPartition) -> Vec<&'static str> {
         let on_disk = self.on_disk.lock();
         self.limits.lock().remove(at);
         on_disk.iter().filter(|(_, offsets)| offsets.contains_key(at)).map(|(name, _)| *name).collect()
     }
 
-    /// Registers a limit for a log. If the log already has a pending limit, keeps the lower offsets.
-    /// [`DirCheckpoints::apply_limits`] updates the files.
+    /// Registers upper bounds for the checkpointed offsets of a log. If the log already has pending bounds, the lower
+    /// ones win. No file changes until [`DirCheckpoints::apply_limits`].
     pub fn limit(&self, at: &TopicPartition, limit: Limit) {
         let mut limits = self.limits.lock();
         let pending = limits.entry(at.clone()).or_insert(limit);
@@ -132,13 +132,13 @@ impl DirCheckpoints {
     /// Applies all pending limits at once, rewriting each file that has an offset above its log's limit.
     pub fn apply_limits(&self) -> Result<(), CheckpointError> {
         let mut on_disk = self.on_disk.lock();
-        // Keep `limits` locked until all files are written. This call writes the limits of other logs too, and those
-        // logs must not continue before their limits are on disk.
+        // Keep `limits` locked until all files are written. This call also lowers the checkpointed offsets of other
+        // logs, and those logs must not be truncated before their lower offsets are on disk.
         let mut limits = self.limits.lock();
         for name in ALL {
             let Some(stored) = on_disk.get_mut(name) else { continue };
-            // Lower the offsets in a copy, and update `stored` only after the write, so that the next call retries a
-            // failed write.
+            // Lower the offsets in a copy, and update `stored` only after the write. If the write fails, the next call
+            // then still sees the old offsets, and tries again.
             let mut lowered = None;
             for (at, limit) in &*limits {
                 let max_offset = if name == RECOVERY_POINT { limit.recovery_point } else { limit.end };

@@ -89,8 +89,9 @@ impl Log {
                 }
                 Err(error) => return Err(error.into()),
             };
-            // In leader epoch 0 there was no earlier leader, so no other broker can have lost this producer's earlier
-            // batches.
+            // An unknown producer that does not start at sequence number 0 is refused once, in case an earlier batch of
+            // that producer is still to come. Skip this check in leader epoch 0: there was no earlier leader, so no
+            // other broker can have lost the producer's earlier batches.
             if validated.origin == AppendOrigin::Client && epoch.0 > 0 {
                 let admitted = producers.admit(info, epoch, now);
                 self.producers.recount(&producers);
@@ -133,11 +134,12 @@ impl Log {
         Ok(appended)
     }
 
-    /// Appends batches fetched from the leader of `epoch`, with their offsets and epochs unchanged. An incomplete batch
-    /// at the end of `bytes` is ignored. The append stops at the first invalid batch; the next fetch starts there.
-    /// It also stops before a batch after a gap, unless the next batch confirms its base offset, or it is the only one.
-    /// The batches may exceed `segment.bytes`, because that limit may have been lowered since the leader accepted them
-    /// (KAFKA-17375).
+    /// Appends batches fetched from the leader of `epoch`, with their offsets and epochs unchanged. The batches may
+    /// exceed `segment.bytes`, because that limit may have been lowered since the leader accepted them (KAFKA-17375).
+    ///
+    /// The append stops before the first incomplete or invalid batch, and the next fetch starts there. If there are
+    /// several valid batches and the last one follows an offset gap, that batch is left for the next fetch too. Its
+    /// base offset may be damaged, and no later batch confirms it.
     ///
     /// # Errors
     /// Nothing was appended, because the first batch is corrupt ([`AppendError::Batch`]), is below the log end offset
@@ -171,9 +173,9 @@ impl Log {
 
     /// Like [`Log::append_as_follower`], for batches from a log whose log start offset is `source_start`.
     ///
-    /// That offset may lie inside a batch. The source still sends the whole batch, which may then begin below this
-    /// log's end offset. In that case this log starts over with the batch, provided that it is empty or has only
-    /// records that the source has deleted.
+    /// `source_start` may lie inside a batch. For example, this log ends at 105, the source starts at 105, and the
+    /// source sends the whole batch with offsets 100 to 109. This log then discards its content and starts over with
+    /// that batch. It does so only if it is empty, or if all its records lie below `source_start`.
     pub fn append_fetched(
         &self,
         bytes: &[u8],
@@ -195,8 +197,8 @@ impl Log {
         self.reset(beginning, now)?;
         self.sync_if_needed()?;
         let rest = &bytes[first.len()..];
-        // Only a disk error is returned here. If the rest has a gap or an invalid batch, the next fetch meets it again
-        // and handles it.
+        // Append the batches after the first one, and ignore any error but a disk error. If these batches have an
+        // offset gap or one is invalid, the next fetch gets them again and handles the problem.
         if Batch::first(rest).is_ok_and(|next| next.base_offset() == first.next_offset())
             && let Err(error @ AppendError::Storage(StorageError::Io(_))) = self.append_as_follower(rest, epoch, now)
         {
@@ -268,8 +270,9 @@ impl Log {
         }
         self.readers.note_append(first.base, now);
         let end = last.last().plus(1);
-        // The first unstable offset is published by now. Otherwise a follower's fetch could advance the high watermark
-        // first, which would move the last stable offset into an open transaction.
+        // Show the new log end offset to readers only now that `index_batches` has updated the first unstable offset.
+        // In the other order, a follower's fetch could advance the high watermark in between, and the last stable
+        // offset would move into an open transaction.
         self.view.extend(LogEnd { end, base: active.base, size: position + bytes });
         self.disk.write_back.note_append(&active, position..position + bytes);
         self.assert_invariants(writer);
@@ -340,8 +343,9 @@ fn place_all_replicated(
             Err(_) => break,
         }
     }
-    // Leave out a last batch that follows a gap, because no later batch confirms its base offset. The next fetch then
-    // begins in the gap, and the leader checks the gap (`gaps.rs`).
+    // Leave out the last batch if it follows an offset gap. The gap may come from a damaged base offset, which only a
+    // later batch would reveal. The next fetch then begins in the gap, which makes the leader check the batches on both
+    // sides of it (`gaps.rs`).
     if is_after_gap && placed.len() > 1 {
         placed.pop();
     }

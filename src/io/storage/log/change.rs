@@ -3,12 +3,12 @@
 //! Each change has three steps. It is computed without modifying the log, then published to readers atomically, and
 //! then carried out on the files.
 //!
-//! | change | after a crash on the way, the log |
+//! | change | what the next startup finds after a crash during the change |
 //! |---|---|
-//! | `Advance` | has the stored start, and all records from there on |
-//! | `DropSegments` | has the same start, and perhaps some of those segments |
-//! | `Truncate` | ends at a batch between the new end and the old one |
-//! | `Reset` | is the old one or the new one: the head file has the intent, and the next start finishes it |
+//! | `Advance` | The log starts at the last start offset that was stored, and has all records from there on |
+//! | `DropSegments` | The start offset is unchanged. Some of the dropped segments may still exist |
+//! | `Truncate` | The log ends at a batch boundary, somewhere between its new end and its old end |
+//! | `Reset` | Either nothing has changed, or the head file describes the reset, and the startup finishes it |
 
 pub(super) mod reset;
 mod truncate;
@@ -29,7 +29,8 @@ use super::{Log, ReadError, StorageError, Writer, head_file, snapshots};
 pub(super) enum Change {
     /// Raises the log start offset, at most to the high watermark. No segment is deleted yet.
     Advance(Offset),
-    /// Removes the segments that end at or below this offset. They are below the stored start, or in the tier.
+    /// Removes the segments that end at or below this offset. They must lie below the log start offset that is stored
+    /// on disk, or be in remote storage.
     DropSegments(Offset, Timestamp),
     /// Removes the records from this offset on.
     Truncate(Offset, Timestamp),
@@ -52,8 +53,8 @@ impl Log {
         Ok(self.apply(&mut writer, Change::Advance(offset))?)
     }
 
-    /// Adopts the high watermark and the log start offset of the log that this one replicates. The start is ignored
-    /// while it is above this log's high watermark.
+    /// Adopts the high watermark and the log start offset of the log that this one replicates. `start` is ignored while
+    /// it is above this log's high watermark.
     pub fn follow(&self, start: Offset, high_watermark: Offset) -> Result<(), StorageError> {
         self.set_high_watermark(high_watermark);
         match self.increment_log_start_offset(start) {
@@ -66,11 +67,13 @@ impl Log {
     /// `offset` is at or above the log end offset. A tiered log that has no segment for `offset` loses all records.
     ///
     /// The log then ends after its last remaining batch, which may be below `offset`. A follower must fetch the offsets
-    /// in between: only its leader knows whether they have records. Committed records are set aside, and leave the log
-    /// [short](Log::lost_end).
+    /// in between, because only its leader knows whether they have records.
+    ///
+    /// If committed records are removed, they are saved in `*.aside` files, and [`Log::lost_end`] reports the loss.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] while the log stays online: the segment must be mended first.
+    /// [`StorageError::Corrupt`] if the segment with `offset` is damaged. If the log is still online, the truncation
+    /// can be retried once that segment has been repaired.
     pub fn truncate_to(&self, offset: Offset, now: Timestamp) -> Result<bool, StorageError> {
         let mut writer = self.writer.lock();
         let has_records = offset < self.end_offset();
@@ -83,9 +86,9 @@ impl Log {
         self.apply(&mut self.writer.lock(), Change::Reset(beginning.into(), now))
     }
 
-    /// Records that the partition continues without the committed records at `offsets`. The log then stops being short,
-    /// which means that it no longer waits to get lost records back. An empty range records no loss, and only ends that
-    /// state. Does not wait for the disk.
+    /// Records that the partition continues without the committed records at `offsets`. The log then no longer waits to
+    /// get lost records back, so [`Log::lost_end`] returns `None`. With an empty range, the log stops waiting but
+    /// records no loss. Does not wait for the disk.
     pub fn give_up(&self, offsets: Range<Offset>, now: Timestamp) {
         if !offsets.is_empty() {
             let last = offsets.end.plus(-1);
@@ -95,13 +98,14 @@ impl Log {
         self.disk.has_new_starts.set();
     }
 
-    /// As [`Log::give_up`], but a short log stays short, and the caller logs the loss.
+    /// As [`Log::give_up`], but [`Log::lost_end`] is unchanged, and the caller logs the loss.
     pub fn note_dropped(&self, offsets: Range<Offset>, now: Timestamp) {
         self.view.publish(|shape| shape.head.note_dropped(offsets, now));
         self.disk.has_new_starts.set();
     }
 
-    /// Takes over the head of the log that this one replaces, except for its start offset, and stores the result.
+    /// Copies the [`Head`] of the log that this one replaces, which says what records that log has lost or dropped, and
+    /// stores the result. This log keeps its own start offset.
     pub(super) fn inherit_head(&self, replaced: Head) -> Result<(), StorageError> {
         self.view.publish(|shape| shape.head = Head { start: shape.head.start, ..replaced });
         self.store_head()
@@ -145,15 +149,16 @@ impl Log {
         if count == 0 {
             return Ok(());
         }
-        // Sync the first remaining segment's snapshot and the directory. That segment's name may be the only record of
-        // where the log ends: without it, offsets would begin at 0 again after a power cut. Its snapshot will be the
-        // only record of the earlier producers.
+        // Before deleting, sync the directory and the producer snapshot of the first remaining segment. If that segment
+        // is empty, only its file name tells where the log ends. If a power cut lost the file, offsets would begin at 0
+        // again. And the snapshot will be the only record of the producers that wrote to the deleted segments.
         if below >= self.recovery_point() && self.has_unflushed_segments() {
             snapshots::sync(&self.partition_dir, self.view.segments()[count].base)?;
             self.partition_dir.open("", host::fs::sync_dir)?;
         }
-        // The log will start in remote storage. If the checkpoints get lost, only the head file can tell that, so make
-        // sure that it exists.
+        // After this deletion, the log's oldest records exist only in remote storage, so the first local segment no
+        // longer shows the log start offset. Make sure that the head file has that offset, in case the checkpoints get
+        // lost.
         if below > self.start_offset() && !host::fs::exists(self.partition_dir.path(head_file::HEAD_FILE)) {
             let stored = self.head_file.lock();
             self.write_head(&stored, None)?;
@@ -190,8 +195,8 @@ impl Log {
         Err(self.fail(error))
     }
 
-    /// Writes a head file for a log that has no other replica, unless the file exists. With that file, the loss of the
-    /// first segments is noticed even after a crash.
+    /// Stores the log start offset in the head file, if the log has no other replica and that file does not exist yet.
+    /// A startup can then tell that the first segments were lost and not deleted, even after a crash.
     pub(super) fn store_first_head(&self) {
         if self.config.load().is_replicated {
             return;
@@ -210,8 +215,8 @@ impl Log {
     pub(super) fn write_head_if_changed(&self) -> io::Result<()> {
         let mut stored = self.head_file.lock();
         let head = self.view.head();
-        // If a reset has failed and taken the log offline, the head file describes that reset. Do not overwrite it, so
-        // that the next startup can finish the reset.
+        // If a reset has failed and taken the log offline, the head file describes that reset. Do not overwrite the
+        // file, so that the next startup can finish the reset.
         if head == *stored || self.is_offline() {
             return Ok(());
         }

@@ -5,15 +5,19 @@
 //! returns [`CleanStep::Done`] or an error. A compaction has three stages:
 //!
 //! 1. `Map` checks and reads the dirty segments, and stores the last offset of each key in the offset map.
-//! 2. `CheckMarkers` checks the later segments that have the markers of the mapped transactions.
+//! 2. `CheckMarkers` looks for damage in the later segments that have the commit or abort markers for those records.
 //! 3. `Copy` rewrites all segments up to the last mapped offset, drops the superseded records, merges small
 //!    segments, and swaps the new segments in.
 //!
-//! If disk space is low, `Copy` first reads each group of segments without writing (a [`Trial`]). It then leaves the
-//! group as it is in three cases: the group would lose no record; its copy does not fit on the disk; or the compaction
-//! is not due yet, the group would free little space, and the offset map is not full. In the last two cases superseded
-//! records remain, and the compaction is *partial*. From then on it keeps all tombstones and markers as they are, and
-//! it does not advance the cleaner checkpoint.
+//! If disk space is low, `Copy` first does a dry run over each group of segments (a [`Trial`]). It then leaves the
+//! group as it is in three cases:
+//!
+//! - The group would lose no record.
+//! - The compacted copy of the group does not fit on the disk.
+//! - The compaction is not due yet, the group would free little space, and the offset map is not full.
+//!
+//! In the last two cases superseded records remain, and the compaction is *partial*. From then on it keeps all
+//! tombstones and markers as they are, and it does not advance the cleaner checkpoint.
 //!
 //! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. No data is lost.
 
@@ -56,8 +60,8 @@ use segment_reader::SegmentReader;
 pub(super) use state::CompactionState;
 use transactions::Transactions;
 
-/// A compaction that runs early to free space copies at most this many bytes per byte freed, unless its offset map is
-/// full.
+/// A compaction that is not due yet, and runs only to free disk space, skips a group of segments if it would copy more
+/// than this many bytes for each byte freed. The limit does not apply if the offset map is full.
 const MAX_COPIED_PER_FREED: u64 = 10;
 
 /// Limits of one compaction (`CleanerConfig`).
@@ -283,9 +287,11 @@ impl Cleaning {
         })
     }
 
-    /// Sets the offset up to which all other replicas are compacted. A tombstone or marker is kept until those replicas
-    /// have removed the records that it deletes or aborts. Until then, they may still serve these records, or supply
-    /// them for a repair.
+    /// Sets the offset up to which all other replicas are compacted.
+    ///
+    /// This replica keeps a tombstone until the other replicas have removed the records that the tombstone deletes.
+    /// Likewise, it keeps a marker until they have removed the transaction's records. Until then, those replicas may
+    /// still serve the records, or supply them for a repair.
     pub fn set_compacted_elsewhere(&mut self, offset: Offset) {
         self.compacted_elsewhere = offset;
     }
@@ -296,11 +302,12 @@ impl Cleaning {
     }
 
     /// Marks the compaction as early: it is not due yet, and runs only because disk space is low. An early compaction
-    /// copies only the groups that free enough space to be worth copying.
+    /// copies only those groups of segments in which it frees enough space.
     ///
-    /// If the offset map is full, those groups are copied too. A pass that left a group out would not advance the
-    /// cleaner checkpoint, so the next pass would map the same keys again, and no pass would reach the later keys. The
-    /// copying is no extra work, because the regular compaction would have needed the same pass.
+    /// If the offset map is full, even the groups that free little space are copied. A pass that leaves a group out
+    /// does not advance the cleaner checkpoint. So the next pass would fill the map with the same keys again, and no
+    /// pass would reach the later keys. The copying is no extra work, because the regular compaction would have needed
+    /// the same pass.
     pub fn set_early(&mut self) {
         self.is_early = true;
     }
@@ -332,8 +339,9 @@ impl Cleaning {
         }
     }
 
-    /// Ends the `Map` stage. Finds the last abort marker of a mapped transaction, because every `.txnindex` that lists
-    /// a mapped record as aborted has to be checked.
+    /// Ends the `Map` stage, and finds the last abort marker of any transaction in the mapped segments. The next stage
+    /// checks the segments up to that marker, because their `.txnindex` files decide which of the mapped records are
+    /// removed as aborted.
     fn end_mapping(&mut self) -> Result<CleanStep, CleanError> {
         let mut last_abort = Offset::NONE;
         if self.checks.upto < self.range.first_uncleanable {
@@ -514,8 +522,8 @@ impl Cleaning {
             }
             let epoch = batch.leader_epoch();
             let has_other_epoch = epoch.0 != -1 && log.epoch_at(batch.base_offset()).is_some_and(|it| it != epoch);
-            // An epoch that differs from the cache may be damage, but is normal in files that were restored into a new
-            // topic. Only a full check of the segment can tell which.
+            // The batch's leader epoch differs from the one in the epoch cache. That may be damage, but it is normal in
+            // files that were restored into a new topic. Only a full check of the segment can tell the two cases apart.
             if has_other_epoch && group.checked != Some(segment.base) {
                 let mut checks = Checks::starting_at(segment.base);
                 while checks.upto == segment.base {
@@ -628,8 +636,8 @@ impl SegmentGroup {
 
 impl Drop for Cleaning {
     fn drop(&mut self) {
-        // Dropping the current stage removes its unfinished files. Do that before clearing `cleaning`, because the next
-        // compaction may create files with the same names.
+        // Dropping the current stage removes its unfinished files. Do that before letting the next compaction start,
+        // because it may create files with the same names.
         self.stage = Stage::Copy { left: VecDeque::new(), group: None };
         self.log.compaction.release();
     }

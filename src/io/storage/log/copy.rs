@@ -66,8 +66,9 @@ impl Log {
     /// Does one copy step. If this future log diverges from `current`, truncates it. Otherwise copies up to
     /// `max_bytes`, or one batch if that is larger. Also copies the high watermark and the log start offset.
     pub fn copy_from(&self, current: &Self, max_bytes: usize, now: Timestamp) -> Result<CopyStep, CopyError> {
-        // Read the high watermark before comparing the logs. The comparison says nothing about records that are
-        // replaced and committed afterwards.
+        // Read the high watermark of `current` before comparing the two logs. After the comparison, `current` may be
+        // truncated, and may commit other records at the same offsets. A high watermark that was read later would mark
+        // this log's outdated records as committed.
         let (committed, has_mirrored_tail) = (Log::high_watermark(current), current.repair().has_mirrored_tail());
         let copied = self.size();
         let room = self.disk.volume.claim_room(self.dir(), copied, current.size().saturating_sub(copied));
@@ -142,8 +143,9 @@ impl Log {
         Ok(None)
     }
 
-    /// Copies the state that does not come with the records: the head, the cleaner checkpoint, the highest remote
-    /// offset, and a leader epoch that has no records yet. Called once this future log has caught up with `current`.
+    /// Copies the state that does not come with the records: the [head](Log::head) (which records were lost or
+    /// dropped), the cleaner checkpoint, the highest remote offset, and a leader epoch that has no records yet. Called
+    /// once this future log has caught up with `current`.
     ///
     /// # Errors
     /// The disk failed.

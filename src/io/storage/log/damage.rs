@@ -31,12 +31,12 @@
 //! | step | modules |
 //! |---|---|
 //! | read bytes that may be wrong | `window` |
-//! | judge one batch | `walk`, with `ahead` for gaps |
-//! | judge a segment and its indexes | `survey`, with `aborted` |
-//! | notice damage | `on_read`, `watcher`, `check` (the scrubber), `at_load` with `torn` |
-//! | mend it alone | `mending`, `rewrite` |
+//! | check one batch | `walk`; `ahead` checks an offset gap before the batch |
+//! | check a segment and its indexes | `survey`; `aborted` checks the `.txnindex` |
+//! | notice damage | `on_read`, `watcher` and `check` (the scrubber) while running; `at_load` and `torn` at startup |
+//! | repair a segment without another replica | `mending`, `rewrite` |
 //! | close a hole | `filling`, `salvage`, and then `replay` for the producer state |
-//! | remember | `gap_file`, `aside` |
+//! | keep evidence on disk | `gap_file` for which gaps are holes, `aside` for the removed bytes |
 
 pub(super) mod aborted;
 mod ahead;
@@ -115,7 +115,8 @@ pub(super) struct Condition {
 /// The part of a log's state that concerns damage, besides the [`Condition`] of each segment.
 #[derive(Debug)]
 pub(super) struct Damage {
-    /// False until a segment is suspect or has a hole. This saves looking through the segments of a sound log.
+    /// Set once damage is found or suspected in any segment. While it is false, queries for damage need not look
+    /// through the segments.
     may_exist: AtomicBool,
     gaps: Mutex<GapFile>,
     /// Held while `gaps` are written.
@@ -201,7 +202,8 @@ impl Repair<'_> {
         self.log.view.segments().iter().filter(|segment| segment.condition.lock().is_suspect).count()
     }
 
-    /// Returns true if a segment is suspect because the disk has refused a read, which may work the next time.
+    /// Returns true if a segment is waiting to be examined because a read of it failed with a disk error. The same read
+    /// may work the next time.
     pub(super) fn has_read_errors(&self) -> bool {
         self.log.view.segments().iter().any(|segment| segment.condition.lock().had_read_error)
     }
@@ -244,8 +246,8 @@ impl Repair<'_> {
         condition.search = if condition.missing_from.is_some() { search } else { Search::New };
     }
 
-    /// Turns the offsets between `from` and the first local segment into a hole. The caller has found that remote
-    /// storage lacks these offsets, which a tiered log cannot tell by itself.
+    /// Marks the offsets between `from` and the first local segment as lost (a [`Hole`]), so that they get repaired.
+    /// The caller has found that remote storage lacks these offsets, which a tiered log cannot tell by itself.
     pub fn report_missing_head(&self, from: Offset, now: Timestamp) -> Result<(), StorageError> {
         let mut writer = self.log.writer.lock();
         self.log.check(&writer)?;
@@ -271,8 +273,8 @@ impl Repair<'_> {
         error
     }
 
-    /// Signals that the log may have damage. Call this after changing a segment's condition, or the change may go
-    /// unnoticed.
+    /// Signals that the log may have damage. Call this after marking a segment as damaged or as lacking records.
+    /// Otherwise the damage may never be repaired.
     pub(super) fn announce_damage(&self) {
         self.log.damage.may_exist.store(true, SeqCst);
         self.log.disk.has_damage.set();
@@ -285,7 +287,8 @@ impl Repair<'_> {
         self.log.damage.is_reported.store(false, SeqCst);
     }
 
-    /// Returns the empty segment at `offset`, which lies in a hole or below the first segment, and creates it if needed.
+    /// Returns an empty segment with the base offset `offset`, and creates it if needed. The segment stands in for the
+    /// lost records from `offset` to the next segment. `offset` must lie in a hole, or below the first segment.
     pub(super) fn split_hole(&self, writer: &mut Writer, offset: Offset, now: Timestamp) -> io::Result<Arc<Segment>> {
         let (neighbour, _) = self.log.view.segment_with(offset);
         if neighbour.base == offset {
@@ -300,8 +303,9 @@ impl Repair<'_> {
         let at = self.log.view.segments().partition_point(|segment| segment.base < offset);
         self.log.view.splice(at..at, std::slice::from_ref(&empty));
         if at == 0 {
-            // The highest remote offset was worked out from the old first segment on. Forget it, because remote storage
-            // lacks the records that a repair puts below that segment.
+            // Forget the highest remote offset, which would let retention delete all local segments below it. It was
+            // computed starting from the old first segment. A repair will put records below that segment, and remote
+            // storage lacks those records.
             *self.log.highest_remote.lock() = None;
         }
         if neighbour.missing_from() == Some(offset) {

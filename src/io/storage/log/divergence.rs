@@ -9,19 +9,24 @@
 //! Uncommitted records, and records lost in an unclean election, then show up as an ordinary divergence, even to a
 //! follower on Apache Kafka.
 //!
-//! **The cleaners of Kafka, and of Ottla up to 0.4.0, do leave such gaps,** and a leader cannot tell them from harmless
-//! gaps. So the leader orders no truncation. If a follower's log ends in a gap before a later epoch, the leader only
-//! reports that to the follower (`CompactedTail`). Such a follower is out of sync, because every gap lies below a
-//! committed batch. It may therefore drop its records above its high watermark. It keeps those below
-//! (`replicas/fetchers/truncation.rs`), which are wrong only if the gap hides an unclean election.
+//! **The cleaners of Kafka, and of Ottla up to 0.4.0, do leave such gaps.** A leader cannot tell them from harmless
+//! gaps, so it does not order a follower to truncate. If a follower's log ends in a gap before a later epoch, the
+//! leader only reports that to the follower (`CompactedTail`).
+//!
+//! Every gap lies below a committed batch, which such a follower lacks. So the follower is out of sync, and may safely
+//! drop its records above its high watermark. It keeps the records below its high watermark
+//! (`replicas/fetchers/truncation.rs`). Those are wrong only if the gap hides an unclean election.
 
 use model::{LeaderEpoch, Offset};
 
 use super::{Log, ReadError, StorageError};
 
 impl Log {
-    /// Checks another replica whose leader epochs agree with this log's, given its last `epoch` and its `end` offset.
-    /// If `end` lies in a gap after this log's last batch of that epoch, returns the offset at which the gap begins.
+    /// Checks whether another replica's log ends inside a gap that compaction has left in this log, so that its last
+    /// records cannot be compared with this log. `epoch` and `end` are that replica's last leader epoch and end offset,
+    /// and its epochs must agree with this log's.
+    ///
+    /// If `end` lies in a gap after this log's last batch of `epoch`, returns the offset at which the gap begins.
     ///
     /// # Errors
     /// The read failed.
@@ -38,8 +43,8 @@ impl Log {
             // The log start offset may have moved meanwhile.
             Ok(_) if end <= self.local_start_offset() => Ok(None),
             Ok(proven) => Ok((proven < end).then_some(proven)),
-            // Neither error shows a gap. If the error affects the other replica, its read of the records will report
-            // it.
+            // These errors are no evidence of a gap, so report none. If the same error affects the records that the
+            // other replica wants, the read of those records will report it.
             Err(ReadError::OutOfRange { .. } | ReadError::Storage(StorageError::Corrupt(_))) => Ok(None),
             Err(error) => Err(error),
         }

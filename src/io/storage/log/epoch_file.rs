@@ -56,7 +56,8 @@ impl LeaderEpochs {
     /// Notes in memory that `epoch` starts at `start`.
     pub(super) fn add(&self, epoch: LeaderEpoch, start: Offset) {
         let mut epochs = self.write();
-        // Only an epoch that follows earlier ones may be written late. The first entry also tells where the log starts.
+        // Writing the file may be delayed only if the new epoch comes after earlier ones. The first entry must be
+        // written before the next append, because a startup also uses it to find where the log starts.
         let follows = epochs.earliest().is_some_and(|(_, first)| first < start) && epochs.latest_epoch() < Some(epoch);
         if epochs.assign(epoch, start) {
             let mut file = self.file.lock();
@@ -116,8 +117,9 @@ impl Log {
         writer.unsynced.epochs = true;
         *self.epochs.file.lock() = EpochFile::Current;
         let text = self.epochs.read().to_checkpoint();
-        // Sync the content if the log starts below its first segment, even if it has just stopped being tiered. After a
-        // crash it may be tiered again, and could not rebuild a torn file from its local segments.
+        // Sync the file if the stored log start offset lies below the first local segment, because a torn file could
+        // not be rebuilt from the local segments. Do so even if tiering has just been turned off: after a crash, the
+        // log may be opened as tiered again.
         if self.durability.has_checkpoints() && self.stored_start_offset() < self.first_segment_base() {
             return host::fs::write_whole(self.partition_dir.path(files::EPOCHS), text.as_bytes());
         }

@@ -140,8 +140,9 @@ impl Log {
         Ok(())
     }
 
-    /// Updates the stored list of the segments that have a `.txnindex`. This must happen before the recovery point
-    /// passes those segments, because recovery then no longer rebuilds their indexes.
+    /// Updates the file that lists the segments with a `.txnindex`, from which a startup can tell that such an index
+    /// was lost. A segment must be listed before the recovery point passes it, because from then on recovery does not
+    /// rebuild its indexes.
     pub(super) fn list_segments(&self, writer: &mut Writer) -> io::Result<()> {
         let list = SegmentList::of_open(&self.view.segments());
         if self.durability.has_checkpoints() && list.with_aborted != writer.listed_with_aborted {
@@ -151,8 +152,10 @@ impl Log {
         Ok(())
     }
 
-    /// Notes that this replica has been in sync. A high watermark of 0 is checkpointed only from then on. So the next
-    /// startup can tell an empty partition from an empty log that was created in place of a lost one.
+    /// Notes that this replica has been in sync. Until then, a high watermark of 0 is left out of the checkpoint.
+    ///
+    /// So if the next startup finds an empty log with a checkpointed high watermark, the partition really was empty. An
+    /// empty log without one may have been created in place of a lost log.
     pub(crate) fn note_has_been_in_sync(&self) {
         if !self.damage.has_been_in_sync.swap(true, Ordering::AcqRel) {
             self.disk().has_new_high_watermarks.set();

@@ -37,8 +37,9 @@ impl Segment {
         Ok(Tail { next_offset: end, end: limit })
     }
 
-    /// Returns true if the `batch` at `position` has a wrong base offset: it does not begin at `expected`, but the next
-    /// batch begins where it would if `batch` did.
+    /// Returns true if the `batch` at `position` has a wrong base offset. `expected` is the end offset of the batch
+    /// before it. For example, `expected` is 100 and `batch` has 10 offsets. If `batch` claims to begin at 500 but the
+    /// next batch begins at 110, then 500 is wrong.
     pub(super) fn is_misplaced(&self, batch: &Batch<'_>, position: u64, expected: Offset) -> io::Result<bool> {
         if batch.base_offset() == expected {
             return Ok(false);

@@ -1,12 +1,15 @@
-//! Stores the [`Head`] of a log, and any reset that is in progress. The file is created when the head first changes,
-//! when the log first deletes local segments that are in remote storage, or when a log without other replicas rolls.
+//! The head file stores a log's [`Head`]: where the log starts, why, and which committed records it has lost.
+//!
+//! While the log is being reset (emptied to start over), the file also has the state to start over with. The file is
+//! created when the head first changes, when the log first deletes local segments that are in remote storage, or when a
+//! log without other replicas rolls. An example:
 //!
 //! ```text
-//! start 300 trimmed
-//! had 512                          the log is short while it ends below this offset
-//! dropped 400 420 1700000000000    first offset, end, time; a line for each stretch
-//! reset 300 4 56                   base offset, and the sizes of the leader epochs and the producer snapshot
-//!                                  after an empty line: those two, and the first batch
+//! start 300 trimmed                the log starts at 300, because the earlier records were deleted
+//! had 512                          the log once reached 512, so it lacks records while it ends below that
+//! dropped 400 420 1700000000000    offsets 400 to 419 were given up at this time; one line for each range
+//! reset 300 4 56                   a reset to base offset 300; the epochs take 4 bytes, and the snapshot 56
+//!                                  after an empty line: the leader epochs, the producer snapshot, the first batch
 //! ```
 
 use std::io;
@@ -64,8 +67,8 @@ impl HeadFile {
     }
 }
 
-/// Replaces the file durably. If `reset` is given, the next startup discards all segments and starts the log over with
-/// that beginning.
+/// Replaces the file durably. If `reset` is given, the next startup discards all segments, and starts the log over with
+/// the offset, leader epochs and producer state in `reset`.
 pub(super) fn write(dir: &PartitionDir, head: &Head, reset: Option<&Beginning>) -> io::Result<()> {
     let bytes = own_file::framed(&encode(head, reset));
     dir.open(HEAD_FILE, |path| host::fs::write_atomically(path, &bytes))

@@ -1,7 +1,8 @@
 //! Compares and replaces the uncommitted batches that a mirror has copied from a compacted log.
 //!
-//! Two successive leaders may copy the same offsets, one before and one after the source compacts them. Both logs then
-//! have the source's leader epochs, so only a comparison of the bytes shows that the logs differ.
+//! Two successive leaders of the mirrored partition may copy the same offsets, one before and one after the source
+//! compacts them. Their logs then differ. But both logs have the source's leader epochs, so the usual check of the
+//! epochs finds no divergence. Only a comparison of the bytes does.
 
 use bytes::{Buf, Bytes};
 use model::batch::{Batch, Batches};
@@ -10,8 +11,9 @@ use model::{LeaderEpoch, Offset, Timestamp};
 use super::{AppendError, Log, ReadError, StorageError};
 
 impl Log {
-    /// Stores [`Repair::has_mirrored_tail`] on disk, because the mirror may have ended by the time that a stopped
-    /// replica comes back.
+    /// Records whether the uncommitted batches may have been copied by a mirror: see [`Repair::has_mirrored_tail`]. The
+    /// flag is stored on disk, because a replica that was stopped must still know this if the mirror has ended
+    /// meanwhile.
     ///
     /// # Errors
     /// The disk failed.
@@ -67,8 +69,8 @@ impl Log {
             self.append_as_follower(batch?.bytes(), epoch, now)?;
         }
         self.flush(self.end_offset())?;
-        // Restore the log start offset and the high watermark. The truncation may have lowered either, if it lay in a
-        // gap or inside the first replaced batch.
+        // Restore the log start offset and the high watermark. The truncation ends the log at a batch boundary, which
+        // may lie below `from`, so it may have lowered either offset.
         Ok(self.follow(start, high_watermark)?)
     }
 }

@@ -1,7 +1,7 @@
 //! Opens or creates a log, ready for appends (`UnifiedLog.create`, `LogLoader`).
 //!
-//! First, any interrupted swap or reset is finished. Then `survey` reads the files, `plan` decides what to change, and
-//! `apply` changes the files.
+//! First, any work that a crash has interrupted is finished: swapping in compacted segments, or emptying the log to
+//! start over. Then `survey` reads the files, `plan` decides what to change, and `apply` changes the files.
 
 mod apply;
 mod derived;
@@ -181,8 +181,8 @@ impl Log {
         let load =
             || Opening { options: &options, dir: &partition_dir, now, log: LoadedLog::default() }.load(head.clone());
         let loaded = match load() {
-            // The survey looks for bad sectors above the checkpoints only after a read error. One has now occurred, so
-            // try again.
+            // The first attempt has hit a read error. Segments above the checkpointed offsets are searched for bad
+            // sectors only once such an error is known, so a second attempt may succeed.
             Err(OpenError::Corrupt(_)) if partition_dir.had_read_error.load(Ordering::SeqCst) => load()?,
             loaded => loaded?,
         };
@@ -190,12 +190,14 @@ impl Log {
         let checkpointed_start = options.log_start;
         let log = Self::assemble(options, partition_dir, topic_id, loaded, now)?;
         if log.lost_end().is_some() && !log.config().is_replicated {
-            // Apply the checkpointed log start offset. The directory may come from a backup, and there is no other
-            // replica to tell this log about later deletions.
+            // This log has lost its newest records, so its directory may have been restored from a backup, with records
+            // that were deleted since. No other replica can tell it about those deletions, so apply the log start
+            // offset from the checkpoint.
             log.follow(checkpointed_start.min(log.high_watermark()), log.high_watermark())?;
         }
         if may_have_gaps {
-            // The first stored recovery point must lie beyond the gaps. Otherwise the next startup would mistake them
+            // This compacted log has no recovery point on disk yet. Flush it, so that the first recovery point to be
+            // stored lies above the offset gaps from compaction. Otherwise the next startup would mistake those gaps
             // for lost records.
             log.flush_sealed()?;
         }

@@ -1,10 +1,11 @@
 //! Keeps segment files open between uses, within the process's limit on open files. So a broker can have more
 //! partitions than file descriptors.
 //!
-//! This cache may use a third of the limit. Responses keep files open until they are sent. All open files together may
-//! use half of the limit, and the cache shrinks to make room for the responses. The rest is for sockets, and for files
-//! that are open only briefly. If sockets take more, the cache shrinks further, and the listeners leave the
-//! [reserved](host::limits::Reserved) descriptors free.
+//! This cache may use a third of the limit. Fetch responses also keep files open, until they are sent. All open files
+//! together may use half of the limit, so the cache shrinks to make room for the responses.
+//!
+//! The other half is for sockets, and for files that are open only briefly. If sockets take more than that, the cache
+//! shrinks further. Clients' connections never get the last descriptors: see [`Reserved`](host::limits::Reserved).
 
 use std::collections::VecDeque;
 use std::io;
@@ -20,7 +21,8 @@ const RETRIES: usize = 32;
 
 /// The limit on open files when the first log was used. A node has raised it by then.
 static LIMIT: PerProcess<usize> = PerProcess::new(|| usize::try_from(host::limits::open_files()).unwrap_or(usize::MAX));
-/// Every slot with an open file, in the order of eviction. It may also have slots that were closed or dropped.
+/// The cache entries with an open file, in the order in which they will be evicted. The queue may also have entries
+/// whose file was closed, or that were dropped.
 static QUEUE: PerProcess<Mutex<VecDeque<Weak<Slot>>>> = PerProcess::new(Mutex::default);
 
 /// Returns true if a read should be copied to memory, so that it does not hold its file.
@@ -94,7 +96,8 @@ fn close_one() -> bool {
     after < before
 }
 
-/// Adds a slot. If the queue is full, takes out one that was not used lately, and returns its file.
+/// Adds a cache entry to the queue. If the queue is full, evicts an entry that was not used lately, and returns that
+/// entry's file for the caller to close.
 fn enqueue(queue: &mut VecDeque<Weak<Slot>>, new: &Arc<Slot>, capacity: usize) -> Option<Arc<File>> {
     // Purge dropped slots only when the queue would grow, to amortize the cost.
     if queue.len() == queue.capacity() {

@@ -11,8 +11,8 @@ use model::Offset;
 
 use super::segment::Segment;
 
-/// Of the appended boundaries, one is kept about every this many bytes. So each boundary lies less than this far after
-/// a kept one.
+/// The distance in bytes between the batch boundaries that are remembered from appends. Every other batch boundary lies
+/// less than this far after a remembered one.
 pub(super) const SPACING: u64 = 64 << 10;
 /// The number of newest boundaries that are all kept. The high watermark is usually among them.
 const NEWEST: usize = 32;
@@ -20,8 +20,8 @@ const NEWEST: usize = 32;
 const BOOKMARKS: usize = 16;
 /// Spaced boundaries are counted and forgotten in blocks of this many.
 const BLOCK: usize = 16;
-/// The maximum number of blocks in all segments together. They take 4 MiB, and cover at least the last 16 GiB that were
-/// appended.
+/// Limits the batch boundaries that all segments together remember, in blocks of [`BLOCK`] boundaries. At this limit
+/// they take 4 MiB of memory, and cover at least the last 16 GiB that were appended.
 const MAX_BLOCKS: usize = 16 << 10;
 
 /// The owner of each block, oldest first.
@@ -107,8 +107,8 @@ impl Positions {
         self.newest.iter().rfind(|boundary| boundary.offset == offset).map(|boundary| boundary.position)
     }
 
-    /// Returns the last boundary at or before `position`. If `may_fall_short` is true, the result may instead be up to
-    /// [`SPACING`] bytes before that boundary.
+    /// Returns the last batch boundary at or before `position`, if it is known. If `may_fall_short` is true, an earlier
+    /// boundary is good enough, up to [`SPACING`] bytes before the exact one.
     pub(super) fn floor(&self, position: u64, may_fall_short: bool) -> Option<Boundary> {
         let floor = |boundaries: &VecDeque<Boundary>| {
             boundaries
@@ -133,8 +133,8 @@ impl Positions {
         self.bookmarks.push_back((end, 1));
     }
 
-    /// Returns the position of `offset` if a read has ended there. Each bookmark that a read has left can be taken
-    /// once.
+    /// Returns the file position of `offset` if an earlier read has ended there. The position is returned only once for
+    /// each read that has ended there.
     pub(super) fn take_bookmark(&mut self, offset: Offset) -> Option<u64> {
         let at = self.bookmarks.iter().position(|(boundary, _)| boundary.offset == offset)?;
         let (Boundary { position, .. }, ref mut readers) = *self.bookmarks.get_mut(at)?;

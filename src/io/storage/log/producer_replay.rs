@@ -16,8 +16,8 @@ use super::segment::Segment;
 /// each segment that is replayed from its base offset. Corruption must not prevent the log from opening, so corrupt
 /// batches are skipped. If a batch cannot be parsed at all, the rest of its segment is skipped too.
 ///
-/// Returns the base offset of the first segment that has a hole or skipped batches. A segment with skipped batches is
-/// marked as suspect.
+/// Returns the base offset of the first segment in which batches were skipped, or are missing because of earlier
+/// damage. A segment with skipped batches is marked for examination.
 pub(super) fn advance(
     producers: &mut Producers,
     segments: &[Arc<Segment>],
@@ -69,9 +69,9 @@ fn replay(producers: &mut Producers, segment: &Segment, upto: Offset) -> io::Res
 /// Ends the transactions that compaction has removed completely. A snapshot from before a transaction's marker lists
 /// the transaction as open, and the replay cannot find the removed marker.
 ///
-/// The cleaner passes only transactions that have ended, and removes a marker only after all batches of its
-/// transaction. So a transaction is over if it began below `cleaned_below` and has no batch left. Whether it committed
-/// or aborted then affects no record.
+/// The cleaner never compacts past the start of an open transaction, and it removes a marker only after all batches of
+/// the marker's transaction. So a transaction is over if it began below `cleaned_below` and has no batch left. With no
+/// records left, it does not matter whether it committed or aborted.
 pub(super) fn end_compacted_transactions(
     producers: &mut Producers,
     segments: &[Arc<Segment>],

@@ -10,8 +10,8 @@ use replication::producers::{ActiveProducer, ProducerError, Producers};
 use super::{Log, Writer};
 use crate::producer_budget::ProducerBudget;
 
-/// The producer state of a log. It changes under the writer lock, except when the high watermark advances, which must
-/// not wait for a write.
+/// The producer state of a log. Changes to it hold the writer lock. The exception is the update after the high
+/// watermark advances, because that must not wait for a write.
 #[derive(Debug)]
 pub(super) struct ProducerState {
     state: Mutex<Producers>,
@@ -61,9 +61,9 @@ impl ProducerState {
         result
     }
 
-    /// Replaces the state, and calls `publish` under the same lock. `publish` replaces the records, and returns the new
-    /// high watermark. During the switch, the last stable offset passes no open transaction of the old or the new
-    /// state.
+    /// Replaces the producer state, and calls `publish` under the same lock. `publish` must show the matching records
+    /// to readers, and return the new high watermark. During the switch, the last stable offset stays at or below the
+    /// start of every transaction that is open in either the old or the new state.
     pub(super) fn replace_during(&self, mut new: Producers, publish: impl FnOnce() -> Offset) {
         self.budget.fit(&mut new, self.held());
         self.change(|producers| {
@@ -98,8 +98,8 @@ impl Log {
     /// Like [`Log::producers_below`], for sending to another broker. Returns `None` if the state may be incomplete, or
     /// includes an uncommitted batch.
     ///
-    /// An uncommitted batch may be in no other log. A broker that learned of it would drop the batch's retry as a
-    /// duplicate, and the records would be lost.
+    /// An uncommitted batch may exist only in this log. If the other broker had that batch in its producer state, it
+    /// would discard the producer's retry as a duplicate, although it lacks the records.
     pub fn sure_producers_below(&self, offset: Offset) -> Option<Producers> {
         let committed = self.high_watermark();
         let is_complete = self.repair().producers_invalid_from().is_none_or(|from| from >= offset);

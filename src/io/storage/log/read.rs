@@ -1,5 +1,5 @@
-//! Finds the byte range of a segment file that a read returns. Uses only the indexes and a few batch headers, unless
-//! the batches are to be checked.
+//! Finds the byte range of a segment file that a read returns. Normally this needs only the indexes and a few batch
+//! headers. The batches themselves are read only to check them for damage.
 
 use std::cell::Cell;
 use std::io;
@@ -61,8 +61,9 @@ impl Slice {
         Ok(bytes.into())
     }
 
-    /// Cuts off all batches after the first unusual one. Blocks on the disk. If a header is damaged, the slice stays as it
-    /// is, so that whoever reads the batches finds the damage.
+    /// Ends the slice after its first *unusual* batch: one that has no records, or is a control batch outside a
+    /// transaction. Blocks on the disk. If a header is damaged, the slice stays as it is, so that whoever reads the
+    /// batches finds the damage.
     pub(super) fn through_first_unusual(self) -> io::Result<Self> {
         let Some(file) = &self.file else { return Ok(self) };
         if self.is_known_ordinary {
@@ -86,8 +87,8 @@ impl Slice {
         Ok(Self { len, ends_at_roll: false, next_offset: unusual.last_offset.plus(1), ..self })
     }
 
-    /// Returns the boundaries of the batches, from their headers, up to the first batch that reaches `upto`
-    /// (exclusive). Blocks on the disk.
+    /// Reads the batch headers of the slice, and returns the offsets and byte range of each batch. Stops after the
+    /// first batch whose end offset is at least `upto`. Blocks on the disk.
     pub fn boundaries(&self, upto: Offset) -> io::Result<Vec<Boundary>> {
         let Some(file) = &self.file else { return Ok(Vec::new()) };
         let mut headers = BatchHeaders::of_any_segment(file, self.position, self.position + u64::from(self.len));
@@ -143,8 +144,8 @@ impl Log {
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if `from` is below the local log start offset or above the log end offset;
-    /// [`StorageError::Corrupt`] if the position of `from` cannot be found, its batch has a wrong base offset, or it
-    /// lies in a hole.
+    /// [`StorageError::Corrupt`] if the position of `from` cannot be found, if its batch has a wrong base offset, or if
+    /// its record was lost to damage.
     pub fn read(&self, from: Offset, max_bytes: usize, upto: Offset, min_one_batch: bool) -> Result<Slice, ReadError> {
         self.read_with(from..upto, ReadSize { min_one_batch, ..ReadSize::at_most(max_bytes) }, |_| false)
     }
@@ -389,8 +390,8 @@ pub(super) fn whole_batches(
     match cut_at(max, segment.headers(file, entry.position, limit)) {
         // Retry, in case only the index is corrupt.
         Err(error) if is_corruption(&error) => without_index(limit),
-        // The index does not confirm this batch's base offset, and no checksum covers it. So find the end without the
-        // index.
+        // This batch's offsets differ from its index entry. No checksum covers the base offset, so either could be
+        // wrong. Find the end of the slice without the index, by scanning the headers from `from` on.
         Ok(Cut::Before(next)) if next.last_offset != entry.last_offset => without_index(next.position),
         cut => Ok(cut?.boundary()),
     }

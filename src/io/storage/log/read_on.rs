@@ -1,5 +1,7 @@
-//! Plans a read that continues where an earlier read has ended, using the bookmarks in
-//! [`Positions`](super::positions::Positions).
+//! Plans a read that continues where an earlier read has ended, without searching the file.
+//!
+//! Each read leaves a *bookmark* in [`Positions`](super::positions::Positions): the offset and the file position at
+//! which it has ended. The next read from that offset starts at that position.
 //!
 //! Each bookmark is used only once. So if a client receives damaged bytes and asks for the same offset again, the
 //! second read takes the ordinary path, which looks at the file. The checksum does not cover the base offset, so no
@@ -44,8 +46,9 @@ impl ReadSize {
 }
 
 impl Log {
-    /// As [`Log::read`], for a reader that will go on after the slice. A large slice may be up to 64 KiB shorter than
-    /// its limit permits. If the segment is suspect, or if `should_check` says so, reads the batches to check them.
+    /// As [`Log::read`], but remembers where the slice ends, so that the reader's next read is cheaper. A large slice
+    /// may be up to 64 KiB shorter than its limit permits. If the segment may be damaged, or if `should_check` returns
+    /// true, also reads the batches to check them.
     pub fn read_on(
         &self,
         offsets: Range<Offset>,
@@ -75,8 +78,8 @@ impl Log {
         Ok(slice)
     }
 
-    /// Plans a read from a bookmark. Returns `None` if there is no bookmark, if the segment is not sound, or in any
-    /// other unusual case, such as a first batch that does not fit.
+    /// Plans a read from the file position at which an earlier read has ended. Returns `None` if that position is not
+    /// known, if the segment may be damaged, or in any other unusual case, such as a first batch that does not fit.
     fn plan_from_bookmark(&self, segment: &Arc<Segment>, offsets: Range<Offset>, size: ReadSize) -> Option<Slice> {
         let Range { start: from, end: upto } = offsets;
         let position = segment.positions.lock().take_bookmark(from)?;

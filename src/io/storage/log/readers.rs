@@ -1,4 +1,5 @@
-//! What a log remembers to make reads cheap: which records are too new to be checked, and which files stay open.
+//! What a log remembers to make reads cheap: which files stay open, and which records were appended so recently that
+//! they need no check for damage.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};

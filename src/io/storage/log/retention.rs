@@ -55,9 +55,11 @@ impl Log {
         }
     }
 
-    /// Requests that retention runs soon, and that it moves the log start offset into the first segment if only a part
-    /// of that segment has expired. This helps a follower that is low on space: its segments are smaller, so it can
-    /// delete whole segments below the new start. Does not wait for the disk.
+    /// Requests an early run of retention, because a follower is low on disk space. Does not wait for the disk.
+    ///
+    /// A follower may delete only the records below its leader's log start offset. So if only a part of the first
+    /// segment has expired, this run moves the start offset into that segment. The follower's segments are smaller, so
+    /// it can then delete whole segments.
     pub fn ask_for_retention(&self) {
         self.is_retention_urgent.store(true, Ordering::Release);
         self.disk.has_urgent_retention.set();
@@ -136,8 +138,9 @@ impl Log {
 
     /// Returns the number of bytes by which the log exceeds `retention_bytes`. A negative value means no limit.
     fn bytes_above(&self, retention_bytes: i64) -> u64 {
-        // A compacted log that cannot be compacted right now may be larger than its other replicas. Do not apply the
-        // size limit then, because those replicas would follow this log's start offset and delete records needlessly.
+        // A compacted log that cannot be compacted right now may be larger than its other replicas. Do not apply
+        // `retention.bytes` then. That would raise the log start offset on all replicas, and delete records that the
+        // compacted replicas have room for.
         let is_bloated = self.config.load().compact && self.compaction().is_blocked();
         match u64::try_from(retention_bytes) {
             Ok(max_bytes) if !is_bloated => self.size().saturating_sub(max_bytes),
@@ -228,8 +231,8 @@ impl Log {
         Ok(deleted)
     }
 
-    /// Returns the end offset of the oldest committed segments that exceed the size or time limit, or `None` if no
-    /// segment does. A negative value means no limit.
+    /// Returns the offset below which retention may delete segments: they are committed, and exceed the size or time
+    /// limit. Returns `None` if no segment has expired. A negative limit means no limit.
     fn expired_below(&self, retention_bytes: i64, retention_ms: i64, now: Timestamp) -> io::Result<Option<Offset>> {
         let mut surplus = self.bytes_above(retention_bytes);
         let segments = self.view.segments();
@@ -261,9 +264,12 @@ impl Log {
         Ok(now.ms_since(segment.retention_timestamp()?) > retention_ms && self.confirms_age(segment)?)
     }
 
-    /// Returns the timestamp by which a damaged segment expires, or `None` if it cannot be estimated. The segment's
-    /// records were written before any later segment, so the modification times of later segments are an upper bound.
-    /// The clock may have been behind at that time, so the records of the next segment must have expired too.
+    /// Estimates the timestamp from which `retention.ms` counts for a damaged segment, whose own timestamps may be
+    /// lost. Returns `None` if no estimate is possible.
+    ///
+    /// The segment was written before all later segments, so their modification times are an upper bound. But the
+    /// broker's clock may have been behind when they were written. So the estimate is also no earlier than the largest
+    /// record timestamp in the next segment.
     fn time_of_damaged(&self, segment: &Segment) -> Option<Timestamp> {
         let segments = self.view.segments_from(segment.base);
         let later = segments.get(1..)?;

@@ -24,10 +24,11 @@ impl Log {
         self.view.end().size
     }
 
-    /// Returns the bytes that the file system has allocated ahead of the log's files.
+    /// Returns the bytes that the file system has preallocated beyond the ends of the log's files, as XFS does for a
+    /// growing file.
     ///
-    /// A sealed segment can keep such blocks for minutes. It never gets new ones, so it is not checked again once it
-    /// has none.
+    /// A segment can keep such blocks for minutes after it has rolled. It never gets new ones, so it is not checked
+    /// again once it has none.
     pub(crate) fn allocated_ahead(&self) -> u64 {
         let segments = self.view.segments();
         let mut total = 0;
@@ -83,8 +84,8 @@ impl Log {
         // Roll if `last` is too far from the base offset: the indexes store relative offsets in 31 bits.
         let offset_overflows = last.0 - active.base.0 > i64::from(i32::MAX);
         let is_index_full = size > 0 && active.is_index_full(config.segment_index_bytes);
-        // If space is low, roll an active segment whose records are all below the log start offset. A single new record
-        // would keep that segment on the disk.
+        // If space is low, roll an active segment whose records are all below the log start offset. That segment can
+        // then be deleted, whereas a single new record in it would keep all of it on the disk.
         let volume = &self.disk.volume;
         let lacks_space = size > volume.max_segment_bytes() || (volume.is_low_on_space() && self.is_active_trimmed());
         if size + bytes > config.segment_bytes || is_old || is_index_full || offset_overflows || lacks_space {
@@ -120,9 +121,9 @@ impl Log {
             self.durability.apply_checkpoint_limits()?;
         }
         let config = self.config.load();
-        // An offset gap between segments may come from compaction or from lost records. Recovery can tell the two apart
-        // only if the compacted log has a recovery point on disk. So write the recovery point before the first roll,
-        // unless the periodic checkpoint has already written it.
+        // An offset gap between segments may come from compaction or from lost records. If a compacted log has no
+        // recovery point on disk, recovery attributes all gaps to compaction, and would miss a loss. So write the
+        // recovery point before the first roll, unless the periodic checkpoint has already written it.
         if config.compact && self.segment_count() == 1 {
             if self.durability.lacks_stored_recovery_point() {
                 self.durability.store_recovery_point(|| self.recovery_checkpoint())?;

@@ -10,8 +10,8 @@ use replication::producers::Producers;
 /// The appended bytes between two savepoints, unless segments are small or the state is large.
 const SPACING: u64 = 4 << 20;
 
-/// The appended bytes between two savepoints are at least this many times the size of a savepoint. This bounds the cost
-/// that savepoints add to appends.
+/// After a savepoint (a copy of the producer state in memory), the log must grow by at least this many times the
+/// savepoint's size before the next one is taken. This bounds the cost that savepoints add to appends.
 const SPACING_BY_SIZE: u64 = 32;
 
 /// No savepoint is taken of a state with more producers than this, because it would use too much memory.

@@ -109,8 +109,9 @@ impl<'f> BatchHeaders<'f> {
             transaction_of: (header[22] & TRANSACTIONAL != 0)
                 .then(|| ProducerId(i64::from_be_bytes(part(&header, 43)))),
             is_control: header[22] & CONTROL != 0,
-            // Decide by the length, not by the record count. Damage to the length is noticed, because it also breaks
-            // the next header.
+            // Tell an empty batch by its length, not by its record count. This scan verifies no checksum, so it would
+            // miss a damaged count. It does notice a damaged length, because the next header is then in the wrong
+            // place.
             is_empty: total_len == HEADER_LENGTH as u64,
         };
         self.position = parsed.end();

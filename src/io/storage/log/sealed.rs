@@ -47,8 +47,8 @@ pub struct SegmentData {
 }
 
 impl Log {
-    /// Returns the base offset of each segment that readers see, and whether its files have their final names yet. A
-    /// checker needs both to tell the log's files from those that a change is replacing. Waits for no disk.
+    /// Returns the base offset of each segment that readers see, and whether its files have their final names yet. The
+    /// simulator's checks need both to find the right files while segments are being replaced. Waits for no disk.
     pub fn published_segments(&self) -> Vec<(Offset, bool)> {
         self.view.segments().iter().map(|segment| (segment.base, segment.has_final_name())).collect()
     }
@@ -59,7 +59,7 @@ impl Log {
         segments.iter().zip(segments.iter().skip(1)).map(|(segment, next)| segment.sealed(next.base)).collect()
     }
 
-    /// Checks the segment that `data` is from, with its indexes. Blocks on the disk.
+    /// Looks for damage in the local segment from which `data` was taken, and in its indexes. Blocks on the disk.
     ///
     /// # Errors
     /// [`StorageError::Corrupt`] if it is damaged; [`StorageError::Closed`] if the log no longer has it.

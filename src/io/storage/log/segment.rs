@@ -568,8 +568,8 @@ impl Segment {
     }
 }
 
-/// Syncs a file, unless it is missing. The log is flushed before a missing file is repaired, and that flush must not
-/// fail.
+/// Syncs a file, and ignores a missing one. The repair of a missing file begins with a flush of the log, so that flush
+/// must not fail because of the file.
 fn sync_unless_missing(file: io::Result<Arc<File>>) -> io::Result<()> {
     unless_corrupt(file)?.map_or(Ok(()), |file| file.sync_data())
 }

@@ -1,6 +1,8 @@
-//! A stored list of a log's segments, which has two uses. After a clean shutdown, the startup need not read the sealed
-//! segments. And any startup can tell that a `.txnindex` was lost: without the list, such a segment looks like one that
-//! has no aborted transactions.
+//! A file that lists a log's segments. It has two uses:
+//!
+//! - After a clean shutdown, the startup need not read the rolled segments, or their offset and time indexes.
+//! - Any startup can tell that a `.txnindex` was lost. Without the list, such a segment would look like one that has no
+//!   aborted transactions.
 //!
 //! The list is not synced, so it may be outdated after a crash. An outdated list only causes indexes to be rebuilt.
 

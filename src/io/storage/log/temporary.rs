@@ -26,8 +26,8 @@ pub(super) fn tidy(dir: &Path) -> io::Result<Vec<DirEntryInfo>> {
     // From the first `.cleaned` file on, `.swap` files belong to a compacted copy that was only partly renamed.
     let first_cleaned = named(CLEANED).map(base).min().unwrap_or(Offset(i64::MAX));
     let (swaps, mut removed): (Vec<_>, Vec<_>) = named(SWAP).partition(|entry| base(entry) < first_cleaned);
-    // Remove the `.cleaned` files only after those `.swap` files. Otherwise a crash in between would leave what looks
-    // like a complete swap.
+    // Remove the `.swap` files of an incomplete swap first, and the `.cleaned` files afterwards. In the other order, a
+    // crash in between would leave only `.swap` files, which look like a complete swap.
     removed.extend(named(CLEANED));
     let is_kept = |name: &str| name.ends_with(KEPT) || [GAP_FILE, HEAD_FILE, SEGMENT_LIST].contains(&name);
     removed.extend(named(DELETED).filter(|entry| !is_kept(&entry.name)));
@@ -63,8 +63,9 @@ fn end_of(entry: &DirEntryInfo, base: Offset) -> io::Result<Offset> {
         match headers.next() {
             Ok(Some(header)) => end = header.last_offset.plus(1),
             Ok(None) => return Ok(end),
-            // Fail instead of returning a lower end. The unreadable batches may be intact, and would then overlap the
-            // old segments that a lower end leaves in place.
+            // Fail instead of returning the end of the readable batches. The caller deletes the old segments only up to
+            // the returned offset. The unreadable batches may turn out to be intact, and would then overlap the old
+            // segments that remain.
             Err(error) if host::fs::is_unreadable(&error) => return Err(error),
             // Batches after the corrupt one cannot be read, so return the end of the last readable batch.
             Err(error) if is_corruption(&error) => return Ok(end),

@@ -42,8 +42,10 @@ impl Log {
     }
 
     /// Records that the log is in remote storage up to and including `offset`, whose record has the leader epoch
-    /// `epoch`. Local retention may then delete that far. Does not block, and may race with a truncation: the offset
-    /// counts only while this log has the same epoch there.
+    /// `epoch`. Local retention may then delete that far. Does not block.
+    ///
+    /// A concurrent truncation may replace the record at `offset`. So the offset is ignored whenever this log has
+    /// another epoch there.
     pub fn set_highest_remote_offset(&self, epoch: LeaderEpoch, offset: Offset) {
         if self.is_tiered() {
             *self.highest_remote.lock() = Some((epoch, offset));
@@ -51,8 +53,11 @@ impl Log {
     }
 
     /// Extends the first leader epoch back to the log start offset, if the local segments show that no record lies in
-    /// between. That happens in a replica that has copied a compacted log. An upload needs an epoch for each offset.
-    /// And once the first segment is deleted locally, only the epochs tell where the log starts.
+    /// between.
+    ///
+    /// A replica that has copied a compacted log may start at offset 0, but have its first batch and its first epoch at
+    /// offset 50. Tiering needs an epoch from 0 on, for two reasons. An upload needs an epoch for each offset. And once
+    /// the first segment is deleted locally, only the epochs tell where the log starts.
     pub(super) fn extend_first_epoch(&self) -> Result<(), StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -86,8 +91,8 @@ impl Log {
         let _ = self.apply(&mut writer, Change::Advance(self.local_start_offset()));
     }
 
-    /// Returns the state with which a copy of this log can start at the same first local segment. Returns `None` if no
-    /// records are only in remote storage.
+    /// Returns the start offset, leader epochs and producer state that a future log needs in order to begin at this
+    /// log's first local segment. Returns `None` if all of this log's records are on the local disk.
     pub(super) fn beginning_behind_tier(&self, now: Timestamp) -> Result<Option<Beginning>, StorageError> {
         let (start, base, epochs) = {
             let _writer = self.writer.lock();

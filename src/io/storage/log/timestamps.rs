@@ -26,7 +26,7 @@ impl Log {
     /// older timestamps without decompressing them.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<TimestampAndOffset, ReadError> {
         let found = self.retry_or_suspect(|culprit| self.find_timestamp(timestamp, culprit))?;
-        // Fail if a hole ends just before the result, because one of the missing records may have been the right
+        // Fail if the records just before the result were lost to damage, because one of them may have been the right
         // answer.
         let offset = found.map_or(self.end_offset(), |(_, offset, _)| offset);
         match self.repair().holes().iter().find(|hole| hole.offsets.end == offset) {
@@ -59,8 +59,8 @@ impl Log {
         Ok(None)
     }
 
-    /// Finds the first record with the largest timestamp; `None` if no record has a timestamp. An empty batch keeps the
-    /// timestamp of the records that it has lost, but that timestamp does not count.
+    /// Finds the first record with the largest timestamp; `None` if no record has a timestamp. A batch that compaction
+    /// has emptied keeps its timestamp in its header, but that timestamp is ignored.
     pub fn max_timestamp_offset(&self) -> Result<TimestampAndOffset, ReadError> {
         self.retry_or_suspect(|culprit| self.find_max_timestamp(culprit))
     }
@@ -78,8 +78,8 @@ impl Log {
             segments.push((segment.max_timestamp_so_far(), segment));
         }
         segments.order_by_key(|(largest, _)| Reverse(rank(largest.timestamp, largest.offset)));
-        // The first of these segments normally has the answer. The others are needed only if its largest timestamp
-        // belongs to an empty batch.
+        // The segments are sorted by their largest timestamps, so the first one normally has the answer. The others are
+        // needed only if that timestamp belongs to a batch that compaction has emptied.
         let mut best: TimestampAndOffset = None;
         for (largest, segment) in segments {
             let best_rank = best.map(|(timestamp, offset, _)| rank(timestamp, offset));

@@ -20,7 +20,8 @@ pub enum Unread {
 }
 
 impl Log {
-    /// Searches the start of a range of stable offsets for a committed record. Blocks on the disk.
+    /// Finds the first record in `offsets` that every consumer would get, ignoring markers and aborted records.
+    /// Searches only about the first 64 KiB. `offsets` must lie below the last stable offset. Blocks on the disk.
     ///
     /// # Errors
     /// As [`Log::read`].
@@ -41,16 +42,16 @@ impl Log {
         Ok(Unread::NoneBefore(slice.next_offset))
     }
 
-    /// Returns how much of `retention.ms` or `retention.bytes` the segment with `offset` has used up, in percent. At
-    /// 100 it is deleted. Reads no file.
+    /// Returns how close the segment with `offset` is to being deleted, as a percentage of `retention.ms` or of
+    /// `retention.bytes`, whichever is higher. At 100 it is deleted. Reads no file.
     pub fn retention_used(&self, offset: Offset, now: Timestamp) -> i64 {
         let config = self.config.load();
         if !config.delete || (config.retention_ms < 0 && config.retention_bytes < 0) {
             return 0;
         }
         if offset < self.local_start_offset() {
-            // The sizes and ages of remote segments are not known here. Once retention has moved the log start offset,
-            // estimate from where the offset lies between the log's start and end.
+            // The sizes and ages of remote segments are not known here, so estimate. If retention has already moved the
+            // log start offset, assume that the log is at its limit: its start is at 100 percent, and its end is at 0.
             let start = self.start_offset();
             let end = self.end_offset();
             return if start.0 > 0 { percent(end.0 - offset.0, end.0 - start.0) } else { 0 };

@@ -1,5 +1,6 @@
-//! What readers see of a log: its head, its segments and its end. The three change atomically, and no change waits for
-//! a disk.
+//! What readers see of a log: its [`Head`] (where it starts, and what it has lost), its segments and its end.
+//!
+//! The three change together atomically, and no change waits for a disk.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -106,8 +107,8 @@ impl View {
         self.high_watermark.fetch_max(offset, Ordering::SeqCst) < offset
     }
 
-    /// Counts a truncation. A read that began with an earlier shape can tell from the count that its bytes may have
-    /// changed.
+    /// Counts a truncation. A reader compares the count before and after its read, to tell whether the bytes that it
+    /// has read may have changed.
     pub(super) fn count_truncation(&self) {
         self.truncations.fetch_add(1, Ordering::AcqRel);
     }
@@ -150,7 +151,8 @@ impl View {
         shape.segments[shape.segments.len() - 1].clone()
     }
 
-    /// Returns the segment that may contain `offset`, or else the first one, and the base offset of the next one.
+    /// Returns the segment whose range includes `offset`, or the first segment if `offset` lies below all of them. Also
+    /// returns the base offset of the following segment, if there is one.
     pub(super) fn segment_with(&self, offset: Offset) -> (Arc<Segment>, Option<Offset>) {
         let shape = self.shape.read();
         let at = index_of(&shape.segments, offset);

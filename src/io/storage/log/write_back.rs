@@ -17,12 +17,12 @@ use super::segment::Segment;
 
 /// The maximum number of queued parts. Writing any further parts is left to the kernel.
 const MAX_DUE: usize = 4096;
-/// The maximum number of parts that one call of [`WriteBack::start_due`] handles, so that its caller gets a chance to
-/// stop.
+/// The maximum number of queued byte ranges that one call of [`WriteBack::start_due`] handles. The call then returns,
+/// so that its caller gets a chance to stop.
 const AT_ONCE: usize = 16;
 
-/// A queue of the *parts* of one log directory's segments that are completely filled, but not yet being written to the
-/// disk. A part is a byte range of `ottla.log.write.back.bytes`.
+/// A queue of the byte ranges that should now be written to the disk, for one log directory. Each segment is divided
+/// into *parts* of `ottla.log.write.back.bytes`, and a part is queued once appends have filled it.
 #[derive(Debug, Default)]
 pub struct WriteBack {
     /// The size of a part. It is 0 while no task takes parts from the queue.
@@ -59,7 +59,7 @@ impl WriteBack {
         }
     }
 
-    /// Starts to write the oldest parts. Blocks while the disk is busy.
+    /// Asks the kernel to start writing the oldest queued byte ranges to the disk. Blocks while the disk is busy.
     ///
     /// # Errors
     /// The disk has failed or is full.

@@ -76,8 +76,8 @@ impl LogManager {
     /// Rolls the active segment of a coordinator's log once that segment is larger than all sealed segments together.
     ///
     /// A new coordinator replays its whole log, and the active segment is never compacted. Rolling early keeps the log
-    /// within a small multiple of the live state. While a log cannot be compacted, each new segment grows twice as
-    /// large as the previous one before it is rolled.
+    /// within a small multiple of the live state. If compaction frees nothing, each new segment grows twice as large as
+    /// the previous one, so rolls stay rare.
     ///
     /// The segment is also rolled when it exceeds `max.compaction.lag.ms`, even if nothing is appended.
     pub fn roll_coordinator_logs(&self, now: Timestamp) {
@@ -158,8 +158,8 @@ impl LogManager {
         uncleanable.iter().filter(|(_, hosted)| Arc::ptr_eq(&hosted.dir, dir)).count()
     }
 
-    /// Returns the logs whose compaction is delayed, except those for which the cause is already reported as a trouble.
-    /// Blocks on the disk.
+    /// Returns the logs whose compaction is delayed. Leaves out those for which the node already reports the cause to
+    /// the health checks, such as damage or a full disk. Blocks on the disk.
     pub fn delayed_compactions(&self, now: Timestamp) -> Vec<(TopicPartition, CompactionDelay)> {
         let mut delayed = Vec::new();
         for (at, Hosted { log, .. }) in self.compacted_unless(|log| log.compaction().is_blocked()) {
@@ -233,8 +233,8 @@ impl LogManager {
     }
 
     /// Deletes the segments below the log start offset from each compacted log. Also applies the retention limits to
-    /// logs with `cleanup.policy=compact,delete`. While such a log cannot be compacted, only `retention.bytes` is
-    /// suspended.
+    /// logs with `cleanup.policy=compact,delete`. While such a log cannot be compacted, `retention.ms` still applies to
+    /// it, but `retention.bytes` does not.
     pub fn delete_from_compacted(&self, now: Timestamp) {
         for (at, hosted) in self.compacted_unless(|log| log.compaction().is_being_copied()) {
             if let Err(error) = hosted.log.enforce_retention(now) {
@@ -246,8 +246,8 @@ impl LogManager {
     /// Returns the compacted logs that the cleaner may work on now.
     fn compacted_unless(&self, is_blocked: fn(&Log) -> bool) -> Vec<(TopicPartition, Hosted)> {
         let may_compact = |log: &Log| log.config().compact && !is_blocked(log) && !log.is_offline();
-        // Skip a stalled directory, so that the cleaner stays free for the other directories. If all are stalled, skip
-        // none.
+        // Skip a directory whose disk has stalled, so that the cleaner stays free for the other directories. If all
+        // disks have stalled, there is no other work, so use every online directory.
         let works = |dir: &LogDir| dir.is_online() && !dir.disk().is_stalled();
         let is_any_working = self.dirs().any(|dir| works(dir));
         let is_usable = |dir: &LogDir| if is_any_working { works(dir) } else { dir.is_online() };
@@ -260,7 +260,8 @@ impl LogManager {
 /// Returns true if the topic's configs ask for a compaction of `range`.
 ///
 /// If `max.compaction.lag.ms` is set, a log of `__consumer_offsets` is compacted once after each startup, even if it is
-/// clean. This lets an operator have the offset commits of earlier releases corrected (`cleaner/rewrite.rs`).
+/// clean. Ottla 0.4.0 and earlier wrote transactional offset commits that Kafka's cleaner can fail on. Compaction
+/// corrects them (`cleaner/rewrite.rs`), and this setting lets an operator trigger it.
 fn is_due_by_configs(at: &TopicPartition, log: &Log, range: CleanableRange) -> bool {
     let config = log.config();
     let is_offsets = at.topic.as_str() == InternalTopic::Offsets.name();

@@ -20,8 +20,9 @@ pub enum CreateError {
     /// The directory that contains the log, or may contain it, is offline.
     #[error("the log of {0} may be in a directory that is offline")]
     Offline(TopicPartition),
-    /// The log may be in a directory that is missing, or the partition has two logs that differ. Once another broker
-    /// leads the partition, call again with [`LogSpec::is_led_elsewhere`] set.
+    /// The broker may lack the partition's real log: that log may be in a log directory that is missing, or two
+    /// directories have logs that differ. Once another broker leads the partition, call again with
+    /// [`LogSpec::is_led_elsewhere`] set.
     #[error("this broker may lack the right log of {0}, and no other broker leads that partition")]
     AwaitsLeader(TopicPartition),
     /// The existing log belongs to a deleted topic of the same name.
@@ -115,7 +116,7 @@ impl LogManager {
     /// rules choose another directory.
     ///
     /// A log whose assigned directory is not online may exist on a disk that has failed or is missing. The module
-    /// `missing` says when it is created all the same.
+    /// `missing` explains when a new log may be created in that case.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Result<Arc<Log>, CreateError>> {
         let change = self.changes.begin();
         let names: Vec<TopicPartition> = specs.iter().map(|spec| spec.at.clone()).collect();
@@ -163,8 +164,8 @@ impl LogManager {
                 Some(found) if found != spec.topic_id && dir.is_online() => {
                     return Err(CreateError::OtherTopic { at: at.clone(), found, expected: spec.topic_id });
                 }
-                // This log belongs to a deleted topic, and its directory is offline. Ignore the log: it becomes a stray
-                // log when the directory is back online.
+                // This log belongs to a deleted topic, and its directory is offline. Ignore the log: once the directory
+                // is back online, the log is renamed with the suffix `-stray`.
                 Some(found) if found != spec.topic_id => {}
                 _ if dir.is_online() && dir.watch(log.assign_topic_id(spec.topic_id)).is_ok() => {
                     return Ok(Some(log));
@@ -303,8 +304,8 @@ impl LogManager {
         volume.check_room(work, 0, BYTES_PER_LOG).map_err(OpenError::NoRoom)?;
         volume.charge(BYTES_PER_LOG);
         volume.inodes.charge();
-        // Take a turn on the disk if one is free. If the creation stalls, the turn marks the disk as slow, which is
-        // considered when the next logs are placed.
+        // Take one of the disk's write permits if one is free. A permit that is held for long makes the disk count as
+        // slow. So if this creation stalls, the next logs are placed on other disks if possible.
         let _turn = dir.disk().writes.try_take();
         if let Some(directory) = self.directory(dir) {
             for name in directory.checkpoints.forget(at) {

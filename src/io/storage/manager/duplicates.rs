@@ -1,15 +1,15 @@
-//! Chooses among the copies that a partition has in several log directories.
+//! Chooses which log to keep if several log directories have a copy of the same partition.
 //!
 //! A disk that returns after a failure brings back logs that were meanwhile created again in another directory. Apache
-//! Kafka also leaves two copies behind if it is killed at the end of a move. The only good copy must never be set
-//! aside, so the broker applies the first case that holds:
+//! Kafka also leaves two copies behind if it is killed at the end of a move. The only good copy must never be
+//! discarded, so the broker applies the first case that holds:
 //!
 //! | case | the broker keeps |
 //! |---|---|
-//! | another broker leads the partition | the assigned copy, which that leader fills |
-//! | the assigned directory is missing, and the copies may be older than the one there | none yet |
-//! | one copy covers the others | that copy |
-//! | otherwise | none yet |
+//! | another broker leads the partition | the copy in the assigned directory, which then catches up with that leader |
+//! | the assigned directory is missing, and may have a newer copy than those found | no copy yet |
+//! | one copy has all records of the others, except uncommitted ones that a later leader has replaced | that copy |
+//! | none of these cases holds | no copy yet |
 //!
 //! The other copies get the suffix `-stray`. If no copy is kept yet, the replica is offline until another broker leads
 //! the partition, or the operator has acted.
@@ -26,8 +26,9 @@ use super::{CreateError, Hosted, LogManager, LogSpec, Unopened, names};
 use crate::log::Log;
 use crate::meta_properties::MetaProperties;
 
-/// A file that marks a stray log which has committed records that the kept log lacked. The file contains the offset and
-/// the leader epoch of the last such record.
+/// A file in a log that was renamed to `-stray` because another log of the same partition was kept. The file exists
+/// only if the stray log has committed records that the kept log lacked. It contains the offset and the leader epoch of
+/// the last such record.
 const LAST_COMMITTED_FILE: &str = "ottla-last-committed";
 
 /// A stray log with committed records that the current log lacks.
@@ -42,7 +43,8 @@ pub(super) struct NeededStray {
 }
 
 impl LogManager {
-    /// Returns the copy to keep at a start, and renames the others. Returns `None` if the replica has to wait.
+    /// Chooses which of a partition's logs to keep at startup, and renames the others to `-stray`. Returns `None` if no
+    /// choice is safe yet, so that the replica has to stay offline.
     pub(super) fn choose_copy(
         &self,
         at: &TopicPartition,
@@ -75,8 +77,9 @@ impl LogManager {
         None
     }
 
-    /// Resolves a partition for which no copy was chosen at startup: keeps the preferred copy if another broker leads
-    /// the partition by now. Does nothing for any other partition.
+    /// Chooses among a partition's logs if no choice was safe at startup. If another broker leads the partition by now,
+    /// keeps the preferred log, which is normally the one in the assigned directory. Does nothing for a partition that
+    /// needs no such choice.
     pub(super) fn decide_among_copies(&self, change: &Change<'_>, spec: &LogSpec) -> Result<(), CreateError> {
         let at = &spec.at;
         let copies = self.unopened.lock().get(at).map(|it| it.undecided.clone()).unwrap_or_default();
@@ -139,16 +142,20 @@ impl LogManager {
         all
     }
 
-    /// Returns true if `metadata.log.dir` has this directory id, but no log of the partition. A voter's id moves with its
-    /// metadata log. The partitions stay behind under a new id, so no disk is missing.
+    /// Returns true if the directory id `id` now belongs to `metadata.log.dir`, and that directory has no log of the
+    /// partition.
+    ///
+    /// This happens when a controller's metadata log is moved out of a log directory. The directory id moves with the
+    /// metadata log, and the partitions stay behind under a new id. So no disk is missing.
     fn has_id_moved_away(&self, at: &TopicPartition, id: DirectoryId) -> bool {
         let Some(dir) = &self.config.metadata_dir else { return false };
         let Ok(Some(meta)) = MetaProperties::read(dir) else { return false };
         meta.directory_id == Some(id) && !host::fs::exists(dir.join(at.to_string()))
     }
 
-    /// Returns true if a copy of a replicated log was in use in this directory before. A folder that an operator has
-    /// moved here from the assigned directory is not in this directory's checkpoint.
+    /// Returns true if `copy` may be an outdated log of a replicated partition, left over from earlier use of its log
+    /// directory. The sign is that the directory's high watermark checkpoint lists the partition. That checkpoint would
+    /// not list a log that an operator has just moved here from the assigned directory.
     fn is_left_over(&self, at: &TopicPartition, copy: &Hosted) -> bool {
         let is_listed = self.directory(&copy.dir).is_some_and(|it| it.checkpoints.has_high_watermark(at));
         copy.log.config().is_replicated && is_listed
@@ -176,8 +183,8 @@ impl LogManager {
 fn summary(log: &Log) -> LogSummary {
     let end = log.end_offset();
     let epochs = log.leader_epochs().entries().filter(|(_, start)| *start < end).collect();
-    // The stored high watermark lags. A partition with a single replica commits each record at once, so use its log end
-    // instead.
+    // The checkpointed high watermark may be out of date. A partition with a single replica commits each record at
+    // once, so use its log end offset instead.
     let high_watermark = if log.config().is_replicated { log.high_watermark() } else { end };
     LogSummary { start: log.start_offset(), high_watermark, end, epochs, ..LogSummary::default() }
 }
@@ -192,8 +199,9 @@ fn covers(log: &Log, other: &Log) -> bool {
         return false;
     }
     // If a leader's disk died, the log on that disk may end with records that were never committed, and the next leader
-    // has written other records at those offsets. Such a tail may be dropped. But the two logs must share their
-    // beginning. Otherwise `log` may have been started from scratch, without any of the records in `other`.
+    // has written other records at those offsets. If `other` ends with such records, they may be dropped. But the two
+    // logs must have their first records in common. Otherwise `log` may have been started from scratch, without any of
+    // the records in `other`.
     let fork = ours.keeps_of(&theirs);
     let is_tail_replaced = fork > Offset(0)
         && fork >= theirs.high_watermark

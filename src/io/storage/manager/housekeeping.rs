@@ -150,8 +150,9 @@ impl LogManager {
                 Ok(())
             });
         }
-        // Skip checkpoints if the disk is exhausted. Whatever is filling the disk would take the block that each
-        // replaced checkpoint frees, until the reserve is used up.
+        // Skip the checkpoints if the disk is full and about half of the reserve file (space held back for emergencies)
+        // is used up. Each new checkpoint would take a block from the reserve file. Whatever is filling the disk would
+        // then take the block that the old checkpoint frees, until no reserve is left.
         let may_checkpoint = level < Level::Exhausted;
         for (is_due, name) in [
             (due(&mut schedule.recovery_point, config.recovery_point_ms), checkpoints::RECOVERY_POINT),
@@ -172,8 +173,8 @@ impl LogManager {
         self.remove_deleted_logs(directory, removed_until);
     }
 
-    /// Stores the heads of a directory's logs that have changed, and then the checkpoint of the log start offsets.
-    /// Blocks on the disk.
+    /// Makes the log start offsets of a directory durable. Writes the head file of each log whose start offset or
+    /// record of losses has changed, and then `log-start-offset-checkpoint`. Blocks on the disk.
     pub fn store_starts(&self, dir: &Arc<LogDir>) {
         if !dir.disk().has_new_starts.take() {
             return;
@@ -246,7 +247,8 @@ impl LogManager {
         }
     }
 
-    /// Returns the logs of a directory that are `wanted`, each with whether it is a future log. `wanted` must not wait.
+    /// Returns the logs of a directory for which `wanted` returns true, each with a flag that is true for a future log.
+    /// `wanted` runs under the manager's locks, so it must not block.
     fn logs_in(&self, dir: &Arc<LogDir>, wanted: impl Fn(&Log) -> bool) -> Vec<(TopicPartition, Hosted, bool)> {
         let (logs, future_logs) = (self.logs.read(), self.future_logs.read());
         let all = logs.iter().map(|it| (it, false)).chain(future_logs.iter().map(|it| (it, true)));

@@ -11,7 +11,8 @@
 //! orders-1 INODE-BIRTH 2 T1,T2  the same, with the times of the `.aside` files that it had while it was whole
 //! ```
 //!
-//! An `.aside` file that is not listed shows that the log has lost records since the line was written.
+//! A log keeps the records that a repair or a truncation has removed in `.aside` files. So an `.aside` file whose time
+//! is not listed shows that the log has lost records since the line was written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -75,7 +76,9 @@ impl LogManager {
         intact.changed.insert(hosted.dir.path().to_owned());
     }
 
-    /// Call this after a repair. If an intact log is whole again, its `.aside` files stop counting as signs of a loss.
+    /// Call this after a repair. The repair leaves `.aside` files with the damaged bytes, which the next startup would
+    /// take as a sign of lost records. If the log has all its records again, this method notes that these files are
+    /// harmless.
     pub fn note_repaired(&self, at: &TopicPartition) {
         let Some(hosted) = self.logs.read().get(at).cloned() else { return };
         let Some(set_aside) = set_aside_if_whole(&hosted.log) else { return };
@@ -137,8 +140,8 @@ impl LogManager {
     /// Marks the loaded logs as intact if they were listed and show no sign of a loss.
     pub(super) fn adopt_intact(&self, listed: &Listed, has_high_watermark: &dyn Fn(&TopicPartition) -> bool) {
         for (at, log) in self.all() {
-            // A log that recovery has cut is not intact. Above the stored high watermark, recovery cannot tell a torn
-            // write from damage to committed records.
+            // If recovery has removed bytes from the end of a log, the log cannot prove that it has lost nothing. Above
+            // the stored high watermark, recovery cannot tell a torn write from damage to committed records.
             if log.repair().was_cut_at_load() || log.lost_end().is_some() {
                 continue;
             }
@@ -155,8 +158,9 @@ impl LogManager {
         }
     }
 
-    /// Updates the file of a log directory. Removes the file if it cannot be updated, or if the directory is offline:
-    /// after a failed write or sync, the page cache may have dropped records.
+    /// Updates the file that lists a directory's intact logs, which have lost nothing since they were last in sync.
+    /// Removes the file if it cannot be updated. Also removes it if the directory is offline, because the page cache
+    /// may have dropped records after a failed write or sync.
     pub(super) fn store_intact(&self, dir: &LogDir) {
         if dir.is_online() {
             if !self.intact.lock().changed.remove(dir.path()) {
@@ -201,8 +205,8 @@ impl LogManager {
 
 /// Returns the times of a log's `.aside` files, or `None` if the log has lost its newest records or is damaged.
 fn set_aside_if_whole(log: &Log) -> Option<Vec<Timestamp>> {
-    // List the files before checking the log. In the other order, a loss between the two steps would look as if it had
-    // been repaired.
+    // List the `.aside` files before checking that the log has all its records. In the other order, the log could lose
+    // records between the two steps, and the new `.aside` file would be listed as harmless.
     let times = log.repair().files_set_aside().iter().map(|file| file.since).collect();
     let is_whole = log.lost_end().is_none() && !log.repair().has_damage();
     is_whole.then_some(times)

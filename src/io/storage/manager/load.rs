@@ -101,8 +101,8 @@ impl LogManager {
                 return mark_stray(&job).map_or_else(|error| Self::fail_dir(&job, &error), |()| None);
             }
             let options = open_options(&job, config_of(&job.at.topic), id.as_ref().ok().copied().flatten());
-            // `is_in_sync_elsewhere` is valid only now. So keep it out of `options`, which are used again later if the
-            // log has to wait for room.
+            // Whether another broker has all committed records can change. So keep this flag out of `options`, which
+            // are used again later if the log's recovery has to wait for disk space.
             let is_in_sync_elsewhere = in_sync_elsewhere.contains(&job.at);
             match id.and_then(|_| Log::open(OpenOptions { is_in_sync_elsewhere, ..options.clone() }, now)) {
                 Ok(log) => {

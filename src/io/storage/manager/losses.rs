@@ -30,8 +30,9 @@ impl LogManager {
         self.losses.lock().vanished.keys().copied().collect()
     }
 
-    /// For a log that has lost records up to `lost_end`, returns the end of the lost records that count as committed.
-    /// Records that were synced, but were above the stored high watermark, do not count.
+    /// Returns the offset below which a log's lost records count as committed. The log has lost its newest records, up
+    /// to `lost_end`. Lost records that were synced, but lay above the stored high watermark, do not count as
+    /// committed.
     pub fn committed_below(&self, at: &TopicPartition, lost_end: Offset) -> Offset {
         match self.losses.lock().uncommitted.get(at) {
             Some(uncommitted) if uncommitted.end == lost_end => uncommitted.start,
@@ -46,8 +47,8 @@ impl LogManager {
         }
     }
 
-    /// Reads the topic id of a log, and repairs slight damage to it. With a wrong id, the log would be treated as a
-    /// stray.
+    /// Reads the topic id of a log, and repairs slight damage to it. With a wrong id, the log would seem to belong to
+    /// another topic, and would be renamed to `-stray`.
     pub(super) fn read_topic_id(&self, at: &TopicPartition, path: &Path) -> Result<Option<TopicId>, OpenError> {
         let found = log::read_topic_id(path);
         let Some(expected) = self.losses.lock().topic_ids.get(&at.topic).copied() else { return found };
@@ -63,7 +64,7 @@ impl LogManager {
     }
 
     /// Records the `missing` logs as vanished, each with the offset that the checkpoints list for it. Skips the logs
-    /// that this broker has renamed as deleted or stray.
+    /// that this broker has itself renamed to `-delete` or `-stray`.
     pub(super) fn note_vanished(&self, missing: Vec<(TopicPartition, Offset)>) {
         let topic_ids = std::mem::take(&mut self.losses.lock().topic_ids);
         if missing.is_empty() {

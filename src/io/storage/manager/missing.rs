@@ -26,9 +26,9 @@ use crate::checkpoints::{self, Offsets};
 use crate::dirs::LogDir;
 use crate::meta_properties::MetaProperties;
 
-/// A file in a newly formatted directory that lists the directory ids which that format has given up. The file
-/// preserves the operator's decision across a crash, and is removed once the metadata assigns no replica to any of
-/// these ids.
+/// A file that lists the ids of the missing log directories that the operator has declared lost by formatting a new
+/// directory. The file lies in that new directory, and preserves the decision across a crash. It is removed once the
+/// metadata assigns no replica to any of these ids.
 const GIVEN_UP_FILE: &str = "ottla-given-up-dirs";
 /// `ottla format` writes this file. A node that formats a directory by itself does not.
 const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
@@ -55,7 +55,8 @@ struct Folders {
 
 impl LogManager {
     /// Compares the directories with `assigned`, which has the directory of each of this broker's replicas. Returns the
-    /// partitions for which it matters whether another broker leads them.
+    /// partitions whose log may be on a missing disk, or that have several logs. The caller must find out which of
+    /// these partitions another broker leads.
     pub fn survey_dirs(&self, assigned: &BTreeMap<TopicPartition, DirectoryId>) -> BTreeSet<TopicPartition> {
         let mut absent = assigned.values().copied().collect_set();
         absent.retain(|id| self.is_absent(*id));
@@ -87,8 +88,9 @@ impl LogManager {
         in_doubt
     }
 
-    /// Records which of the partitions from [`LogManager::survey_dirs`] are led by another broker. If any replica still
-    /// has to wait, the unformatted directories go offline.
+    /// Records which of the partitions from [`LogManager::survey_dirs`] are led by another broker. If any other
+    /// partition may have its log on a missing disk, the unformatted directories go offline, because one of them may be
+    /// that disk's mount point.
     pub fn set_led_elsewhere(&self, partitions: BTreeSet<TopicPartition>) {
         let mut missing = self.missing.lock();
         let waiting = missing.without_log.difference(&partitions).next().cloned();
@@ -121,8 +123,8 @@ impl LogManager {
             }
             let (cluster_id, node_id) = (self.cluster_id.clone(), self.config.node_id);
             let meta = MetaProperties { cluster_id, node_id, directory_id: Some(dir.id()) };
-            // Set the flag before the write. If the write fails, the directory then counts as failed, not as a bare
-            // mount point.
+            // Mark the directory as formatted before the write. If the write fails, the directory then counts as a
+            // failed disk, and not as the mount point of a missing one.
             is_formatted.store(true, Relaxed);
             if dir.watch(meta.write(dir.path(), now)).is_ok() {
                 tracing::info!(dir = %dir.path().display(), id = %dir.id(), "formatted a new log directory");
@@ -136,7 +138,8 @@ impl LogManager {
         unformatted.map(|directory| directory.dir.path()).collect()
     }
 
-    /// Returns true if this is the id of a directory that the broker lacks, and that was not given up.
+    /// Returns true if none of the broker's log directories has this id, and the operator has not declared that
+    /// directory lost.
     pub fn is_missing(&self, id: DirectoryId) -> bool {
         self.is_absent(id) && !self.missing.lock().given_up.contains(&id)
     }
@@ -146,8 +149,10 @@ impl LogManager {
         !self.missing.lock().files.is_empty()
     }
 
-    /// Removes the files that list the ids given up by a format, once no replica is `assigned` to an absent directory
-    /// that was given up. Otherwise a disk that returns, and is later unmounted again, would still count as given up.
+    /// Removes the files that list the log directories which the operator has declared lost by formatting a new one.
+    /// Does nothing while a replica is still `assigned` to such a directory and the directory is absent.
+    ///
+    /// If the files stayed, a disk that returns and is later unmounted again would still count as lost.
     pub fn forget_given_up(&self, assigned: &BTreeSet<DirectoryId>) {
         let mut missing = self.missing.lock();
         if assigned.iter().any(|id| missing.given_up.contains(id) && self.is_absent(*id)) {
@@ -194,12 +199,12 @@ impl LogManager {
         !is_reserved(id) && self.dirs().all(|dir| dir.id() != id)
     }
 
-    /// Returns the ids that a format has given up, and the files that list them. If the operator has just formatted a
-    /// directory, the `absent` ids count as given up.
+    /// Returns the ids of the log directories that the operator has declared lost by formatting a new directory, and
+    /// the files that list those ids. If a directory has just been formatted, the ids in `absent` are added to them.
     fn given_up_by_format(&self, absent: &BTreeSet<DirectoryId>) -> (BTreeSet<DirectoryId>, Vec<PathBuf>) {
         let (mut ids, mut files) = (BTreeSet::new(), Vec::new());
-        // Give nothing up while a directory is unformatted. `ottla format` leaves no directory unformatted, so that
-        // directory's disk must have gone missing after the format.
+        // Treat no directory as lost while one is unformatted. `ottla format` leaves no directory unformatted, so that
+        // directory's disk must have gone missing after the operator ran the command.
         let may_give_up = !absent.is_empty() && self.unformatted_dirs().is_empty();
         for dir in self.dirs().filter(|dir| dir.is_online()) {
             let file = dir.path().join(GIVEN_UP_FILE);
@@ -252,9 +257,11 @@ fn is_newly_formatted(dir: &LogDir) -> bool {
     !is_used && entries.iter().any(|entry| entry.name == BOOTSTRAP_FILE)
 }
 
-/// Marks a directory as used, by writing its first checkpoint early. Otherwise, if the node were killed before the
-/// checkpoint is due, the directory would still look new at the next start, and any disk that is missing then would be
-/// given up.
+/// Marks a directory as used, by writing its first checkpoint early.
+///
+/// A newly formatted directory means that the operator has declared all missing disks lost. If the node were killed
+/// before its first regular checkpoint, the directory would look new again at the next startup. Any disk that is
+/// missing at that time would then count as lost too.
 fn mark_as_used(dir: &LogDir) {
     if let Err(error) = checkpoints::write(dir.path(), checkpoints::RECOVERY_POINT, &Offsets::new()) {
         tracing::warn!(%error, "cannot write the first checkpoint of a log directory");

@@ -1,5 +1,5 @@
-//! Connects the logs with the tracking of disk space: supplies their sizes for the measurements, and opens the logs
-//! that have waited for room.
+//! Connects the logs with the tracking of disk space. Reports the sizes of the logs, and opens the logs whose recovery
+//! had to wait for free space.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

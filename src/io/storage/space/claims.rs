@@ -1,5 +1,6 @@
-//! Runs only as many copies of logs at once as fit on the disk together. Otherwise all copies could stop halfway, each
-//! lacking the space that the others have taken.
+//! Limits the moves of logs to a disk, so that all moves that run at once fit on that disk together.
+//!
+//! Otherwise all moves could stop halfway, each lacking the space that the others have taken.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,8 +22,8 @@ pub(super) struct KeptRoom {
 }
 
 impl Volume {
-    /// Like [`Volume::check_room`] for a copy to `log_dir`, but also claims the `left` bytes, so that other copies
-    /// cannot count on them.
+    /// Like [`Volume::check_room`], for a log that is being copied to `log_dir`. Also reserves the `left` bytes, so
+    /// that the copying of other logs cannot count on that space.
     pub fn claim_room(&self, log_dir: PathBuf, done: u64, left: u64) -> Result<(), NoRoom> {
         let mut claims = self.claims.lock();
         claims.remove(&log_dir);

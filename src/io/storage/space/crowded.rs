@@ -1,5 +1,7 @@
 //! Remembers that a node was set up on a file system that other files had nearly filled, as on a laptop or a CI runner.
-//! Its thresholds then follow the space that its logs can have, not the size of the disk.
+//!
+//! The free space at which such a node refuses writes is computed from the space that its logs can have, and not from
+//! the size of the disk.
 
 use std::io;
 use std::path::Path;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use model::Timestamp;
 
 const SAMPLE_MS: i64 = 10_000;
-/// The time spans over which the rate of growth is measured. A short span detects a sudden burst early, and a long span
-/// includes the space that retention frees.
+/// The time spans over which the rate of growth is measured. A short span detects a sudden burst early. A long span
+/// covers several runs of retention, so it shows the net growth.
 const SPANS_MS: [i64; 4] = [30_000, 300_000, 1_200_000, LONGEST_SPAN_MS];
 const LONGEST_SPAN_MS: i64 = 3_600_000;
 /// A rate is extrapolated into the future for at most this many times its span.

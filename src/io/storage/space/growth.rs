@@ -1,7 +1,8 @@
 //! Finds the topics that are filling a file system. Does no I/O.
 //!
-//! Earlier growth loses weight as the logs grow further, not as time passes. So a topic whose producers are being
-//! refused remains the fastest. A slow topic takes its place only after using a comparable amount of space.
+//! A topic's past growth counts for less as more bytes are written to the logs, not as time passes. So when the
+//! producers of the fastest-growing topic are refused, that topic still counts as the fastest. A slow topic takes its
+//! place only after using a comparable amount of space.
 //!
 //! Only growth above a topic's recent peak size counts. Refilling the space that its retention or compaction has just
 //! freed is not growth.
@@ -40,11 +41,12 @@ pub(super) struct Growth {
 }
 
 impl Growth {
-    /// Updates the shares from the current sizes of all topics. The first call after a startup counts their whole sizes
-    /// as growth.
+    /// Updates each topic's share of the recent growth, from the current sizes of all topics. The first call after a
+    /// startup counts their whole sizes as growth.
     ///
-    /// The weight of earlier growth halves each time the logs grow by `half_life` bytes. While `is_refusing` is true, a
-    /// topic stays among the fastest until it shrinks.
+    /// The weight of earlier growth halves each time the logs grow by `half_life` bytes. `is_refusing` is true while
+    /// the producers of the fastest-growing topics are refused. Such a topic then keeps counting as one of the fastest
+    /// until it shrinks.
     pub fn update(&mut self, sizes: BTreeMap<TopicName, u64>, half_life: u64, is_refusing: bool) {
         let earlier = std::mem::take(&mut self.topics);
         let size_before = |name: &TopicName| earlier.get(name).map_or(0, |topic| topic.size);

@@ -1,5 +1,5 @@
-//! Tracks the free inodes of a file system. Users' topics are stopped early, so that some inodes remain for the
-//! metadata log and for deletions.
+//! Tracks the free inodes of a file system. Writes to users' topics are refused before the inodes run out, so that some
+//! inodes remain for the metadata log and for deletions.
 
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 

@@ -1,7 +1,7 @@
-//! The space that compactions have borrowed for their unfinished copies.
+//! Tracks the disk space that running compactions have *borrowed* for the segments that they are writing.
 //!
-//! A compacted copy either replaces at least as many bytes as it uses, or is abandoned when the disk really runs out.
-//! Either way the space comes back, so it counts as free for the levels at which writers are refused.
+//! The new segments either replace at least as many bytes as they use, or are removed when the disk really runs out.
+//! Either way the space comes back. So it counts as free when the node decides whether to refuse writers.
 
 use std::sync::Arc;
 

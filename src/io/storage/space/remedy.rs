@@ -80,8 +80,8 @@ impl TopicUse {
         })
     }
 
-    /// Returns the highest `retention.bytes` that is sure to free `wanted` bytes, or else 0. A log may exceed that limit
-    /// by a segment.
+    /// Returns the highest `retention.bytes` that is sure to free `wanted` bytes, or 0 if there is none. Retention
+    /// deletes only whole segments, so this assumes that each log stays one segment above the limit.
     fn retention_bytes(&self, wanted: u64) -> u64 {
         let freed = |limit: u64| self.replicas.iter().map(move |it| it.size.saturating_sub(limit + it.largest_segment));
         let mut limit = 0;

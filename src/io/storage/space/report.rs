@@ -1,5 +1,6 @@
-//! Reports a file system that is filling up, in the node's log and as a trouble for health checks. Also describes how
-//! much space refused work needs.
+//! Reports a file system that is filling up, in the node's log and to the health checks.
+//!
+//! [`NoRoom`] is the error for work that is refused for lack of space. It says how much space the work needs.
 
 use std::fmt::{self, Write};
 use std::io;

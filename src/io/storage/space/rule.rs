@@ -7,11 +7,12 @@ const MIB: u64 = 1 << 20;
 /// Work that writes a known amount, and can wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
-    /// A repair, a move or an added replica. The written bytes stay on the disk, so such work must stop before the
-    /// levels at which clients are refused.
+    /// A repair, a move or an added replica. The written bytes stay on the disk, so such work must stop before the disk
+    /// is so full that clients are refused.
     Copy,
-    /// A compaction. It frees space afterwards, so it may borrow nearly all that is left. A small compaction may even
-    /// use the reserve, because nothing else can free a disk that the coordinators' logs have filled.
+    /// A compaction. It frees space when it finishes, so it may use nearly all the free space meanwhile. A small
+    /// compaction may even use the space that the reserve file holds back, because nothing else can free a disk that
+    /// the coordinators' logs have filled.
     Compaction,
     /// A copy without which a log cannot be opened or truncated.
     Recovery,
@@ -19,10 +20,11 @@ pub enum Work {
     NewLog(TopicKind),
 }
 
-/// The thresholds of one file system.
+/// The amounts of free space at which one file system enters each [`Level`] of shortage.
 ///
-/// The thresholds are compared with the file system's *balance*: the free bytes, minus what the reserve file lacks of
-/// its full size. The balance is negative while the node is using up the reserve.
+/// The thresholds are compared with the file system's *balance*: its free bytes, minus the bytes needed to refill the
+/// reserve file, which holds space back for emergencies. The balance is negative while the node is using up that
+/// reserve.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Thresholds {
     /// The distance between two levels, in bytes.
@@ -46,9 +48,11 @@ impl Thresholds {
         }
     }
 
-    /// Returns the balance above which a level ends. That is half a step above the level's threshold, or an eighth of
-    /// the reserve for the levels that use up the reserve. The margin keeps writers from being stopped and restarted by
-    /// small changes, such as the write of a checkpoint.
+    /// Returns how much space must be free again before a level of shortage ends. That is the level's threshold plus a
+    /// margin, so that small changes, such as the write of a checkpoint, do not stop and restart the writers.
+    ///
+    /// The margin is half the distance between two levels. For the levels at which the reserve file is being used up,
+    /// it is an eighth of that file's full size.
     pub fn end_of(self, level: Level) -> i64 {
         let margin = if level >= Level::Depleted { self.reserve / 8 } else { self.step / 2 };
         self.of(level).saturating_add(margin)
@@ -81,8 +85,8 @@ impl Thresholds {
         left + kept_free
     }
 
-    /// Returns the size at which a segment ends, whatever `segment.bytes` says. Space is freed only in whole segments,
-    /// so a disk must not be filled by a few active ones.
+    /// Returns the size at which a segment is rolled, even if `segment.bytes` is larger. Only whole, rolled segments
+    /// can be deleted or compacted, so a few active segments must not be able to fill the disk.
     pub fn max_segment_bytes(self, balance: i64) -> u64 {
         if self.step == 0 {
             return u64::MAX;
@@ -100,12 +104,15 @@ pub(super) fn default_min_free(capacity: u64) -> u64 {
 /// The space that a log needs besides its records: its folder, and a few small files at each start and stop.
 pub(crate) const BYTES_PER_LOG: u64 = 16 << 10;
 
-/// A smaller segment is not rolled to free space, because the new segment's files would cost too much of the gain.
+/// The minimum size of a segment that is rolled in order to free space. For a smaller one, the new segment's files
+/// would take too much of the space that is freed.
 pub(crate) const MIN_ROLLED_BYTES: u64 = 4 * BYTES_PER_LOG;
 
-/// If the active segments together hold more than a quarter of the `space` that the logs have, returns the size from
-/// which they should be rolled. That size is half their mean size, so that rolling seals at least half of their bytes,
-/// but it is never below `MIN_ROLLED_BYTES`.
+/// Returns the size from which active segments should be rolled, so that their space can be freed. Returns `None` while
+/// they together hold at most a quarter of the `space` that the logs have.
+///
+/// The result is half the mean size of the active segments, so the rolled segments hold at least half of their bytes.
+/// It is never below `MIN_ROLLED_BYTES`.
 pub(super) fn roll_from_bytes(space: u64, logs: u64, active_bytes: u64) -> Option<u64> {
     let mean = active_bytes.checked_div(logs)?;
     (active_bytes > space / 4).then_some((mean / 2).max(MIN_ROLLED_BYTES))

@@ -18,14 +18,14 @@ use super::report::Reporter;
 use super::rule::{Thresholds, default_min_free, default_reserve, roll_from_bytes};
 use super::{Level, RESERVE_FILE, Shortage, SpaceConfig, Status, TopicUse, UNLIMITED, Volume, signed};
 
-/// The longest time between two surveys of the sizes of all logs, while the node is writing or low on space.
+/// The longest time between two readings of the sizes of all logs, while the node is writing or low on space.
 const SURVEY_MS: i64 = 10_000;
-/// The longest time between two surveys while the node is idle.
+/// The longest time between two readings of the sizes of all logs, while the node is idle.
 const IDLE_SURVEY_MS: i64 = 300_000;
 /// The most that a reserve file grows by in one round.
 const REFILL_BYTES: u64 = 16 << 20;
-/// Refilling a reserve file leaves this many bytes free. Otherwise the file would take back the space that it has just
-/// given up.
+/// The number of bytes that stay free when a reserve file is refilled. That file shrinks to make room for a write on a
+/// full disk, and must not take the same space back at once.
 const SLACK_BYTES: u64 = 1 << 20;
 /// After a write has hit a disk quota, the quota counts as having room again once this many bytes can be written.
 const PROBE_BYTES: u64 = 4 << 20;
@@ -90,7 +90,7 @@ impl Survey {
 
 impl Volume {
     /// Returns the file systems of `dirs`, skipping the directories that fail. From now on, a file operation that finds
-    /// no space takes some from the reserve file.
+    /// the disk full gets space by shrinking the reserve file, which exists for that purpose.
     pub(crate) fn of_dirs(dirs: &[PathBuf], config: SpaceConfig) -> Vec<Arc<Self>> {
         let mut found: Vec<((u64, Option<u64>), Self)> = Vec::new();
         for dir in dirs {
@@ -144,8 +144,8 @@ impl Volume {
         reporter.update(self, survey.remedy.as_deref());
     }
 
-    /// Returns true if the sizes of all logs should be read again. This happens more often as the thresholds come
-    /// closer, so that the fastest topics are known in time.
+    /// Returns true if the sizes of all logs should be read again. This happens more often as the disk fills up, so
+    /// that the fastest-growing topics are known by the time that their producers must be refused.
     fn is_survey_due(&self, last: &Survey, written: u64) -> bool {
         let Some(at) = last.at else { return true };
         let status = self.status.load();
@@ -189,8 +189,8 @@ impl Volume {
         // The number of further bytes that may be free. They are uncertain, because they changed during the
         // measurement.
         let mut unsure = 0;
-        // Count the blocks that are allocated ahead as free. That needs a look at each log, so do it only near the
-        // thresholds.
+        // XFS preallocates blocks beyond the end of a growing file, and gives them back later. Count those blocks as
+        // free. Finding them needs a look at each log, so do it only when the disk is nearly low on space.
         if signed(free) < 4 * thresholds.of(Level::Low) && self.dirs().any(host::fs::allocates_ahead) {
             let ahead = || logs.map_or(0, Logs::allocated_ahead);
             let (least, most) = with_allocated_ahead(free, ahead, || self.capacity_and_free().1).into_inner();
@@ -203,8 +203,9 @@ impl Volume {
         watch.reserve_target = self.reserve_target(watch, capacity, reserve_bytes, spare);
         thresholds.reserve = signed(watch.reserve_target);
 
-        // After a failed write, a little free space is plausible: the reserve has just given it up. A lot of free space
-        // means that a quota caused the failure, so that space cannot be used.
+        // A write has failed for lack of space. If the file system now reports a little free space, believe it, because
+        // the reserve file has just been shrunk. If it reports a lot, a quota must have caused the failure, so that
+        // space cannot be used.
         let believed = if watch.may_overstate_free && free > SLACK_BYTES + PROBE_BYTES { 0 } else { free };
         let mut balance = signed(believed) + signed(reserve_bytes) - thresholds.reserve;
         let before = self.status();
@@ -245,8 +246,8 @@ impl Volume {
         }
     }
 
-    /// Returns the size that the reserve files should have together. They grow beyond the minimum size only if the
-    /// growth fits in `spare` bytes.
+    /// Returns the total size that the reserve files should have. These files hold space back for when the disk is
+    /// full. They grow beyond the minimum size only if the growth fits in `spare` bytes.
     fn reserve_target(&self, watch: &Watch, capacity: u64, held: u64, spare: u64) -> u64 {
         if let Some(bytes) = watch.config.reserve_bytes {
             return bytes.min(capacity / 2).max(bytes.min(held));

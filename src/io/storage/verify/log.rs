@@ -113,8 +113,8 @@ fn segment(
         let repair = if is_last { "; the broker will truncate the log there at startup" } else { "" };
         problems.push(problem(path, format!("no batch at position {end}: {error}{repair}")));
     }
-    // Report mismatches with the derived files only if the batches are sound. Otherwise the damaged batches may be the
-    // cause.
+    // Report that the indexes or the leader epochs contradict the batches only if the batches are undamaged. Otherwise
+    // the damaged batches may be the cause of the mismatch.
     if problems.is_empty() {
         problems = derived.finish(at.next);
     }

@@ -1,9 +1,11 @@
-//! Starts a log over with a [`Beginning`].
+//! Resets a log: discards all its records, and starts over from a [`Beginning`].
 //!
-//! The whole beginning is written to the head file before any other file changes, so the next startup can finish an
-//! interrupted reset. Apache Kafka would remove the head file instead. For that case, the steps are ordered so that a
-//! crash leaves a log that lacks its end, never one that lacks its beginning. If a log without its beginning became the
-//! leader, it would make the other replicas delete records.
+//! The beginning is the log's new start offset, leader epochs and producer state. All of it is written to the head file
+//! before any other file changes, so the next startup can finish an interrupted reset.
+//!
+//! If Apache Kafka is started after the crash, it removes the head file and does not finish the reset. For that case,
+//! the steps are ordered so that a crash may leave a log without its newest records, but never without its oldest. A
+//! leader without its oldest records would make the other replicas delete them too.
 
 use std::io;
 use std::sync::Arc;
@@ -39,8 +41,8 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, beginning: &Beginning, now: 
     head.restart(beginning.start, beginning.origin);
     log.write_head(&head, Some(beginning)).map_err(|error| log.fail(error))?;
 
-    // Until the old files are gone, do not checkpoint the new high watermark. After a crash, it would make their
-    // uncommitted records look committed.
+    // Until the old segments are gone, do not checkpoint the new high watermark. If those segments survived a crash,
+    // their uncommitted records would lie below it, and would look committed.
     let old_end = log.end_offset().min(base);
     let (old_last, _) = log.view.segment_with(old_end);
     log.durability.cap_high_watermark(Some(log.high_watermark().min(base)));

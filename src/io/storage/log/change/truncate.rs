@@ -25,8 +25,8 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, offset: Offset, now: Timesta
     let first_base = log.first_segment_base();
     prepare(log, writer, offset.max(first_base), now)?;
     if offset < first_base {
-        // A tiered log does not raise its start offset here, because that would give up remote segments. The leader has
-        // the records in between.
+        // No local record remains, so the log starts over. A tiered log must not start above its old start offset,
+        // because that would give up its remote segments. The leader still has the records from there up to `offset`.
         let start = if log.is_tiered() { offset.min(log.start_offset()) } else { offset };
         return start_over(log, writer, log.producers_below(start), now);
     }
@@ -39,15 +39,16 @@ pub(super) fn apply(log: &Log, writer: &mut Writer, offset: Offset, now: Timesta
     let end = tail.next_offset;
     let producers = producers_at(log, writer, &kept, end, now)?;
     if end < log.start_offset() {
-        // The log start offset has to decrease. Use a reset, so that a crash cannot leave the lower start together with
-        // the records that were deleted below the old one.
+        // The log now ends below its start offset, so the start has to decrease. Use a reset, which empties the log and
+        // lowers the start in one step. Otherwise a crash could leave the lower start with the old segments, and
+        // deleted records would reappear.
         return start_over(log, writer, producers, now);
     }
     let mut epochs = log.leader_epochs();
     let has_new_epochs = epochs.truncate_from_end(end);
 
-    // Update the head first. Once the checkpoints are lowered, only the head records that the log had more committed
-    // records.
+    // If committed records are removed, note that in the head file before the checkpoints are lowered. Afterwards,
+    // nothing else on disk shows how far the log was once committed.
     let high_watermark = log.high_watermark();
     log.view.publish(|shape| shape.head.cut(offset, high_watermark..old_end));
     if log.head().had.is_some() {
@@ -86,15 +87,17 @@ fn prepare(log: &Log, writer: &mut Writer, offset: Offset, now: Timestamp) -> io
             log.damage.set_aside(&log.partition_dir, later, now)?;
         }
     }
-    // If `offset` lies in a hole, keep the part of the hole below `offset`. Otherwise the log would end before the hole
-    // and look complete. If it were then elected, the other replicas would drop the records that it lacks.
+    // If `offset` lies in a hole (a range of offsets lost to damage), keep the part of the hole below `offset`.
+    // Otherwise the log would end before the hole and look complete. If this replica were then elected, the other
+    // replicas would drop the records that it lacks.
     if segment.missing_from().is_some_and(|from| from < offset) {
         log.repair().split_hole(writer, offset, now)?;
     }
     Ok(())
 }
 
-/// Works out the producer state at `end`, from the newest snapshot or savepoint before it and the batches in between.
+/// Works out the producer state at `end`. Starts from the newest earlier state, either a snapshot on disk or a
+/// savepoint in memory, and replays the batches after that state.
 fn producers_at(
     log: &Log,
     writer: &mut Writer,
@@ -102,8 +105,8 @@ fn producers_at(
     end: Offset,
     now: Timestamp,
 ) -> io::Result<Producers> {
-    // Begin with the first segment. A transaction below the log start offset may be open, and a crash can bring its
-    // records back.
+    // Include the part of the first segment that lies below the log start offset. A transaction that began there may
+    // still be open, and a crash can undo the advance of the start offset and so bring its records back.
     let start = log.first_segment_base().min(log.start_offset());
     let expiration_ms = log.config.load().producer_expiration_ms;
     writer.snapshots.remove(&log.partition_dir, |offset| offset < start)?;
@@ -113,8 +116,9 @@ fn producers_at(
     if let Some(saved) = writer.savepoints.newest_in(usable, now, expiration_ms) {
         producers = saved;
     }
-    // If the state lacks batches in remote storage, invalidate it from just below the first segment. That includes a
-    // snapshot which the truncation may take at that segment's base offset.
+    // If `producers` lacks batches that are only in remote storage, mark the producer state as invalid. Mark it from
+    // one offset below the first segment. This truncation may write a snapshot at that segment's base offset, and that
+    // snapshot must count as invalid too.
     log.repair().invalidate_producers(log.repair().first_base_if_lacks_tier(&producers).map(|base| base.plus(-1)))?;
     log.repair().invalidate_producers(advance(&mut producers, segments, end, |_| Ok(()))?)?;
     end_compacted_transactions(&mut producers, segments, log.damage.cleaned_below(log.compaction().checkpoint()))?;
@@ -153,7 +157,8 @@ fn cut_files(
     writer.snapshots.remove(&log.partition_dir, |offset| offset > end)?;
     log.snapshot_producers(writer, end)?;
     log.disk.note_change();
-    // Append nothing to a segment with offset gaps: recovery could not tell if a power cut took its last records.
+    // Roll instead of appending to a compacted segment. Recovery detects that a power cut took a segment's last records
+    // by the offset gap that they leave, and in a compacted segment such gaps are normal.
     if was_compacted && end > active.base {
         log.begin_segment(writer, &active, end, now)?;
     }

@@ -1,6 +1,7 @@
-//! Checks the dirty segments that a compaction pass depends on, because a wrong offset or `.txnindex` would make the
-//! pass remove good records. The pass depends on the segments whose keys it maps, and on the later segments in which
-//! their transactions end.
+//! Looks for damage in dirty segments before a compaction relies on them.
+//!
+//! A wrong offset or a wrong `.txnindex` would make the compaction remove good records. So it checks each segment whose
+//! keys go into the offset map, and the later segments in which the transactions of those segments end.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -34,7 +34,8 @@ pub struct CleanableRange {
     pub cleanable_bytes: u64,
     /// True if some dirty records are older than `max.compaction.lag.ms`.
     pub is_overdue: bool,
-    /// The range is valid only while [`crate::log::Log::cleaning_generation`] has this value.
+    /// The log's generation when this range was computed. The generation is a counter that is raised to abort
+    /// compactions, for example on truncation. The range is valid only while the counter has this value.
     pub(in crate::log) generation: u64,
 }
 

@@ -33,8 +33,9 @@ pub(super) struct RecordFilter<'a> {
     pub(super) first_dirty: Offset,
     /// The lowest offset up to which any other replica is compacted.
     pub(super) compacted_elsewhere: Offset,
-    /// Some replicas, such as those on Apache Kafka, do not report how far they are compacted. These are the ranges in
-    /// which they have removed their tombstones and markers. `None` if all replicas report.
+    /// The offset ranges in which tombstones and markers may be removed. Some replicas, such as those on Apache Kafka,
+    /// do not report how far they are compacted. So removal is limited to the ranges in which those replicas have
+    /// already removed their own tombstones and markers. `None` if all replicas report.
     pub(super) removed_elsewhere: Option<&'a [Range<Offset>]>,
     /// The last offsets of the batches that their producers may still retry. The headers of these batches are kept,
     /// because a follower needs them to recognize a retry.
@@ -52,8 +53,9 @@ pub(super) struct BatchRetention {
     pub(super) drop_records: bool,
     /// The batch header is retained even without records.
     pub(super) keep_empty: bool,
-    /// The batch is the first of a leader epoch. Its offsets and its epoch are retained, so that no gap hides where the
-    /// epoch begins: see `log/divergence.rs`.
+    /// The batch is the first of a leader epoch. Even if all its records are removed, an empty batch with its offsets
+    /// and its epoch is retained. A replica that copies the log can then see where the epoch begins: see
+    /// `log/divergence.rs`.
     pub(super) begins_epoch: bool,
     /// The batch is a marker whose transaction has no records left. It is removed at its delete horizon.
     pub(super) is_obsolete_marker: bool,
@@ -75,11 +77,12 @@ impl RecordFilter<'_> {
                 Marker::Obsolete => (true, None),
             },
         };
-        // Keep an obsolete marker until its delete horizon, like a tombstone: a consumer that has already read some of
-        // the transaction's records still needs the marker.
+        // A marker is obsolete once its transaction has no records left. Keep it until its delete horizon, like a
+        // tombstone, because a consumer that has already read some of those records still needs the marker.
         let is_past_horizon = !self.is_partial && batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
-        // The marker may have become obsolete because of any record up to `first_dirty`, so the other replicas must
-        // have compacted at least that far.
+        // The other replicas need the marker until they too have removed the transaction's records. Any record up to
+        // `first_dirty` may have superseded those records here, so the other replicas must have compacted at least that
+        // far.
         let is_obsolete_elsewhere =
             batch.next_offset().max(self.first_dirty) <= self.compacted_elsewhere && self.is_removed_elsewhere(batch);
         Ok(BatchRetention {

@@ -96,8 +96,9 @@ pub(super) fn rebuild(
     builder.build()
 }
 
-/// Returns true for the offset commits that Ottla 0.4.0 and earlier wrote in transactions. Kafka's cleaner gives up on a
-/// log when it has to remove some of the records of such a batch.
+/// Returns true for a transactional data batch without a sequence number. Ottla 0.4.0 and earlier wrote transactional
+/// offset commits like that. Such a batch is rewritten with sequence number 0, because Kafka's cleaner gives up on a
+/// log when it has to remove some of the batch's records.
 fn lacks_sequence(batch: &Batch<'_>) -> bool {
     batch.is_transactional() && !batch.is_control() && batch.base_sequence() == Sequence::NONE
 }
@@ -116,9 +117,9 @@ fn nothing(batch: &Batch<'_>, retention: BatchRetention) -> Result<Kept, BatchEr
     Ok(if is_unchanged { Kept::Verbatim } else { Kept::Rewritten(Bytes::copy_from_slice(&header)) })
 }
 
-/// Returns an empty batch with only the offsets, the leader epoch and the timestamp of `batch`. The producer is left
-/// out: otherwise the batch could open a transaction on each replica that copies it, and the transaction's marker could
-/// never be removed.
+/// Returns an empty batch with only the offsets, the leader epoch and the timestamp of `batch`. The producer id is left
+/// out. With it, the batch could open a transaction on each replica that copies it. And since this batch stays in the
+/// log, the transaction's marker could never be removed.
 fn header_without_producer(batch: &Batch<'_>) -> Result<[u8; HEADER_LENGTH], BatchError> {
     let mut builder = BatchBuilder::new(BatchSettings {
         base_offset: batch.base_offset(),

@@ -57,8 +57,8 @@ impl CompactionState {
         self.has_run.load(SeqCst)
     }
 
-    /// Returns a number that rises when the log is truncated, moved, closed or deleted, and when compaction is paused or
-    /// switched off.
+    /// Returns the generation, a counter that is raised to abort a running compaction or repair. It rises when the log
+    /// is truncated, moved, closed or deleted, and when compaction is paused or switched off.
     pub fn generation(&self) -> u64 {
         self.generation.load(SeqCst)
     }

@@ -12,8 +12,8 @@ use crate::log::AbortedTxn;
 /// Follows the transactions of one segment, and says which entry its index must have for each abort marker.
 pub(crate) struct AbortedCheck {
     producers: Producers,
-    /// False if `producers` may lack batches that existed when the index was written. In that case, a stored entry is
-    /// trusted unless the segment contradicts it.
+    /// False if `producers` may lack batches that existed when the `.txnindex` was written. The index entries cannot be
+    /// computed exactly then, so an entry on disk is trusted unless the segment's batches contradict it.
     is_exact: bool,
     /// The stored entries that have not been matched with a marker yet, keyed by the marker's offset.
     stored: BTreeMap<Offset, AbortedTxn>,
@@ -88,7 +88,7 @@ impl AbortedCheck {
 }
 
 /// Returns true if `stored` equals `computed`, or differs only by a lower last stable offset. A lower value is
-/// harmless: it only makes readers search further.
+/// harmless. A read uses that offset only to stop its search for aborted transactions, and would just stop later.
 fn serves_as(stored: AbortedTxn, computed: AbortedTxn) -> bool {
     stored.last_stable_offset <= computed.last_stable_offset
         && AbortedTxn { last_stable_offset: computed.last_stable_offset, ..stored } == computed

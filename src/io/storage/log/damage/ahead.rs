@@ -43,8 +43,9 @@ impl Ahead {
         Self { window, is_replicated, end: 0, last: Offset(0)..Offset(0), stop: Stop::NotYet }
     }
 
-    /// Checks whether the `gap` before the batch at `position` is false. If so, returns the position at which the
-    /// suspect bytes end. Positions must rise from call to call.
+    /// Checks whether the offset `gap` before the batch at `position` was caused by a write to the wrong place, and not
+    /// by compaction. If so, returns the position at which the misplaced bytes end. `position` must rise from call to
+    /// call.
     pub(super) fn disproves(&mut self, gap: Range<Offset>, position: u64) -> io::Result<Option<u64>> {
         if position >= self.end {
             // The walk has passed the last run, so begin a new one.
@@ -83,8 +84,8 @@ impl Ahead {
         Ok(())
     }
 
-    /// Checks whether the run is repeated from `batch` on, and if so returns the position at which the repetition ends.
-    /// Either the run or its repetition may be the misplaced copy.
+    /// Checks whether the batches that were just read ahead appear a second time, starting with `batch`. If so, returns
+    /// the position after their second appearance. Either of the two sequences may be the misplaced copy.
     fn end_of_repetition(&mut self, mut batch: Intact) -> io::Result<Option<u64>> {
         while batch.base < self.last.start {
             let Some(next) = self.successor(batch)? else { return Ok(None) };

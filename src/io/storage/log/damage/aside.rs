@@ -1,8 +1,9 @@
 //! Keeps the bytes that a repair or a truncation takes out of a log, in files named `BASE.log.TIME.aside`.
 //!
-//! If a segment has unreadable bytes, its file is named `BASE.log.TIME.upto-END.unreadable.aside` for as long as the
-//! log has holes: see [`super::salvage`]. `END` is the segment's end offset. The name records it, because the log
-//! forgets that offset as the holes shrink.
+//! If the disk could not read some of a segment's bytes, the file is named `BASE.log.TIME.upto-END.unreadable.aside`.
+//! It keeps that name for as long as the log has holes (ranges of lost offsets), so that [`super::salvage`] can try to
+//! read the file again. `END` is the segment's end offset. The name records that offset because the log forgets it as
+//! the holes are filled.
 
 use std::io;
 use std::ops::Range;
@@ -181,9 +182,11 @@ impl Repair<'_> {
         self.log.damage.set_aside.lock().iter().filter(|file| file.was_unreadable()).cloned().collect()
     }
 
-    /// Renames the `*.unreadable.aside` files to ordinary `*.aside` files, unless the log has a hole. Repairs then stop
-    /// reading from these files, which would bring deleted records back after a compaction. The caller must ensure that
-    /// no other repair and no compaction runs meanwhile.
+    /// Renames the `*.unreadable.aside` files to ordinary `*.aside` files, which repairs do not read. Does nothing
+    /// while the log has a hole, because these files may have the missing records.
+    ///
+    /// The files are never compacted, so a repair from them after a compaction would bring deleted records back. The
+    /// caller must ensure that no other repair and no compaction runs meanwhile.
     pub(in crate::log) fn retire_unreadable_files(&self) -> io::Result<()> {
         if !self.holes().is_empty() {
             return Ok(());

@@ -26,8 +26,9 @@ pub(in crate::log) fn read_gaps(dir: &PartitionDir, found: &[DirEntryInfo]) -> i
     let awaits_salvage = found.iter().filter_map(SetAside::of).any(|file| file.was_unreadable());
     match found.iter().any(|it| it.name == GAP_FILE).then(|| GapFile::read(dir)) {
         None => Ok(GapFile::default()),
-        // Go on without the gap file only if no unreadable file is waiting to be salvaged. Without the gap file, a hole
-        // may be mistaken for a gap from compaction, and its records would never be requested.
+        // The gap file, which tells lost offsets from those that compaction has removed, is unreadable. Go on without
+        // it, except if an `*.unreadable.aside` file may still have lost records. Their offsets could then be mistaken
+        // for a gap from compaction, and the records would never be read from that file.
         Some(Err(error)) if host::fs::is_unreadable(&error) && !awaits_salvage => {
             tracing::warn!(%error, "working out the gaps of a log again");
             Ok(GapFile::default())
@@ -39,8 +40,9 @@ pub(in crate::log) fn read_gaps(dir: &PartitionDir, found: &[DirEntryInfo]) -> i
 impl Damage {
     pub(in crate::log) fn new(gaps: GapFile, found: &[DirEntryInfo]) -> Self {
         let set_aside = Vec::from_iter(found.iter().filter_map(SetAside::of));
-        // Files that were set aside point to an earlier repair. If the gap file is gone, we have lost any note in it
-        // that the producer snapshots lack the batches of a hole.
+        // `*.aside` files are a sign of an earlier repair, so the producer snapshots may have been written while
+        // records were missing. That would be noted in the gap file. If the gap file is gone, assume that it had such a
+        // note.
         let may_have_lost_invalidation = !gaps.is_stored && !set_aside.is_empty();
         Self {
             may_have_replayed_holes: (may_have_lost_invalidation || set_aside.iter().any(SetAside::was_unreadable))
@@ -122,8 +124,8 @@ impl Examiner<'_> {
             return Ok(Examined::IntactUpto(0));
         }
         let torn = self.cut_torn_end(&mut survey)?;
-        // A torn last batch that is still complete needs a rewrite too. If only its base offset has jumped, plain
-        // recovery would keep the batch.
+        // If the log's last batch is torn but has its full length, the segment must be rewritten without it. Ordinary
+        // recovery might not cut it off: if only the base offset is wrong, the batch still passes its checksum.
         let is_last_batch_torn = match &torn {
             Some(bytes) if next_base.is_none() => survey.walk.window.end_of_batch(bytes.start)? == Some(bytes.end),
             _ => false,
@@ -138,8 +140,8 @@ impl Examiner<'_> {
         Ok(Examined::IntactUpto(torn.map_or(segment.size(), |bytes| bytes.start)))
     }
 
-    /// Returns true if the good batches of the last segment reach `end`. The segment is judged twice, with and without
-    /// `end` as its expected end, and both passes must agree.
+    /// Returns true if the good batches of the last segment reach `end`. The segment is checked twice: once without
+    /// knowing where it should end, and once with `end` as its expected end. Both checks must reach `end`.
     pub fn reaches(&self, segment: &Arc<Segment>, end: Offset) -> io::Result<bool> {
         for expected_end in [None, Some(end)] {
             let mut survey = self.begin(segment, expected_end)?;
@@ -172,9 +174,11 @@ impl Examiner<'_> {
         Survey::new(segment.clone(), Window::new(Some(segment.file_uncached()?), segment.size()), expected, None)
     }
 
-    /// Removes unreadable bytes at the end of the log. These bytes cannot become a hole, because no later batch tells
-    /// which offsets they held. Fails if no other in-sync replica may have the records. Also fails after a clean
-    /// shutdown, because the controller would then not learn that the log may be shorter.
+    /// Removes unreadable bytes at the end of the log. Their records cannot be tracked as a range of missing offsets,
+    /// because no later batch tells where that range ends.
+    ///
+    /// Fails if no other broker has all committed records, because these bytes may be the only copy. Also fails after a
+    /// clean shutdown: the controller then assumes that the log is complete, and would not learn that it is shorter.
     fn cut_unreadable_end(&self, survey: &mut Survey) -> io::Result<()> {
         let window = &survey.walk.window;
         if !matches!(survey.parts.last(), Some(Part::Garbage(bytes, _)) if window.is_unreadable(bytes)) {
@@ -188,8 +192,8 @@ impl Examiner<'_> {
         Ok(())
     }
 
-    /// Finds the first damage that a crash may have caused, and removes it and all later parts from `survey`. Returns
-    /// the positions of that damage.
+    /// Finds the first bytes that may be a torn write from a crash, and removes them and everything after them from
+    /// `survey`. Returns the file positions of those bytes.
     fn cut_torn_end(&self, survey: &mut Survey) -> io::Result<Option<Range<u64>>> {
         let OpenOptions { recovery_point, high_watermark, .. } = *self.options;
         for (at, part) in survey.parts.iter().enumerate() {

@@ -84,8 +84,9 @@ impl Repair<'_> {
     /// Returns true if a batch at or after `offset` has a leader epoch below `epoch`, and the epoch cache agrees with
     /// that batch.
     ///
-    /// A log's epochs can decrease if its files were restored into a new topic. The cache is then right to lack the
-    /// old, higher epochs: they would displace the new epochs, by which the replicas compare their logs.
+    /// The leader epochs of a log's batches can decrease if its files were restored into a new topic, whose epochs
+    /// start at 0 again. The cache then lacks the old, higher epochs, and must not be corrected. Adding them would
+    /// displace the new epochs, which the replicas need to compare their logs.
     fn has_lower_epoch_after(&self, epoch: LeaderEpoch, offset: Offset) -> bool {
         let not_lower = self.log.epochs.read().entries().find(|(cached, _)| *cached >= epoch);
         let last = not_lower.map_or(self.log.end_offset(), |(_, start)| start).plus(-1);

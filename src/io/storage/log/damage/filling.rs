@@ -1,5 +1,6 @@
-//! Closes a hole, or a part of it, with batches from elsewhere. The batches are written to a new segment, which is
-//! swapped in the same way as a compacted segment.
+//! Fills a hole (a range of offsets lost to damage), or a part of it, with batches from elsewhere.
+//!
+//! The batches are written to a new segment, which is swapped in the same way as a compacted segment.
 
 use std::io;
 use std::ops::Range;
@@ -50,11 +51,13 @@ impl Repair<'_> {
 }
 
 impl Filling {
-    /// Begins to fill the hole that ends at `offsets.end`. Only the first batch of the log may begin below its hole.
+    /// Begins to restore the missing records at `offsets`, which must end where a hole ends. `offsets` must also start
+    /// inside that hole, with one exception: if the hole is at the very start of the log, its first batch may begin at
+    /// a lower offset.
     ///
     /// # Errors
-    /// [`CleanError::Interrupted`] if there is no such hole, or if the log's count of truncations is no longer
-    /// `truncations`.
+    /// [`CleanError::Interrupted`] if there is no such hole, or if the log was truncated since the caller got
+    /// `truncations` from [`Log::truncations`].
     pub fn begin(
         log: &Arc<Log>,
         offsets: Range<Offset>,
@@ -91,8 +94,8 @@ impl Filling {
         })
     }
 
-    /// Gives up the records of a hole, so that readers pass over it. The hole is filled with one empty batch at its
-    /// last offset, which moves readers on to the end of the hole.
+    /// Gives up the lost records at `offsets` for good, so that reads no longer fail there. Writes one empty batch at
+    /// the last of these offsets, which moves readers on to the records after them.
     pub fn skip_hole(log: &Arc<Log>, offsets: Range<Offset>, now: Timestamp) -> Result<(), CleanError> {
         let base_offset = offsets.end.plus(-1);
         let mut filling = Filling::begin(log, offsets.clone(), log.truncations(), now)?;
@@ -113,8 +116,10 @@ impl Filling {
         self.unless_interrupted(appended)
     }
 
-    /// Makes the batches part of the log. Pass `is_complete` if no records are missing in the rest of the hole, because
-    /// those offsets never had any or compaction has removed them. Blocks on the disk.
+    /// Makes the appended batches part of the log. Blocks on the disk.
+    ///
+    /// The batches may end before the range of lost offsets does. Set `is_complete` if the remaining offsets never had
+    /// records, or if compaction has removed their records. Otherwise those offsets still count as lost.
     pub fn finish(mut self, is_complete: bool) -> Result<(), CleanError> {
         let swapped = self.swap(is_complete);
         self.unless_interrupted(swapped)
@@ -144,8 +149,8 @@ impl Filling {
         let epochs = self.log.epochs.read();
         match (epochs.epoch_for_offset(base), epochs.earliest()) {
             (Some(cached), _) => cached != epoch,
-            // If the log starts with a hole, an epoch cache that was rebuilt from its batches begins only after that
-            // hole.
+            // The cache has no epoch for this batch. That happens if the log's first records were lost, and the cache
+            // was rebuilt from the remaining batches.
             (None, Some((first, from))) => self.log.start_offset() < from && (LeaderEpoch(0)..=first).contains(&epoch),
             (None, None) => false,
         }

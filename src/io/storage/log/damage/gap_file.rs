@@ -1,5 +1,6 @@
-//! The gap file records which offset gaps between segments are intended, such as those from compaction. This tells them
-//! apart from holes, which damage has left.
+//! The gap file records which offset gaps between segments are intended, such as those from compaction.
+//!
+//! Any other gap is a *hole*: its records were lost to damage, and must be repaired.
 //!
 //! The file's name ends with `.deleted`, so Apache Kafka and older releases of Ottla remove it when they start. That is
 //! intended, because they would not keep it up to date. If the file is missing and the log has been compacted, all gaps
@@ -18,8 +19,8 @@ use super::Repair;
 use crate::log::files::PartitionDir;
 
 pub(crate) const GAP_FILE: &str = "ottla-gaps.deleted";
-/// A gap of more offsets than this is no hole. It arises when the log rolls because the next offset is too far from the
-/// base offset for the segment's indexes.
+/// A gap of more offsets than this between two segments never counts as lost records. Such a gap arises when the log
+/// rolls because the next offset is too far from the base offset to fit in the segment's indexes.
 const OVERFLOW: i64 = 1 << 30;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,7 +29,8 @@ pub(crate) struct GapFile {
     pub(in crate::log) is_stored: bool,
     /// The offset ranges that are meant to have no records, each as (end, start).
     empty: BTreeSet<(Offset, Offset)>,
-    /// The base offsets of the segments that may follow a hole. Recovery must not take those gaps for a torn end.
+    /// The base offsets of the segments that may follow a hole (offsets lost to damage). Recovery must keep these
+    /// segments. It would otherwise conclude from the gap that a crash has cut the log off there.
     pub(in crate::log) hole_ends: BTreeSet<Offset>,
     /// The offset from which the producer state, its snapshots and the aborted transactions lack a hole's batches.
     pub(super) replay_from: Option<Offset>,
@@ -171,8 +173,10 @@ impl Repair<'_> {
         self.log.damage.gaps.lock().explains(&offsets)
     }
 
-    /// Changes the recorded gaps. Call this before the segments get a new gap. A log without checkpoints keeps the
-    /// change only in memory, because such a log trusts all gaps when it is opened.
+    /// Changes the record of which offset gaps the log has. Call this before the segments get a new gap.
+    ///
+    /// A log without checkpoints, such as the metadata log, keeps the change only in memory. When such a log is opened,
+    /// it does not try to repair any gap, so it needs no gap file.
     pub(in crate::log) fn change_gaps(&self, change: impl FnOnce(&mut GapFile)) -> io::Result<()> {
         if !self.log.durability.has_checkpoints() {
             change(&mut self.log.damage.gaps.lock());

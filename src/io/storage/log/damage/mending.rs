@@ -1,5 +1,7 @@
-//! Repairs what a replica can repair alone: indexes, snapshots, leader epochs, and the fields outside of a batch's
-//! checksum. Other damage becomes a hole.
+//! Repairs the damage that a replica can repair without help from another replica.
+//!
+//! That covers indexes, producer snapshots, leader epochs, and the batch header fields outside the checksum. Batches
+//! with any other damage are removed, and leave a *hole*: a range of offsets whose records must be fetched again.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -18,8 +20,8 @@ const SNAPSHOT: &str = "producer snapshot";
 /// The examination of a suspect segment, and then its replacement. Dropping it changes nothing.
 pub struct Mending {
     check: Check,
-    /// The rewrite comes first in the tuple, so it is dropped first. Its unfinished files are then gone before the
-    /// cleaner may create files with the same names.
+    /// The running rewrite, and the guard that keeps the cleaner away meanwhile. The rewrite comes first, so it is
+    /// dropped first. Its unfinished files are then gone before the cleaner can create files with the same names.
     rewrite: Option<(Rewrite, NoCleaning)>,
     /// What has been mended without a new segment.
     part: Option<&'static str>,
@@ -72,8 +74,9 @@ impl Mending {
     /// Begins with the first suspect segment, if there is one. Blocks on the disk.
     pub fn begin(log: &Arc<Log>, now: Timestamp) -> Result<Option<Mending>, CleanError> {
         let Some(segment) = log.repair().first_suspect() else { return Ok(None) };
-        // A segment's read watcher marks the segment as suspect, but cannot set this flag. Without the flag, the holes
-        // that this mending leaves would go unnoticed.
+        // A read error marks a segment as suspect without setting `may_exist`, because the code that sees the error has
+        // no access to the log. Set the flag here. Otherwise `Repair::holes` would not report the offsets that this
+        // repair finds to be lost.
         log.damage.may_exist.store(true, SeqCst);
         Ok(Some(Mending { check: Check::begin(log, segment.base, Source::PageCache)?, rewrite: None, part: None, now }))
     }
@@ -136,7 +139,8 @@ impl Mending {
         Ok(MendingStep::More(0))
     }
 
-    /// Corrects the leader epoch cache where the survey has found that the batches are right and the cache is wrong.
+    /// Corrects the leader epoch cache for the offsets at which the check of the segment has found that the batches are
+    /// right and the cache is wrong.
     fn correct_epochs(&mut self) -> Result<(), CleanError> {
         let Check { log, survey, .. } = &self.check;
         let mut writer = log.writer.lock();
@@ -149,8 +153,9 @@ impl Mending {
         for (epoch, offsets) in &survey.other_epochs {
             epochs.correct(*epoch, offsets.clone());
         }
-        // The correction may have pushed a wrong epoch to the log end offset. Only a new leader's epoch may start
-        // there, so remove the entry unless one was there before.
+        // The correction may have moved the start of a wrong epoch to the log end offset. An epoch rightly starts there
+        // only if a new leader has appended nothing yet. So remove such an entry, unless the cache had one before the
+        // correction.
         if !has_epoch_at_end {
             epochs.truncate_from_end(end);
         }

@@ -15,10 +15,11 @@ use crate::log::segment::Segment;
 use crate::log::{Log, Slice};
 
 impl Log {
-    /// Cuts a slice of `segment` off before its first damaged batch. The segment has `size` bytes, up to offset `end`.
+    /// Returns the part of `slice` before its first damaged batch. `size` is the segment's size in bytes, and `end` is
+    /// its end offset.
     ///
     /// # Errors
-    /// `InvalidData` if nothing is left.
+    /// `InvalidData` if the first batch is damaged.
     pub(in crate::log) fn good_part(
         &self,
         segment: &Segment,
@@ -53,14 +54,14 @@ impl Log {
             segment.base,
         );
         walk.window.wanted_end = bytes.end;
-        // Judging the first batch needs the offset and epoch of the batches before it. So read their headers, from the
-        // preceding index entry on.
+        // To check the first batch, we need the end offset and the leader epoch of the batches before it. So read their
+        // headers, starting at the preceding index entry.
         let first = segment.boundary_before(bytes.start.saturating_sub(1))?;
         let mut before = segment.headers(file, first, bytes.start);
         while let Some(header) = before.next()? {
             let gap = walk.next..header.base_offset;
-            // If the scan starts in mid-segment, the batch before its first header is unknown, so a jump there is no
-            // gap.
+            // If the scan starts in the middle of the segment, we do not know where the batch before its first header
+            // ends. So that header is not checked for an offset gap.
             let is_gap = !gap.is_empty() && (first == 0 || header.position > first);
             if is_gap && walk.ahead.disproves(gap, header.position)?.is_some_and(|end| end > bytes.start) {
                 return Ok((bytes.start, walk.next));
@@ -90,8 +91,9 @@ impl Log {
         }
     }
 
-    /// Returns true if a batch confirms the largest timestamp in the time index, by which retention deletes. If no
-    /// batch confirms that timestamp, marks the segment as suspect.
+    /// Checks the largest timestamp in the time index, because retention deletes the segment by that timestamp. Returns
+    /// true if the batch that the index points to really has that timestamp. Otherwise marks the segment as possibly
+    /// damaged.
     pub(in crate::log) fn confirms_age(&self, segment: &Segment) -> io::Result<bool> {
         let newest = segment.max_timestamp_so_far();
         if newest.timestamp.0 < 0 {

@@ -1,5 +1,8 @@
-//! Restores a producer state that was rebuilt from an incomplete log. This happens if a log is recovered or truncated
-//! while it has a hole, or while it lacks the snapshot that covers its batches in remote storage.
+//! Corrects a producer state that was built from an incomplete log.
+//!
+//! The producer state is rebuilt whenever a log is recovered or truncated. The result is incomplete if the log has a
+//! hole (offsets lost to damage) at that time, or if the log lacks the snapshot that covers its batches in remote
+//! storage.
 //!
 //! Such a state may lack sequence numbers and markers. Until the state is restored, the last stable offset stays below
 //! the hole, and a leader rejects all batches with a producer id.
@@ -82,12 +85,13 @@ impl Repair<'_> {
         Ok(self.first_base_if_lacks_tier(&stored))
     }
 
-    /// Recomputes the producer state, its snapshots and the aborted transactions. Appends wait meanwhile. Remaining
-    /// holes are treated as empty. `elsewhere` is another replica's producer state, which supplies the batches below
-    /// the log start offset.
+    /// Recomputes the producer state, its snapshots and the aborted transactions. Appends wait meanwhile. Offsets that
+    /// are still lost to damage are treated as if they had no records. `elsewhere` is another replica's producer state,
+    /// which supplies the batches below the log start offset.
     ///
-    /// `in_tier` is the producer state from remote storage. If [`Repair::producers_needed_from_tier`] now asks for a
-    /// state and `in_tier` is not that state, this method does nothing.
+    /// `in_tier` is the producer state from remote storage, at the offset that [`Repair::producers_needed_from_tier`]
+    /// has returned. If a state from remote storage is needed, and `in_tier` is missing or is for another offset, this
+    /// method does nothing.
     pub fn restore_producers(
         &self,
         elsewhere: &Producers,

@@ -1,5 +1,5 @@
-//! Copies the good batches of a surveyed segment into new segments. Wherever offsets are left out, the current segment
-//! ends and a new one begins.
+//! Copies the good batches of a damaged segment into new segments. Wherever damaged batches are left out, the current
+//! segment ends and a new one begins.
 
 use std::collections::VecDeque;
 use std::io;
@@ -71,8 +71,8 @@ impl Rewrite {
                     continue;
                 }
             };
-            // Check the batch again: this is a second read, and the disk may return other bytes than it did for the
-            // survey.
+            // Check the batch again: this is a second read, and the disk may return other bytes than it did when the
+            // segment was examined.
             let batch = Batch::first(bytes).and_then(|batch| batch.check_crc().map(|()| batch)).map_err(corrupt)?;
             if !(self.next..survey.walk.next).contains(&batch.base_offset()) {
                 return Err(corrupt("the segment has changed since it was examined"));

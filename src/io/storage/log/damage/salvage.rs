@@ -1,7 +1,8 @@
-//! Reads the records of a hole from the file that had them, in case the disk's error has passed.
+//! Tries again to read records that were lost to a read error, in case the error was temporary.
 //!
-//! A file that was set aside as unreadable may be the only copy of these records. So for as long as the log has a hole,
-//! the file is kept, and serves as a source for repairs like another replica.
+//! A repair removes unreadable batches from the log, but keeps the old segment file as `*.unreadable.aside`. That file
+//! may be the only copy of those records. So for as long as the log lacks records because of damage, the file is kept,
+//! and repairs read from it as they would from another replica.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,8 +24,8 @@ use super::window::Window;
 use crate::log::error::corrupt;
 use crate::log::files;
 
-/// For this long after the first failed attempt, the read error is expected to pass, and the records do not count as
-/// lost.
+/// For this long after the first failed attempt to read a file again, the read error is assumed to be temporary, and
+/// the records do not count as lost.
 const GRACE_MS: u64 = 20_000;
 /// The longest pause between two reads of a bad sector, each of which may keep a drive busy for seconds.
 const MAX_PAUSE_MS: u64 = 3_600_000;
@@ -100,8 +101,8 @@ impl Repair<'_> {
         miss.answer()
     }
 
-    /// Returns true if an unreadable file may soon supply records of `hole`: either the files have not been tried yet,
-    /// or a read error is still expected to pass. Does not block.
+    /// Returns true if an `*.unreadable.aside` file may soon supply the lost records at the offsets `hole`. Either
+    /// these files have not been tried yet, or their read error is so recent that it may be temporary. Does not block.
     pub fn expects_salvage(&self, hole: Range<Offset>) -> bool {
         if self.unreadable_files().is_empty() {
             return false;

@@ -168,8 +168,8 @@ impl Survey {
         self.parts.iter().any(|part| !matches!(part, Part::Intact(_)))
     }
 
-    /// Returns true if an index contradicts the batches. The active segment's indexes may have grown during the survey,
-    /// so entries for newer batches are allowed there.
+    /// Returns true if an index contradicts the batches. The active segment may have grown while it was being read, so
+    /// its indexes may also have entries for newer batches.
     pub(super) fn has_wrong_index(&self, is_sealed: bool) -> bool {
         let IndexCheck { offsets, times, newest, is_wrong } = &self.indexes;
         if *is_wrong || self.has_wrong_aborted(is_sealed) {

@@ -13,8 +13,8 @@ use super::torn::{Checkpointed, Flaw, is_torn};
 use super::walk::{Expected, Found, Walk, mended};
 use super::window::Window;
 
-/// Calls `visit` with each batch that will be kept, including those after damage. Returns false if the log ends in this
-/// segment.
+/// Calls `visit` with each batch of a segment that recovery would keep, including the good batches after any damage.
+/// Returns false if recovery would cut the log off in this segment, at a torn write.
 pub(crate) fn for_each_surviving(
     (base, path): (Offset, &Path),
     epochs: EpochCache,

@@ -1,7 +1,7 @@
 //! Decides whether bytes that are not an intact batch are a torn write from a crash, or damage.
 //!
-//! The log ends at a torn write, because the later writes may not have reached the disk either. Damage is mended or
-//! becomes a hole, and the batches after it are kept.
+//! The log is cut off at a torn write, because the later writes may not have reached the disk either. After damage, the
+//! later batches are kept. The damaged batch is repaired, or its offsets are marked as lost.
 
 use std::io;
 use std::ops::Range;
@@ -35,8 +35,8 @@ pub(super) enum Flaw {
     GarbageAtEnd,
 }
 
-/// Where the first offset of the bytes lies: below the recovery point, else below the stored high watermark, or above
-/// both.
+/// Where the invalid bytes lie in the log, by the offset at which they should begin. `Synced` is below the recovery
+/// point. `Committed` is at or above that, but below the stored high watermark. `Recent` is at or above both.
 enum Place {
     Synced,
     Committed,
@@ -61,12 +61,13 @@ pub(super) fn is_torn(
     match (place, flaw) {
         // Bytes that the disk refuses may be good.
         (_, Flaw::Garbage | Flaw::GarbageAtEnd) if window.is_unreadable(&bytes) => Ok(false),
-        // These bytes cannot become a hole, because their end offset is unknown. If the log then ends below its
-        // checkpoints, its head records that it has lost records.
+        // Cut the log off here. The records cannot be tracked as a range of lost offsets, because nothing tells where
+        // that range ends. If the log then ends below its checkpointed offsets, the loss is recorded in its head file.
         (_, Flaw::GarbageAtEnd) => Ok(true),
         (Place::Synced, _) => Ok(false),
-        // The checksum is right, so a torn write can only have zeroed the start of the header. That loses information
-        // only if the zeros cover the base offset and the length, and so reach the leader epoch.
+        // The checksum is right, so a torn write can only have zeroed the start of the header, which the checksum does
+        // not cover. A zeroed base offset and length can be restored. So count the batch as torn only if both are all
+        // zeros, because the zeros may then extend into the leader epoch, which is the next field.
         (Place::Committed, Flaw::Header) => is_zero(window, bytes.start..bytes.start + LOG_OVERHEAD as u64),
         (Place::Committed, Flaw::Garbage) => may_be_unwritten(window, bytes, due),
         (Place::Recent, _) => Ok(true),
@@ -77,8 +78,8 @@ fn is_zero(window: &mut Window, bytes: Range<u64>) -> io::Result<bool> {
     Ok(window.bytes(bytes)?.iter().all(|byte| *byte == 0))
 }
 
-/// Returns true if a part of `bytes` may never have been written: their share of some sector is all zeros, or they end
-/// the file with an incomplete batch.
+/// Returns true if a part of `bytes` may never have reached the disk. There are two signs of that: all of these bytes
+/// that lie in one sector are zeros, or the file ends with an incomplete batch.
 fn may_be_unwritten(window: &mut Window, bytes: Range<u64>, due: Offset) -> io::Result<bool> {
     let mut start = bytes.start;
     while start < bytes.end {

@@ -4,9 +4,9 @@
 //! the neighbouring batches and the leader epoch cache.
 //!
 //! Two faults leave a batch with a right checksum and a wrong base offset. A *flip* changes one bit, and can be undone.
-//! A *misdirected write* puts a whole other batch there, which must not be given the offsets of the batch that it has
-//! replaced. If the fault is unclear, a replicated log treats the bytes as garbage and fetches them again. A log
-//! without other replicas keeps the batch.
+//! A *misdirected write* overwrites the batch with another batch that belongs elsewhere. Correcting the base offset
+//! would then put the wrong records at those offsets. If it is unclear which fault has occurred, a replicated log
+//! discards the bytes and fetches the batch again. A log without other replicas keeps the batch.
 
 use std::io;
 use std::ops::Range;
@@ -21,7 +21,8 @@ use super::window::{HEADER, Intact, MAGIC_AT, MAX_MENDED_BYTES, Window};
 /// What the batches of a segment are compared with.
 #[derive(Clone)]
 pub(super) struct Expected {
-    /// The offset at which the next segment begins or the log ends; `None` while the end of the log is recovered.
+    /// The segment's end offset: the base offset of the next segment, or the log end offset. `None` if recovery has yet
+    /// to find out where the log ends.
     pub(super) end: Option<Offset>,
     pub(super) epochs: EpochCache,
     /// From this offset on, `epochs` may be older than the batches.
@@ -59,13 +60,14 @@ pub(super) struct Walk {
     pub(super) position: u64,
     /// The offset after the last good batch.
     pub(super) next: Offset,
-    /// Set if a batch after the last good one has the right offsets, but suspect records: the end offset of that batch.
+    /// The end offset of a batch that came after the last good one, and was rejected although its offsets were right,
+    /// because its records may belong to another batch. The next batch should begin at this offset.
     after_suspect: Option<Offset>,
     /// The leader epoch of the last good batch.
     pub(super) epoch: LeaderEpoch,
     is_after_garbage: bool,
-    /// True if the preceding garbage was *noise*: bytes that are not even a batch with a right checksum. Such damage
-    /// may extend into the next header.
+    /// True if the bytes just rejected were *noise*: not even a batch with a right checksum. Such damage may extend
+    /// into the next batch's header.
     is_after_noise: bool,
     pub(super) ahead: Ahead,
 }
@@ -116,8 +118,9 @@ impl Walk {
     /// Returns `bytes` as one batch, if its length or its magic byte is all that is wrong.
     fn with_mended_length(&mut self, bytes: Range<u64>) -> io::Result<Option<Intact>> {
         let length = |end: u64| end.saturating_sub(bytes.start + LOG_OVERHEAD as u64);
-        // If the declared length is possible, and differs from the actual length in more than one bit, it may be right.
-        // A misdirected write may then have put another batch's records after it.
+        // If the length field is one bit off, assume that the bit has flipped. If it differs more and is still a
+        // possible length, the field may be right. A write to the wrong place may then have overwritten the rest of the
+        // batch with another batch's checksum and records.
         let may_be_misdirected = match self.window.end_of_batch(bytes.start)? {
             Some(declared_end) => (length(declared_end) ^ length(bytes.end)).count_ones() > 1,
             None => false,
@@ -163,8 +166,8 @@ impl Walk {
         Ok(if is_intact { Found::Batch(bytes) } else { Found::Mendable(bytes, base, epoch) })
     }
 
-    /// Works out the base offset of a batch from its neighbours. Used if the batch follows a gap or garbage, or if its
-    /// base offset is impossible.
+    /// Works out the base offset of a batch from its neighbours. Used if the batch follows an offset gap or damaged
+    /// bytes, or if its base offset is impossible.
     fn place(&mut self, batch: Intact, highest_base: Offset) -> io::Result<Placed> {
         let believed = Placed::At(batch.base);
         let suspect = Placed::SuspectUpto(batch.end_position);
@@ -196,7 +199,8 @@ impl Walk {
             _ if may_share_noise && after_base.is_some_and(|base| base != end) => suspect,
             Some(after) if is_dense && is_after_garbage && after.base != end => suspect,
             None if is_last && ends_at_checkpoint => believed,
-            // The log has had no gap so far. Believe the first gap only if what follows confirms this batch's offsets.
+            // The log has had no offset gap so far, so this one may come from a damaged base offset. Accept it only if
+            // what follows the batch begins exactly where the batch ends.
             None if is_dense && !is_after_garbage && after_base != Some(end) => suspect,
             // The batch would have jumped over `boundary`, an offset at which some batch is known to end.
             None if is_last && !is_after_garbage && overlap.contains(&self.expected.boundary) => suspect,
@@ -207,9 +211,11 @@ impl Walk {
         })
     }
 
-    /// Returns true if a flipped bit explains a wrong base offset. There are two signs: the offset is one bit off, and
-    /// no other batch up to the segment's end can have that offset. A replicated log requires both signs. For a log
-    /// without other replicas, one is enough.
+    /// Returns true if a flipped bit explains a wrong base offset. There are two signs of a flip. The offset differs
+    /// from the expected one in a single bit. And it is negative or too high for this segment, so the batch cannot be a
+    /// misplaced copy of another batch up to the segment's end.
+    ///
+    /// A replicated log requires both signs. For a log without other replicas, one is enough.
     fn has_flipped(&self, batch: Intact, highest_base: Offset) -> bool {
         let is_one_bit_off = differ_by_one_bit(batch.base, self.due());
         let is_of_no_other_batch = !(Offset(0)..=highest_base).contains(&batch.base);
@@ -220,9 +226,12 @@ impl Walk {
         }
     }
 
-    /// Returns true if the batch that ends at `position`, with end offset `end`, is followed by a header that belongs
-    /// elsewhere. The misdirected write that put the header there may have begun inside this batch, after its base
-    /// offset. This batch would then have the checksum and records of another batch of the same length.
+    /// Returns true if the header at `position` belongs elsewhere in the log. `end` is the end offset of the batch
+    /// before that header.
+    ///
+    /// That earlier batch cannot be trusted then. The misdirected write that put the header here may have begun inside
+    /// the earlier batch, just after its base offset. The batch would look valid, but have the checksum and records of
+    /// another batch of the same length.
     fn is_before_stranger(&mut self, position: u64, end: Offset) -> io::Result<bool> {
         let Some(base) = self.window.claimed_base(position)? else { return Ok(false) };
         if base == end || !(Offset(0)..self.offset_limit()).contains(&base) {
@@ -244,15 +253,17 @@ impl Walk {
         if base < end {
             return Ok(true);
         }
-        // A higher offset may just follow a gap. But the gap is false if later batches fall back into it.
+        // A higher base offset may just follow a gap from compaction. But if later batches have offsets inside that
+        // gap, the gap is not real.
         if after.is_some() && !self.expected.is_dense {
             return Ok(self.ahead.disproves(end..base, position)?.is_some());
         }
         Ok(self.window.search(position + 1..position + MAX_NOISE, &(end..base.plus(1)))?.is_some())
     }
 
-    /// Returns the true leader epoch of a batch. If the batch and the epoch cache disagree, the cache normally wins.
-    /// The batch wins if a neighbouring batch has the same epoch and contradicts the cache too.
+    /// Returns the true leader epoch of a batch. If the batch's header and the epoch cache disagree, the cache is
+    /// normally believed. The header is believed if a neighbouring batch has the same epoch, and contradicts the cache
+    /// too.
     fn epoch_of(&mut self, batch: Intact) -> io::Result<LeaderEpoch> {
         // The cache begins at the log start offset, which may lie within the batch.
         let at = |offset| self.expected.epochs.epoch_for_offset(offset);
@@ -267,8 +278,9 @@ impl Walk {
         if is_seconded_before || is_seconded_after {
             return Ok(batch.epoch);
         }
-        // Even without such a neighbour, the batch wins if its epoch fits between those of its neighbours, and the
-        // cached epoch may be outdated or does not fit.
+        // No neighbouring batch confirms the header's epoch. Believe it all the same if two things hold. It lies
+        // between the epochs of the neighbouring batches. And the cached epoch either does not lie between them, or may
+        // be outdated.
         let in_order = self.epoch..=after.map_or(LeaderEpoch(i32::MAX), |after| after.epoch);
         let is_cache_weak = batch.base >= self.expected.stale_epochs_from || !in_order.contains(&cached);
         Ok(if is_cache_weak && in_order.contains(&batch.epoch) { batch.epoch } else { cached })
@@ -311,7 +323,8 @@ impl Walk {
         Ok(self.window.size)
     }
 
-    /// Returns true if the lengths of the batches from `position` on lead to one of `starts`, or to the segment's end.
+    /// Follows the length fields from one batch to the next, beginning at `position`. Returns true if that leads
+    /// exactly to one of the known batch positions in `starts`, or to the segment's end.
     fn leads_to_start(&mut self, mut position: u64, starts: &[u64]) -> io::Result<bool> {
         while position < self.window.size && starts.binary_search(&position).is_err() {
             let Some(end) = self.window.end_of_batch(position)? else { return Ok(false) };

@@ -1,4 +1,4 @@
-//! Makes a segment suspect when the disk refuses to read one of its files.
+//! Marks a segment for examination when a read of one of its files fails with a disk error.
 //!
 //! The watcher is attached to each open file. So it also learns of errors in readers that have no access to the log,
 //! such as `sendfile` or an upload.

@@ -51,7 +51,8 @@ pub(super) struct Window {
     /// The part of `buffer` that has the file's bytes from `buffered_from` on.
     filled: Range<usize>,
     buffered_from: u64,
-    /// The positions of the blocks that the disk has refused. They are not read again, and no batch in them is intact.
+    /// The positions of the blocks that the disk has failed to read. These blocks are not read again, and a batch that
+    /// overlaps one counts as damaged.
     unreadable: BTreeSet<u64>,
     /// The last read error. Its text names the file.
     pub(super) read_error: Option<String>,
@@ -154,7 +155,8 @@ impl Window {
         }
     }
 
-    /// Reads the rest of the block with `position` into the buffer, or puts zeros there. Returns the number of bytes.
+    /// Reads from `position` to the end of its block into the buffer. If the block is unreadable, puts zeros there
+    /// instead. Returns the number of bytes added.
     fn read_block(&mut self, file: &File, position: u64) -> io::Result<usize> {
         let block = position - position % BLOCK;
         let rest = &mut self.buffer[self.filled.end..][..(block + BLOCK - position) as usize];

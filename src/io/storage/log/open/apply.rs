@@ -61,8 +61,9 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Syncs the rebuilt indexes, and undoes [`Step::LowerRecoveryPoint`]. Otherwise, after a crash, the next startup
-    /// would replay compacted segments and drop their producer snapshots.
+    /// Syncs the rebuilt indexes, and raises the stored recovery point again after [`Step::LowerRecoveryPoint`]. If it
+    /// stayed low, a startup after a crash would rebuild the producer state from compacted segments. That would discard
+    /// their producer snapshots, which include batches that compaction has removed.
     pub(super) fn restore_recovery_point(&self) -> io::Result<()> {
         let is_flushed = |segment: &&Arc<Segment>| self.options.clean || segment.base < self.options.recovery_point;
         self.log.segments.iter().filter(is_flushed).try_for_each(|segment| segment.sync())?;
@@ -90,8 +91,9 @@ impl Opening<'_> {
             let dir = self.options.dir.display();
             tracing::warn!(%dir, %log_start, "the log end offset is below the log start offset; deleting all segments");
             self.carry_producers_to(log_start)?;
-            // Checkpoint the log start offset first. Until the new segment exists, nothing else tells Apache Kafka and
-            // earlier releases that the log is not new.
+            // Checkpoint the log start offset before deleting the segments. Apache Kafka and earlier releases of Ottla
+            // do not read the head file. After a crash before the new segment exists, only the checkpoint would keep
+            // them from taking this for a new log that starts at 0.
             if let Some((checkpoints, partition)) = &self.options.checkpoints {
                 checkpoints.raise_log_start(partition, log_start)?;
             }

@@ -1,7 +1,7 @@
 //! Derives the indexes, the leader epochs and the producer state from the batches of a segment, in memory.
 //!
-//! No file changes until [`Derived::write_indexes`]. So the read-only survey can already pass in the batches that it
-//! reads, and recovery need not read an undamaged segment a second time.
+//! No file changes until [`Derived::write_indexes`]. So the search for damage, which runs first and must not change
+//! files, can pass in the batches as it reads them. Recovery then need not read an undamaged segment a second time.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -35,14 +35,14 @@ pub(super) struct Derived {
     pub(super) next: Offset,
     /// True while no offset is missing.
     pub(super) is_dense: bool,
-    /// The producer state at the stored high watermark. A former leader that was killed may have to truncate, and does
-    /// so at or above that offset.
+    /// The producer state at the stored high watermark, kept to speed up a truncation. A former leader that was killed
+    /// may have to truncate its log, and does so at or above that offset.
     pub(super) savepoints: Savepoints,
     state: Replayed,
     /// The last leader epoch that was accepted as credible.
     believed: LeaderEpoch,
-    /// The epoch, first offset and last offset of the last batch. Its epoch is recorded only after a comparison with
-    /// the next batch.
+    /// The epoch, first offset and last offset of the last batch. No checksum covers the epoch, so it is added to the
+    /// epoch cache only once it has been compared with the next batch's epoch.
     unnoted: Option<(LeaderEpoch, Offset, Offset)>,
     newest: TimeEntry,
     entries: Vec<(OffsetEntry, TimeEntry)>,
@@ -66,8 +66,8 @@ impl Derived {
         }
     }
 
-    /// Accepts a batch that the search for damage has read, unless it follows a gap. Gaps are left to
-    /// [`Derived::read_rest`].
+    /// Processes a batch that the search for damage has read anyway. From the first offset gap on, batches are ignored
+    /// here, and [`Derived::read_rest`] reads them again.
     pub(super) fn offer(&mut self, segment: &Segment, batch: &Batch<'_>, options: &OpenOptions) {
         if batch.base_offset() == self.next && fits(segment, batch) {
             // Ignore an error here: `read_rest` will run into it again.
@@ -75,7 +75,7 @@ impl Derived {
         }
     }
 
-    /// Reads and accepts the remaining batches, up to the first invalid one. Returns that batch's parse or checksum
+    /// Reads and processes the remaining batches, up to the first invalid one. Returns that batch's parse or checksum
     /// error, if it has one.
     pub(super) fn read_rest(&mut self, segment: &Segment, options: &OpenOptions) -> io::Result<Option<BatchError>> {
         let mut problem = None;
@@ -124,8 +124,9 @@ impl Derived {
         Ok(())
     }
 
-    /// Returns the epoch and offsets of the last batch, unless both a neighbouring batch and the cache contradict that
-    /// epoch. `after` is the epoch of the next batch. The check is needed because no checksum covers the epoch.
+    /// Returns the leader epoch and the offsets of the last batch, or `None` if that epoch seems damaged. No checksum
+    /// covers the epoch. It seems damaged if it is out of order with a neighbouring batch, and the epoch cache does not
+    /// confirm it. `after` is the epoch of the next batch.
     fn credible_epoch(&self, after: LeaderEpoch) -> Option<(LeaderEpoch, Offset, Offset)> {
         let (epoch, first, _) = self.unnoted?;
         let is_next_wrong = after.0 < self.believed.0.max(0);

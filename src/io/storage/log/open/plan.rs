@@ -1,4 +1,4 @@
-//! Decides which records a log keeps when it is opened, and which files change for that. It does no I/O.
+//! Decides which records a log keeps when it is opened, and which files must be changed. Does no I/O.
 
 use std::ops::Range;
 
@@ -14,8 +14,8 @@ pub(super) struct Findings {
     pub(super) recovery_point: Offset,
     /// The records below this offset are deleted for certain.
     pub(super) deleted_below: Offset,
-    /// A gap up to this offset cannot come from a power cut, because compacted segments are synced before they are
-    /// swapped in.
+    /// The segments below this offset are known to be synced, so an offset gap there cannot come from a power cut. That
+    /// includes the compacted part of the log, because compacted segments are synced before they are swapped in.
     pub(super) synced_upto: Offset,
     /// False for the metadata log, which has neither holes nor a gap file.
     pub(super) is_repairable: bool,
@@ -133,8 +133,8 @@ impl Findings {
         }
         let missing = self.segments.iter().filter(|found| found.content == Content::Missing);
         steps.extend(missing.map(|found| Step::CreateEmpty(found.base)));
-        // Drop the newest segments first, and all of them before the torn write is cut off. Then a crash leaves no gap
-        // in the log.
+        // Delete the segments after the new log end, newest first. Only afterwards is the torn write cut off the last
+        // remaining segment. In this order, a crash at any point leaves no gap in the log.
         steps.extend(dropped.iter().rev().map(|found| Step::Drop(found.base)));
         let damaged = kept.iter().filter(|it| matches!(it.content, Content::GoodPart { of, .. } if of == it.base));
         steps.extend(damaged.map(|found| Step::Rewrite(found.base)));

@@ -84,9 +84,11 @@ impl Opening<'_> {
         state
     }
 
-    /// Restores the leader epochs between `start` and the first known epoch from the batches. Raising the log start
-    /// offset removes epochs, and after a power cut that removal may have survived while the new start offset has not.
-    /// The epochs are needed because replicas compare their logs by them.
+    /// Reads the leader epochs that the epoch file lacks at the start of the log from the batches, beginning at
+    /// `start`. Replicas need these epochs to compare their logs.
+    ///
+    /// Raising the log start offset removes the older epochs from the file. After a power cut, the shortened file may
+    /// be on disk while the new start offset is not.
     pub(super) fn restore_first_epochs(&mut self, start: Offset) -> io::Result<()> {
         let known = self.log.epochs.earliest().map_or(self.log.end, |(_, offset)| offset);
         if known <= start {
@@ -154,15 +156,17 @@ impl Opening<'_> {
     /// Returns the producer state of the newest snapshot at or below `max_offset`.
     fn load_producers(&mut self, start: Offset, max_offset: Offset) -> io::Result<Producers> {
         let expiration = self.options.config.producer_expiration_ms;
-        // Both a roll and a reset leave a snapshot at the base offset. Apache Kafka may start over without one.
+        // Was there ever a snapshot at the first segment's base offset? Ottla writes one whenever it rolls a log or
+        // empties it to start over, and a stored head shows that Ottla has written this log. Apache Kafka may start a
+        // log over without a snapshot.
         let had_first = (self.log.stored_head.is_some() && start > Offset(0))
             || self.log.snapshots.has_any(Offset(1), start.min(max_offset));
         let producers = self.log.snapshots.load(self.dir, start, max_offset, self.now, expiration)?;
         if !self.log.snapshots.has_any(self.log.start.tier_end().unwrap_or(Offset(0)), max_offset) {
             // Only the tier or another replica knows the producers of the batches before the first segment.
             let deleted = (had_first && self.options.config.is_replicated).then(|| start.plus(-1));
-            // Invalidate from just below the first segment. This startup may take a snapshot at that segment's base
-            // offset, and that snapshot would be wrong too.
+            // Mark the producer state as invalid from one offset below the first segment. This startup may write a
+            // snapshot at that segment's base offset, and that snapshot must count as invalid too.
             let in_tier = self.log.start.tier_end().map(|end| end.plus(-1));
             self.invalidate_producers(in_tier.or(deleted))?;
         }

@@ -1,8 +1,8 @@
 //! Finds where a log starts when it is opened.
 //!
-//! Normally the stored head has the start. A directory written by Apache Kafka or an earlier release has no stored
-//! head. In that case this module, and no other, infers the start from the checkpoint, the leader epochs and the first
-//! segment.
+//! Normally the log start offset is in the log's head file. A directory written by Apache Kafka or an earlier release
+//! of Ottla has no such file. In that case this module, and no other, infers the start from the checkpoint, the leader
+//! epochs and the first segment.
 
 use std::ops::Range;
 
@@ -28,10 +28,10 @@ pub(super) enum BeforeSegments {
     Nothing,
     /// The records are in remote storage, up to this offset.
     Tiered(Offset),
-    /// Their segments are gone, but another replica may have them. They must not count as deleted: if this replica
-    /// became the leader, it would make the other replicas delete them too.
+    /// The segments with these offsets are gone, but another replica may have the records. The records must not count
+    /// as deleted: if this replica became the leader, it would make the other replicas delete them too.
     Lost(Range<Offset>),
-    /// Their segments are gone, and there is no other replica. The log starts after these offsets.
+    /// The segments with these offsets are gone, and there is no other replica. The log starts after these offsets.
     Dropped(Range<Offset>),
 }
 
@@ -46,13 +46,15 @@ impl FoundStart {
         let first_epoch = epochs.earliest().map(|(_, from)| from);
         let deleted_below = match (stored, first_epoch) {
             (Some(head), _) => head.start,
-            // Limit the checkpointed start to the first epoch, because no checksum covers the checkpoint. If damage had
-            // raised it, all replicas would delete records.
+            // Do not believe a checkpointed start offset above the start of the first leader epoch. The checkpoint has
+            // no checksum. If damage had raised the offset and this replica became the leader, all replicas would
+            // delete records.
             (None, Some(from)) if config.is_replicated => options.log_start.min(from),
             (None, _) => options.log_start,
         };
-        // A tiered log expects records only from its first epoch on. Remote records are useless without their leader
-        // epochs, and the epochs may have been trimmed before the head was stored.
+        // Find the offset from which the log should have records. For a tiered log, that is no earlier than its first
+        // leader epoch, because remote records are useless without their epochs. The first epoch may lie above the
+        // stored start offset if a crash came after old epochs were removed, but before the new start was stored.
         let expected_from = match stored {
             Some(_) if config.tier.is_none() => Some(deleted_below),
             _ => first_epoch.map(|from| from.max(deleted_below)),
@@ -60,8 +62,9 @@ impl FoundStart {
         let before_segments = match (expected_from, first_base) {
             (Some(from), Some(base)) if from < base && config.tier.is_some() => BeforeSegments::Tiered(base),
             (Some(from), Some(base)) if from < base && config.is_replicated => BeforeSegments::Lost(from..base),
-            // Report a loss only with a stored head or after a clean shutdown. After a crash, the epoch file may simply
-            // be older than the last deletion.
+            // The first segment begins later than expected. Report that as a loss only if the head file has the start
+            // offset, or after a clean shutdown. Otherwise the expected start comes from the epoch file, which after a
+            // crash may simply be older than the last deletion of segments.
             (Some(from), Some(base)) if from < base && (stored.is_some() || options.clean) => {
                 BeforeSegments::Dropped(from..base)
             }

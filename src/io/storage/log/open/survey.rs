@@ -79,8 +79,9 @@ impl Opening<'_> {
         Ok(findings)
     }
 
-    /// Loads the leader epochs, and returns those that are reliable enough to overrule a batch's epoch. An incomplete
-    /// file is not reliable: it still parses if it is torn within its last number.
+    /// Loads the leader epochs. Returns them if they are reliable enough to correct the epoch in a batch header, and
+    /// otherwise returns none. A file without its final newline is not reliable: it may be cut off in the middle of its
+    /// last number, and would still parse.
     fn read_epochs(&mut self, findings: &mut Findings, first_base: Option<Offset>) -> Result<EpochCache, OpenError> {
         let may_have_remote_part = self.options.config.tier.is_some() && first_base > Some(self.options.log_start);
         let text = match host::fs::read_to_string(self.dir.path(files::EPOCHS)) {
@@ -93,7 +94,8 @@ impl Opening<'_> {
         let is_complete = text.as_ref().is_ok_and(|text| text.ends_with('\n') && text.lines().count() > 1);
         match text.and_then(|text| EpochCache::from_checkpoint(&text).map_err(|error| error.to_string())) {
             Ok(epochs) if is_complete || self.options.clean => self.log.epochs = epochs,
-            // A power cut may have truncated the file, which looks the same as a file that is meant to be empty.
+            // The epoch file is incomplete. A power cut may have emptied it, which looks the same as the file of a log
+            // without epochs. So rebuild the epochs from the batches.
             Ok(_) => findings.lacks_epochs = true,
             Err(error) => {
                 tracing::warn!(dir = %self.options.dir.display(), error, "rebuilding the leader epochs from the log");
@@ -186,8 +188,9 @@ impl Opening<'_> {
         let problem = derived.read_rest(&segment, options)?;
         // A power cut can leave a zero in the place of the magic byte of a batch that was not synced.
         let was_synced = options.clean || base < options.recovery_point;
-        // Damage can do the same to a synced batch. So a replicated log needs a valid old message as proof of an old
-        // format: a replica that stayed offline by mistake could block an election forever.
+        // Damage can zero the magic byte of a synced batch too, which then looks like message format 0. So a replicated
+        // log is refused as too old only if it begins with a valid message of an old format. A replica that stayed
+        // offline by mistake could block an election forever.
         let is_only_copy = !options.config.is_replicated;
         if let (0, Some(BatchError::Magic(magic @ 0..=1))) = (derived.position, problem)
             && ((is_only_copy && (magic != 0 || was_synced)) || at_load::starts_with_old_message(&segment)?)
