@@ -92,8 +92,8 @@ impl Request {
         self.method() == "POST" && self.header(ORIGIN).is_some() && !media_type.trim().ends_with("json")
     }
 
-    /// Reads the body. `has_room` is called with the number of bytes received so far, so a length that a client only
-    /// declares reserves no memory.
+    /// Reads the body. `has_room` is called with the number of bytes received so far, not with the declared length. So
+    /// a client cannot reserve memory just by declaring a large body.
     ///
     /// # Errors
     /// See [`BodyError`].
@@ -153,8 +153,8 @@ pub async fn accept(listener: &Listener, serve: &ServeConnection<'_>) {
 
 /// Answers requests until the connection ends.
 pub fn answer<'a>(connection: Box<dyn Io>, slot: &'a Slot, api: &'a dyn Api) -> BoxFuture<'a, ()> {
-    // From this time on, responses ask the client to close the connection. That is well before the connection's time
-    // limit could interrupt a request.
+    // Once half of the connection's time limit has passed, each response asks the client to close the connection. The
+    // client then reconnects well before the limit could cut off a request.
     let last_request = host::clock::monotonic().plus(CONNECTION_TIMEOUT / 2);
     let service = service_fn(move |request| async move {
         slot.set_busy(true);

@@ -149,8 +149,8 @@ pub trait Pages: Send + Sync + 'static {
 /// The status and content of an HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// The status. [`StatusCode::UNAUTHORIZED`] asks for a user and a password, unless the client is a browser,
-    /// which shows the page instead.
+    /// The HTTP status. With [`StatusCode::UNAUTHORIZED`], the response also asks for Basic authentication. A browser
+    /// is not asked, so that it shows the page instead of its own password dialog.
     pub status: StatusCode,
     /// The value of the `Content-Type` header.
     pub content_type: &'static str,

@@ -38,8 +38,9 @@ impl Connections {
         Self { max_in_all, max_per_address, open: Vec::new() }
     }
 
-    /// Returns a slot, which is freed when it is dropped. Returns `None` if a limit is reached and all connections that
-    /// count towards that limit are busy.
+    /// Admits a connection from `address`, which counts as open until the returned [`Slot`] is dropped. If the limit
+    /// for that address or for all connections is reached, an idle connection is closed to make room. Returns `None` if
+    /// all connections that count towards that limit are busy.
     pub fn admit(&mut self, address: IpAddr) -> Option<Arc<Slot>> {
         let mut open = Vec::from_iter(self.open.iter().filter_map(Weak::upgrade));
         let is_address_full = open.iter().filter(|slot| slot.address == address).count() >= self.max_per_address;
