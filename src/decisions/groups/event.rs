@@ -52,9 +52,12 @@ pub(crate) type ReplyTo<C> = machine::ForCall<C, Token>;
 /// The part of the cluster's metadata that group coordination needs. Clones share their contents.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterView {
-    /// The metadata offset at the view's creation, and the number of topic changes since. The count alone would be
-    /// ambiguous, because it restarts at 0 when the view is rebuilt. This field comes first, so that a comparison of
-    /// two different views usually stops here.
+    /// Identifies this version of the topics. It holds the metadata offset at which the view was created, and the
+    /// number of topic changes since then. The number alone would be ambiguous, because it restarts at 0 when the view
+    /// is rebuilt.
+    ///
+    /// This field comes first because the derived `PartialEq` compares fields in order, and two different views usually
+    /// differ here.
     changes: (i64, u64),
     topics: Map<TopicName, Topic>,
     names: Map<TopicId, TopicName>,

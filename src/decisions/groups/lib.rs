@@ -80,7 +80,8 @@ pub type MemberId = Arc<str>;
 
 /// The coordinator of one partition of `__consumer_offsets` (`GroupCoordinatorShard`, `GroupMetadataManager`).
 ///
-/// Its fields are soft state: they are lost when the partition's leader changes, and rebuilt at [`Event::Loaded`].
+/// Its fields exist only in memory: they are lost when the partition's leader changes, and rebuilt at
+/// [`Event::Loaded`].
 pub struct Groups {
     settings: Settings,
     cluster: Arc<ClusterView>,
@@ -93,7 +94,7 @@ pub struct Groups {
     share_changes: share::PendingChanges,
     history: Histories,
     expiry_clock: ExpiryClock,
-    /// The timer that fired in the last event, kept so that it can be re-armed if the append is rejected.
+    /// The timer that fired in the last event. If the log rejects that event's records, the timer is set again.
     fired_timer: Option<(GroupId, Timer)>,
 }
 
@@ -229,8 +230,9 @@ impl Machine for Groups {
     fn is_query(event: &Event) -> bool {
         let Event::Request { request, .. } = event else { return false };
         match request {
-            // Queries read only committed state. An OffsetFetch with `require_stable` must see transactional offsets as
-            // soon as they are written, even before they are replicated (KIP-447). So it is not a query.
+            // A query sees only the records that have been replicated. An OffsetFetch with `require_stable` must see
+            // transactional offsets as soon as they are written, even before they are replicated (KIP-447). So it
+            // cannot be treated as a query.
             Request::OffsetFetch(fetch) => !fetch.require_stable,
             Request::DescribeGroup(_)
             | Request::ShareGroupDescribe(_)
@@ -245,12 +247,14 @@ impl Machine for Groups {
         }
     }
 
-    /// Called for records that an earlier coordinator wrote, which may still be uncommitted after loading.
+    /// Decides which responses must wait for a record that an earlier coordinator wrote. After loading, such a record
+    /// may still be above the high watermark, and so may still be lost.
     ///
     /// A group's responses wait only for the records that give its members their partitions. If those records were
-    /// lost, the next coordinator could make a different assignment under the same generation or epoch. No response
-    /// waits for other records. That wait could last as long as the ISR is below `min.insync.replicas`, and new
-    /// consumers must be able to fetch their offsets even then.
+    /// lost, the next coordinator could make a different assignment under the same generation or epoch.
+    ///
+    /// No response waits for any other record. While the ISR is below `min.insync.replicas`, the high watermark does
+    /// not advance, so the wait could be long. New consumers must be able to fetch their offsets even then.
     fn record_scope(record: &Record) -> Scope {
         match record {
             Record::GroupMetadata(key, _) => scope_of(&key.group),

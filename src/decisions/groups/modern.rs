@@ -49,7 +49,8 @@ pub(crate) trait ModernGroup:
     /// Wraps the group for the [`State`].
     fn into_group(self) -> Group;
 
-    /// Returns a record's group id and what it does to the group; `None` if it does not describe a group of this kind.
+    /// Returns the id of a record's group, and what the record does to that group. Returns `None` if the record does
+    /// not describe a group of this kind.
     fn group_id(record: &Record) -> Option<(&str, Change)>;
 
     /// Applies one record of this group.
@@ -74,7 +75,8 @@ pub(crate) enum Change {
 }
 
 impl Change {
-    /// Returns the change that a record with this value makes. Use this for any record but the group's main record.
+    /// Returns the change made by a record that holds one part of a group, such as a member. Do not use this for the
+    /// group's main record, whose tombstone deletes the whole group.
     pub(crate) fn of_part<V>(value: &Option<V>) -> Self {
         if value.is_some() { Self::Write } else { Self::DeletePart }
     }
@@ -102,9 +104,9 @@ impl State {
 
     /// Applies a record if it describes a group of kind `G`. Any record other than a tombstone creates the group.
     ///
-    /// The new group replaces any group of another kind with the same id. This can happen after compaction: a group's
-    /// offset commits may then come before its other records, and replaying those commits creates a simple (classic)
-    /// group.
+    /// The new group replaces any group of another kind with the same id. That is needed after compaction, which may
+    /// leave a group's offset commits before all its other records. Replaying those commits first creates a classic
+    /// group that has only offsets.
     pub(crate) fn replay_modern<G: ModernGroup>(&mut self, record: &Record) {
         let Some((id, change)) = G::group_id(record) else { return };
         match (change, self.group(id).and_then(G::of).is_some()) {

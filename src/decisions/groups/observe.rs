@@ -68,9 +68,9 @@ impl Client {
 }
 
 impl ObservedGroup {
-    /// Removes the offsets that a mirror keeps copying from its source cluster. These copies lag behind the real
-    /// offsets. They may lie below the log start offset although the group has long passed that point in the source
-    /// cluster, which would look like a loss.
+    /// Removes the offsets that a mirror keeps copying from its source cluster. A copied offset lags behind the group's
+    /// real position in the source cluster. It may lie below the log start offset here, although the group has long
+    /// since read those records in the source cluster. The group would then wrongly seem to have lost records.
     pub fn drop_copied_offsets(&mut self, is_mirrored: impl Fn(&TopicName) -> bool) {
         for (topic, partitions) in &mut self.offsets {
             if !is_mirrored(topic) {

@@ -32,7 +32,8 @@ pub struct CommittedOffset {
     pub expires_at: Option<Timestamp>,
     /// The topic id; zero if it was unknown at commit time.
     pub topic_id: TopicId,
-    /// True if a mirror has copied this offset from another cluster. A mirror may move only such an offset backwards.
+    /// True if a mirror has copied this offset from another cluster. A mirror may move an offset backwards only if this
+    /// is true.
     pub is_copy: bool,
     /// The position of this commit among all replayed commits. Of two commits for a partition, the later one wins.
     sequence: u64,

@@ -39,7 +39,7 @@ impl Groups {
     fn revert_group(&mut self, state: &State, at: EventContext, group: &str, out: &mut Decision) {
         let saved = state.groups.get_key_value(group);
         // If the rejected record held the group leader's assignment, start another rebalance. The group cannot go back
-        // to its saved generation, because the members already know the new one.
+        // to the last generation that is stored in the log, because the members already know the new generation.
         let generation = self
             .classic_group(group)
             .filter(|classic| classic.state == GroupState::Stable)
@@ -69,8 +69,8 @@ impl Groups {
     }
 }
 
-/// Returns the id of the group that a record describes. Returns `None` for offset records, because offsets have no soft
-/// state.
+/// Returns the id of the group that a record describes. Returns `None` for offset records, because offsets have no
+/// separate in-memory state to revert.
 fn group_of(record: &Record) -> Option<&str> {
     match record {
         Record::GroupMetadata(key, _) => Some(&key.group),

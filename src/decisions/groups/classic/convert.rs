@@ -11,9 +11,9 @@ use crate::timers::Timer;
 use crate::{Decision, GroupId, Groups, JoinGroupResult, MemberId, Protocol, SyncGroupResult, consumer};
 
 impl Groups {
-    /// Removes the in-memory state of a classic group after its upgrade to a consumer group. Parked JoinGroup and
-    /// SyncGroup requests fail with REBALANCE_IN_PROGRESS, so that their members rejoin. Returns the ids of the former
-    /// members.
+    /// Removes the in-memory state of a classic group after its upgrade to a consumer group. JoinGroup and SyncGroup
+    /// requests that still wait for a response fail with REBALANCE_IN_PROGRESS, so that their members rejoin. Returns
+    /// the ids of the former members.
     pub(crate) fn close_classic_group(&mut self, id: &GroupId, out: &mut Decision) -> BTreeSet<MemberId> {
         let Some(group) = self.classic_groups.remove(id) else { return BTreeSet::new() };
         let error = ErrorCode::RebalanceInProgress;

@@ -10,7 +10,7 @@ use crate::records::{GroupMetadataKey, GroupMetadataValue};
 use crate::timers::Timer;
 use crate::{GroupId, JoinGroup, JoinGroupResult, MemberId, Record, ReplyTo, SyncGroupResult};
 
-/// The state of a classic group (`ClassicGroupState`). Kafka's `Dead` has no variant: such a group is removed.
+/// The state of a classic group (`ClassicGroupState`). Kafka's `Dead` has no variant: a dead group is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GroupState {
     /// The group has no members.
@@ -187,8 +187,8 @@ impl ClassicGroup {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Removes a member or a pending member id. A member's parked requests fail with UNKNOWN_MEMBER_ID, and `reason` is
-    /// added to the group's rebalance history.
+    /// Removes a member or a pending member id. If the member has a JoinGroup or SyncGroup request waiting for a
+    /// response, that request fails with UNKNOWN_MEMBER_ID. `reason` is added to the group's rebalance history.
     pub(super) fn remove(&mut self, ctx: &mut GroupContext<'_>, id: &str, reason: &str) {
         if let Some(mut member) = self.members.shift_remove(id) {
             ctx.out.explain(&self.id, member.names(), reason);
@@ -210,8 +210,8 @@ impl ClassicGroup {
         self.pending_sync.remove(id);
     }
 
-    /// Unparks a member's JoinGroup request, and returns the token for responding to it. `member` cannot be borrowed
-    /// from `self.members`: pass a clone, or remove the member from the map first.
+    /// Takes the JoinGroup request that a member is waiting on, and returns the token for responding to that request.
+    /// `member` cannot be borrowed from `self.members`: pass a clone, or remove the member from the map first.
     pub(super) fn take_join(&mut self, member: &mut Member) -> Option<ReplyTo<JoinGroup>> {
         let token = member.join.take();
         self.awaiting_join -= usize::from(token.is_some());

@@ -119,7 +119,8 @@ impl ClassicGroup {
     }
 
     /// Returns true if the member may join (`acceptJoiningMember`). During `PreparingRebalance`, only members that have
-    /// already rejoined count towards `group.max.size`, so an oversized group rejects the last members to rejoin.
+    /// already rejoined count towards `group.max.size`. So if a group has too many members, those that rejoin last are
+    /// rejected.
     fn accepts_member(&self, ctx: &GroupContext<'_>, member: &str) -> bool {
         let max = usize::try_from(ctx.settings.max_size).unwrap_or_default();
         let known = self.members.get(member);
@@ -156,8 +157,8 @@ impl ClassicGroup {
         ctx.set_timer(&self.id, Timer::Session(id.clone()), NEW_MEMBER_JOIN_TIMEOUT_MS);
         let topics = self.topics_in(&request.protocols);
         // Record the join in the group's rebalance history. Omit the request's `reason` if it contains the new member
-        // id. The Java client sends such a text when it rejoins after MEMBER_ID_REQUIRED (KIP-394), and the text says
-        // nothing else.
+        // id. The Java client sends that reason when it rejoins after MEMBER_ID_REQUIRED (KIP-394), and it does not
+        // explain why the client joins the group.
         let reason = request.reason.as_deref().filter(|reason| !reason.contains(&*id));
         let names = [&id, request.client_id.as_str(), &request.client_host];
         let joined = event(names, &with_reason("joined", reason));
@@ -192,8 +193,9 @@ impl ClassicGroup {
                 let joined = self.join_result(&request.member);
                 ctx.respond(to, joined);
             }
-            // A non-leader whose protocols have not changed just receives the current generation. The group leader does
-            // not take this path: it rejoins to trigger a new assignment, for example when topics have changed.
+            // If a member other than the group leader rejoins with unchanged protocols, just send it the current
+            // generation. In a stable group, a rejoin of the group leader starts a rebalance, because that is how the
+            // leader asks for a new assignment, for example when topics have changed.
             GroupState::Stable if unchanged && !self.is_leader(&request.member) => {
                 let joined = self.join_result(&request.member);
                 ctx.respond(to, joined);
@@ -209,7 +211,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Updates a member that rejoins. If its previous JoinGroup is still parked, that request fails with
+    /// Updates a member that rejoins. If its previous JoinGroup still waits for a response, that request fails with
     /// REBALANCE_IN_PROGRESS.
     pub(super) fn update(&mut self, ctx: &mut GroupContext<'_>, to: Option<ReplyTo<JoinGroup>>, request: &JoinGroup) {
         let Some(mut member) = self.members.get(request.member.as_str()).cloned() else { return };

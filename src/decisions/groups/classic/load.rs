@@ -10,7 +10,8 @@ use crate::{Decision, GroupId, Groups};
 
 impl Groups {
     /// Restores a group from its record, unless the group is empty. If the group is larger than `group.max.size`,
-    /// starts a rebalance. That gives the members time to commit their offsets before the excess members are rejected.
+    /// starts a rebalance. The excess members are rejected only when they rejoin, so they have time to commit their
+    /// offsets first.
     pub(crate) fn load_classic_group(
         &mut self,
         now: Timestamp,

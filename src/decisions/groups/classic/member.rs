@@ -73,8 +73,9 @@ impl Member {
         self.join.is_some()
     }
 
-    /// Returns true if the member's session must not expire now. This is the case while the member has a parked
-    /// request, because it cannot send heartbeats then. A new member can expire even with a parked request.
+    /// Returns true if the member's session must not expire now. A member cannot send heartbeats while it waits for a
+    /// JoinGroup or SyncGroup response, so its session does not expire during that wait. The exception is a new member,
+    /// which can expire while it waits for its first JoinGroup response.
     pub(super) fn has_satisfied_heartbeat(&self) -> bool {
         !self.is_new && (self.join.is_some() || self.sync.is_some())
     }

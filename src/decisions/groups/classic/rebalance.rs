@@ -125,8 +125,8 @@ impl ClassicGroup {
     fn next_generation(&mut self, ctx: &mut GroupContext<'_>, state: GroupState) {
         let reason = format!("generation {} began (members: {})", self.generation, self.members.len());
         ctx.out.explain(&self.id, NO_MEMBER, &reason);
-        // Do not decode subscriptions that are too large for the group's record. Decoding takes a lot of memory, and
-        // SyncGroup will fail anyway.
+        // Do not decode the subscriptions if they are too large for the group's record. Decoding takes a lot of memory,
+        // and would be wasted: SyncGroup has to write that record, so the rebalance will fail anyway.
         let fits = self.metadata_bytes() <= ctx.settings.max_batch_bytes;
         self.subscribed = if fits { self.subscribed_topics() } else { None };
         self.pending_sync.clear();

@@ -53,8 +53,9 @@ impl ClassicGroup {
                     joined.skip_assignment = self.is_leader(&new);
                 } else {
                     // The client does not support `skip_assignment`, so it would compute a new assignment if it saw
-                    // itself as the leader. To prevent that, send the member id that the leader had before this call.
-                    // That id never equals the client's new member id.
+                    // itself as the leader. To prevent that, name as the leader the member id that the leader had
+                    // before this call. The client has just been given a new member id, so it does not see itself as
+                    // the leader, even if it is.
                     joined = JoinGroupResult { leader, members: vec![], ..joined };
                 }
                 ctx.respond(to, joined);
@@ -79,8 +80,8 @@ impl ClassicGroup {
         changed.select_protocol()
     }
 
-    /// Changes the id of a static member. Parked JoinGroup and SyncGroup requests with the old id fail with
-    /// FENCED_INSTANCE_ID.
+    /// Changes the id of a static member. JoinGroup and SyncGroup requests that were sent with the old id, and still
+    /// wait for a response, fail with FENCED_INSTANCE_ID.
     fn change_member_id(&mut self, ctx: &mut GroupContext<'_>, old: &MemberId, new: &MemberId) {
         let Some((at, _, mut member)) = self.members.shift_remove_full(old) else { return };
         if let Some(token) = self.take_join(&mut member) {

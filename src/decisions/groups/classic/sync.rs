@@ -117,7 +117,7 @@ impl ClassicGroup {
         self.prepare_rebalance(ctx);
     }
 
-    /// Clears all assignments. Parked SyncGroup requests fail with `error`.
+    /// Clears all assignments. Waiting SyncGroup requests fail with `error`.
     pub(super) fn reset_assignments(&mut self, ctx: &mut GroupContext<'_>, error: ErrorCode) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
@@ -125,7 +125,7 @@ impl ClassicGroup {
         self.respond_to_syncs(ctx, error);
     }
 
-    /// Responds to all parked SyncGroup requests and restarts those members' session timeouts.
+    /// Responds to all waiting SyncGroup requests and restarts those members' session timeouts.
     fn respond_to_syncs(&mut self, ctx: &mut GroupContext<'_>, error: ErrorCode) {
         let mut waiting = Vec::new();
         for member in self.members.values_mut() {

@@ -40,8 +40,8 @@ impl Groups {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let id = request.group.as_str().into();
-        // Make the member rejoin if it is behind the assignment epoch. A member that is revoking partitions is exempt:
-        // it rejoins anyway when it is done.
+        // Make the member rejoin if its epoch is older than that of the target assignment. Do not interrupt a member
+        // that is revoking partitions: it rejoins anyway once it has revoked them.
         if group.assignment_epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
             self.start_rejoin_timer(now, &id, &member);
             return Err(ErrorCode::RebalanceInProgress);
@@ -72,8 +72,9 @@ impl Groups {
         };
         let id = request.group.as_str().into();
         self.start_session(now, &id, &member);
-        // Only ConsumerGroupHeartbeat and JoinGroup compute a target assignment. If all members are classic, only a
-        // rejoin can trigger the computation, so make this member rejoin.
+        // A new target assignment is computed only during a ConsumerGroupHeartbeat or a JoinGroup. If all members use
+        // the classic protocol, nobody sends ConsumerGroupHeartbeat. So when a new target is needed, make this member
+        // rejoin.
         let needs_target = group.classic_members() == group.len()
             && (self.is_target_due(wall, &request.group, group) || self.have_topics_changed(&id, group));
         let must_rejoin = needs_target

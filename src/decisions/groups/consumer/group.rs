@@ -227,8 +227,8 @@ impl ConsumerGroup {
         self.remove_from_indexes(old.as_deref(), None);
     }
 
-    /// Removes a member's old state from the indexes, but keeps its topic counts if `new` subscribes to the same
-    /// topics.
+    /// Removes a member's old state from the group's indexes. If its new state subscribes to the same topics, the
+    /// counts of subscribers per topic are left as they are.
     fn remove_from_indexes(&mut self, old: Option<&Member>, new: Option<&Member>) {
         let Some(old) = old else { return };
         if let Some(regex) = &old.regex {

@@ -79,7 +79,7 @@ impl Groups {
             matches!(classic.state, GroupState::PreparingRebalance | GroupState::CompletingRebalance)
         });
         // Bump the group epoch if the subscription or the group's assignor has changed (KAFKA-20434). A new regular
-        // expression counts as a change only once it has been resolved to topics.
+        // expression counts as a change only once we know which topics it matches.
         self.refresh_group_epoch(&mut draft, names_changed || regex.resolved || assignor_changed || was_rebalancing);
         // 2. Compute the target assignment, if there is none for this epoch.
         self.update_target(out.wall, &mut draft);

@@ -73,8 +73,9 @@ impl Groups {
             }
         }
         self.bump_group_epoch(&mut draft, true);
-        // An empty group has nothing to assign, so its target assignment is complete. The timestamp 0 lets the next
-        // member get its assignment without waiting for the assignment interval (KAFKA-20442).
+        // An empty group has nothing to assign, so its target assignment is complete. Store 0 as the time of this
+        // assignment. The assignment interval then counts as elapsed, so the next member to join gets its assignment at
+        // once (KAFKA-20442).
         if draft.group.is_empty() {
             draft.write_target_epoch(draft.group.epoch, Timestamp(0));
         }

@@ -165,8 +165,9 @@ fn to_record(assigned: &AssignedPartitions) -> Vec<TopicPartitions> {
         .collect()
 }
 
-/// Reads partitions from a record. Records written before Kafka 4.3 have no assignment epochs, so the member epoch is
-/// used instead. A static member that left temporarily has a negative member epoch, so 0 is used for it.
+/// Reads a member's partitions from a record, each with the epoch in which it was assigned. Records written before
+/// Kafka 4.3 lack those epochs, so the member epoch is used instead. If the member epoch is negative, as for a static
+/// member that has left temporarily, 0 is used.
 fn from_record(partitions: &[TopicPartitions], member_epoch: i32) -> AssignedPartitions {
     let topic = |it: &TopicPartitions| {
         let epochs = it.assignment_epochs.as_ref().filter(|epochs| epochs.len() == it.partitions.len());

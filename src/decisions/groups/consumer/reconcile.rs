@@ -1,14 +1,16 @@
 //! Reconciliation: the next step of a member towards its target assignment (`CurrentAssignmentBuilder`).
 //!
 //! A member stays in its epoch until it has revoked all partitions that are not in its target. Then it advances to the
-//! target's epoch and is assigned the target partitions that no other member owns. It receives the rest once their
-//! owners have revoked them. The transitions of its [`MemberState`]:
+//! target's epoch and is assigned the target partitions that no other member owns. It receives the remaining target
+//! partitions once their owners have revoked them. Its [`MemberState`] changes as follows:
 //!
-//! - to `UnrevokedPartitions`: the member owns partitions that are not in its target, or whose topic it no longer
-//!   subscribes to;
-//! - to `UnreleasedPartitions`: nothing is left to revoke, but other members still own some partitions of the target;
-//! - to `Stable`: the member has its whole target;
-//! - from `Unknown` (written by a later version of Kafka): the member has to rejoin, unless it owns no partitions.
+//! - It becomes `UnrevokedPartitions` if the member owns partitions that are not in its target, or whose topic it no
+//!   longer subscribes to.
+//! - It becomes `UnreleasedPartitions` if nothing is left to revoke, but other members still own some partitions of the
+//!   target.
+//! - It becomes `Stable` once the member has its whole target.
+//! - `Unknown` is a state that a later version of Kafka has written. A member in that state has to rejoin, unless it
+//!   owns no partitions.
 
 use model::{PartitionIndex, TopicId};
 
@@ -116,8 +118,8 @@ fn next(member: &Member, input: &ReconcileInput<'_>) -> Member {
             if kept.get(topic).is_some_and(|kept| kept.contains_key(partition)) {
                 continue;
             }
-            // Assign the partition only if no other member owns it. `is_owned` is also true for a partition that this
-            // member was revoking, but this member is the owner, so it may get that partition back.
+            // Assign the partition only if no other member owns it. A partition that this member was revoking still
+            // counts as owned in `is_owned`. But its owner is this member, so the member may get it back.
             let was_revoking = member.revoking.get(topic).is_some_and(|revoking| revoking.contains_key(partition));
             if was_revoking || !(input.is_owned)(*topic, *partition) {
                 kept.entry(*topic).or_default().insert(*partition, input.epoch);

@@ -82,9 +82,9 @@ impl Groups {
     }
 }
 
-/// Returns true if the current target assignment gives a member a topic that it no longer subscribes to, because only
-/// its previous regular expression matched the topic. Nobody reads those partitions until the group epoch is bumped
-/// (KAFKA-21409).
+/// Returns true if the current target assignment gives a member a topic that the member no longer subscribes to. This
+/// happens if only the member's previous regular expression matched the topic. The member does not take those
+/// partitions, so nobody reads them until a new group epoch brings a new target assignment (KAFKA-21409).
 fn has_unsubscribed_target(group: &ConsumerGroup, cluster: &ClusterView) -> bool {
     if group.assignment_epoch < group.epoch {
         return false;

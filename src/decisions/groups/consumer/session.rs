@@ -25,8 +25,8 @@ impl Groups {
         }
     }
 
-    /// Drops the in-memory state of the classic group that `group` replaces, if there is one, and restarts its members'
-    /// sessions.
+    /// Finishes the upgrade of a classic group to the consumer group `group`: drops the classic group's in-memory
+    /// state, and restarts its members' session timeouts. Does nothing if no classic group with this id is in memory.
     pub(crate) fn finish_upgrade(&mut self, now: Timestamp, id: &GroupId, group: &ConsumerGroup, out: &mut Decision) {
         for member in self.close_classic_group(id, out) {
             if let Some(member) = group.member(&member) {

@@ -9,8 +9,8 @@ use crate::{ClusterView, GroupId};
 pub(crate) struct SoftState {
     /// The groups whose regex subscriptions are being refreshed, that is, matched against the current topics.
     pub(crate) refreshing_regexes: BTreeSet<GroupId>,
-    /// The offset of the last metadata image that introduced a topic; -1 until the first image arrives. A regex that
-    /// was resolved against an older image needs a refresh.
+    /// The metadata offset of the last cluster view that contained a new topic; -1 until the first view arrives. A
+    /// regex that was last matched at an earlier offset may miss that topic, and has to be matched again.
     pub(crate) newest_topic_version: i64,
 }
 

@@ -19,8 +19,9 @@ const REFRESH_AT_MOST_EVERY_MS: i64 = 10_000;
 pub(crate) struct RegexChange {
     /// True if the member's regular expression has changed.
     pub changed: bool,
-    /// True if the topics of the new expression are known, or the member has dropped its expression. In both cases, a
-    /// new target assignment can be computed without waiting for a refresh.
+    /// True if a new target assignment can be computed at once, without first matching the expression against the
+    /// topics. This is so if we already know which topics the member's new expression matches, or if the member has
+    /// dropped its expression.
     pub resolved: bool,
     /// True if the group's expressions must be refreshed now.
     pub refresh: bool,
@@ -127,8 +128,9 @@ impl Groups {
             return false;
         }
         let changed = self.metadata_hash(group.topics().keys()) != group.metadata_hash;
-        // If the topics changed, do not mark them as checked. The caller only tells a classic member to rejoin. That
-        // member's JoinGroup must detect the change again in order to bump the group epoch.
+        // If the topics have changed, do not mark them as checked. Our caller does not bump the group epoch; it only
+        // tells a classic member to rejoin. The member's JoinGroup bumps the epoch, and has to find the same change to
+        // do so.
         if !changed {
             self.topic_checks.mark_checked(id, &self.cluster);
         }

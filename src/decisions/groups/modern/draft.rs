@@ -32,8 +32,8 @@ impl<G: ModernGroup> Draft<G> {
         Self { id: id.into(), group, records: vec![], topics_checked: false, events: vec![] }
     }
 
-    /// Queues an event for the group's history. The event is dropped unless the draft is passed to `Decision::write`.
-    /// `member` holds the member id, the `client.id` and the address.
+    /// Queues an event for the group's history. The event is recorded only if this draft is later written with
+    /// `Decision::write`. `member` holds the member's id, its `client.id` and its address.
     pub(crate) fn explain(&mut self, member: [&str; 3], reason: &str) {
         self.events.push(event(member, reason));
     }

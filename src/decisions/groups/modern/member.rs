@@ -1,4 +1,5 @@
-//! The properties that the members of all modern groups share, and the checks of a request's member id and epoch.
+//! What the members of consumer, share and streams groups have in common, and the checks of a request's member id and
+//! epoch.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ pub const LEAVE: i32 = -1;
 /// The member epoch that a static member sends in its heartbeat to leave temporarily.
 pub const STATIC_LEAVE: i32 = -2;
 
-/// A member of a modern group (`ModernGroupMember`).
+/// A member of a consumer, share or streams group (`ModernGroupMember`).
 pub trait GroupMember {
     /// The member id.
     fn id(&self) -> &MemberId;
@@ -40,8 +41,8 @@ pub trait GroupMember {
         self.state() == MemberState::Stable && self.epoch() == epoch
     }
 
-    /// Returns true if the member is fenced when its revocation timer fires. A static member that left temporarily is
-    /// exempt: only its session timeout applies.
+    /// Returns true if the member has partitions or tasks to revoke, and so must be fenced when its revocation timer
+    /// fires. Returns false for a static member that has left temporarily, because only its session timeout applies.
     fn is_revoking(&self) -> bool {
         self.state() == MemberState::UnrevokedPartitions && self.epoch() >= 0
     }

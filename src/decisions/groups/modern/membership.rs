@@ -7,8 +7,8 @@ use model::{ApiError, ErrorCode, Timestamp};
 use super::GroupMember;
 use crate::{Map, MemberId};
 
-/// The part of a group's durable state that all modern groups have. `M` is a member, and `T` its part of the target
-/// assignment. Cloning is cheap, because the maps are copy-on-write.
+/// The part of a group's durable state that consumer, share and streams groups all have. `M` is a member, and `T` its
+/// part of the target assignment. Cloning is cheap, because the maps are copy-on-write.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Membership<M, T> {
     /// The group epoch, which is bumped by changes of members, subscriptions and topics.
@@ -50,8 +50,8 @@ impl GroupState {
     }
 }
 
-/// A new group. Its epochs start at 1, because member epoch 0 means "rejoin". If they started at 0, the first member
-/// could be given epoch 0 while it waits for its assignment.
+/// A new group. Its epochs start at 1. A member takes on the epoch of the target assignment, and member epoch 0 means
+/// "rejoin". If the epochs started at 0, the first member could be given epoch 0 while it waits for its assignment.
 impl<M, T> Default for Membership<M, T> {
     fn default() -> Self {
         Self {

@@ -46,8 +46,8 @@ impl Groups {
         }
     }
 
-    /// Drops the soft state, other than timers, of a group that was deleted or downgraded, or whose changes were
-    /// reverted.
+    /// Drops what is cached in memory about a group, except its timers. Called when the group is deleted or downgraded,
+    /// or when its changes are reverted.
     pub(crate) fn forget(&mut self, group: &str) {
         self.topic_checks.forget(group);
         self.consumer.refreshing_regexes.remove(group);

@@ -59,8 +59,9 @@ impl Groups {
 }
 
 impl<G: ModernGroup> Draft<G> {
-    /// Returns the next group epoch if `force` is true, or if the current metadata hash, `hash`, differs from the one
-    /// that the group has stored. The caller writes that epoch together with the hash.
+    /// Returns the next group epoch if the epoch must be bumped. It must be if `force` is true, or if `hash`, the
+    /// current hash of the subscribed topics' metadata, differs from the hash that the group has stored. The caller
+    /// writes the new epoch together with the hash.
     pub(crate) fn next_epoch(&mut self, hash: i64, force: bool) -> Option<i32> {
         self.topics_checked = true;
         if !force {

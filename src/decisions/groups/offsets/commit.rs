@@ -23,11 +23,11 @@ const MAX_STRING_LEN: usize = i16::MAX as usize;
 pub(crate) enum CommitValidator {
     /// All partitions.
     All,
-    /// Only partitions that were assigned to the member in or before the given epoch, which comes from the request.
-    /// Used when that epoch is older than the member's current epoch (KIP-1251).
+    /// The request's epoch, which this variant holds, is older than the member's current epoch. The member may commit
+    /// only for partitions that were assigned to it in that epoch or earlier (KIP-1251).
     AssignedUpTo(Arc<consumer::Member>, i32),
-    /// Only partitions whose tasks a member of a streams group has held since the request's epoch, which is older than
-    /// the member's current epoch.
+    /// Like `AssignedUpTo`, but for a streams group. The member may commit only for the partitions of tasks that it has
+    /// held since the request's epoch.
     Tasks(TaskFence),
 }
 
@@ -144,7 +144,8 @@ impl Groups {
         out: &mut Decision,
         record: impl Fn(OffsetCommitKey, OffsetCommitValue) -> Record,
     ) -> Result<Vec<RejectedOffset>, ErrorCode> {
-        // Check the size first: every record copies the group id, so building the records could use a lot of memory.
+        // Check the size before building the records. Every record has its own copy of the group id, so a long id and
+        // many partitions could use a lot of memory.
         if !self.offsets_fit_in_batch(group, &topics) {
             return Err(ErrorCode::UnknownServerError); // A commit is atomic, so it cannot be split across batches.
         }

@@ -68,8 +68,8 @@ impl Groups {
         now.0.saturating_sub(since.0) >= self.settings.offsets_retention_ms
     }
 
-    /// Returns when the retention period of the group's offsets starts. This applies only to topics that no member
-    /// subscribes to. Returns `None` if no offsets expire in the group's current state
+    /// Returns when the retention period of the group's offsets starts. The offsets of a topic that a member subscribes
+    /// to never expire, whatever this returns. Returns `None` if no offsets expire in the group's current state
     /// (`ClassicGroup.offsetExpirationCondition`).
     fn expiration_base(&self, id: &GroupId, group: &Group) -> Option<ExpirationBase> {
         let saved = match group {

@@ -73,8 +73,8 @@ fn spread(workers: Vec<&mut Worker>, partitions: &[Partition]) {
         (worker, held)
     });
     let mut workers: Vec<_> = with_held.collect();
-    // Some workers get one partition more than the others. Prefer workers that already hold that many, and then those
-    // with the fewest partitions of other topics.
+    // If the partitions do not divide evenly, some members get one partition more than the others. Give the larger
+    // count first to members that already hold that many, and then to those with the fewest partitions of other topics.
     workers.order_by_key(|(worker, held)| (held.len() <= least, worker.load));
     let share = |rank: usize| least + usize::from(rank < larger);
     let mut vacancies = vec![sharing; partitions.len()];
@@ -87,8 +87,8 @@ fn spread(workers: Vec<&mut Worker>, partitions: &[Partition]) {
     let mut open = open.map(|(at, count)| (Reverse(count), at)).collect_set();
     for (rank, (worker, mut held)) in workers.into_iter().enumerate() {
         while held.len() < share(rank) {
-            // A worker cannot get the same partition twice. If it already holds the only partition with a vacancy, the
-            // vacancy stays open, and that partition has one member fewer than the others.
+            // A member cannot get the same partition twice. So if it already holds the only partition that needs
+            // another member, it gets no more. That partition then has one member fewer than the other partitions.
             let is_new = |(_, at): &&(Reverse<usize>, usize)| sharing == 1 || !held.contains(at);
             let Some(&(Reverse(count), at)) = open.iter().find(is_new) else { break };
             open.remove(&(Reverse(count), at));

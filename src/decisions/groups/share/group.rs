@@ -23,7 +23,8 @@ pub struct ShareGroup {
 }
 
 impl ShareGroup {
-    /// Returns the state that clients see. A share group never waits for its members, so it is empty or stable.
+    /// Returns the state that clients see. A share group has no rebalancing state, because its members need not revoke
+    /// partitions. It is either empty or stable.
     pub fn state(&self) -> GroupState {
         if self.is_empty() { GroupState::Empty } else { GroupState::Stable }
     }

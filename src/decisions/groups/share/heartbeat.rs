@@ -132,14 +132,16 @@ impl Groups {
         })
     }
 
-    /// Bumps the group epoch if the target assignment is out of date. If some subscribed partitions have no state yet,
-    /// returns the request that initializes them, unless the group already has a request in flight.
+    /// Bumps the group epoch if the target assignment is out of date. If the share coordinators have no state yet for
+    /// some subscribed partitions, returns the request that asks them to initialize that state. No request is returned
+    /// while the group already has one in flight.
     fn refresh_share_group(&mut self, draft: &mut Draft, subscription_changed: bool) -> Option<StateChange> {
         let group = draft.group.clone();
         let is_idle = !self.share_changes.is_pending(&draft.id);
         let missing = if is_idle { uninitialized(&group, &self.cluster) } else { vec![] };
-        // A repeated initialization needs a higher state epoch. The earlier request, perhaps from an earlier
-        // coordinator, may still arrive, and must not reset a partition that is in use by then.
+        // If the initialization of a partition is repeated, bump the group epoch, which the request carries as its
+        // state epoch. The earlier request, perhaps from an earlier coordinator, may still arrive when the partition is
+        // already in use. Its lower epoch then keeps it from resetting the partition.
         let is_retry = missing.iter().any(|(topic, index, _)| contains(&group.partitions.initializing, *topic, *index));
         let has_unassigned = group.assignment_epoch >= group.epoch && has_unassigned(&group, &self.cluster);
         if is_retry {
@@ -183,8 +185,9 @@ impl Groups {
         let (epoch, hash) = (draft.group.epoch.saturating_add(1), self.metadata_hash(draft.group.topics.keys()));
         draft.write(records::epoch(&id, Some((epoch, hash))));
         if draft.group.is_empty() {
-            // An empty group has nothing to assign, so its target assignment is complete. The timestamp 0 lets the next
-            // member get its assignment without waiting for the assignment interval.
+            // An empty group has nothing to assign, so its target assignment is complete. Store 0 as the time of this
+            // assignment. The assignment interval then counts as elapsed, so the next member to join gets its
+            // assignment at once.
             draft.write_target_epoch(epoch, Timestamp(0));
         }
         self.cancel_member_timers(&id, &member.id);
@@ -253,7 +256,7 @@ fn has_unassigned(group: &ShareGroup, cluster: &ClusterView) -> bool {
     assignor::assignable(group, cluster).iter().any(|(topic, partitions)| assigned.get(topic) != Some(partitions))
 }
 
-/// Returns the subscribed partitions that have no state, each with its start offset.
+/// Returns the subscribed partitions for which the share coordinators have no state yet, each with its start offset.
 ///
 /// A topic that is new to the group starts where `share.auto.offset.reset` says. A partition that was added to a known
 /// topic starts at 0, so that the records written to it before its first fetch are not skipped.

@@ -141,8 +141,8 @@ impl Groups {
         self.forget(id);
     }
 
-    /// Marks the topics as being deleted, and returns the request to delete their state. Writes nothing and returns
-    /// `None` if none of the topics exists.
+    /// Marks the topics as being deleted from the share group, and returns the request that asks the share coordinators
+    /// to delete their delivery state. Writes nothing and returns `None` if none of the topics exists.
     fn begin_deleting(
         &mut self,
         mut draft: Draft,

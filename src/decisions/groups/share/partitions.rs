@@ -21,8 +21,8 @@ pub(super) type Topics = BTreeMap<TopicId, (TopicName, BTreeSet<PartitionIndex>)
 pub(super) struct StatePartitions {
     /// The partitions whose state may or may not have been created yet.
     pub initializing: Topics,
-    /// The partitions whose state exists, so that they can be assigned. A partition whose offset is being altered is
-    /// also in `initializing`.
+    /// The partitions for which the share coordinators have state, so that they can be assigned. While a partition's
+    /// start offset is being altered, the partition is listed both here and in `initializing`.
     pub initialized: Topics,
     /// The topics whose state may or may not have been deleted yet.
     pub deleting: BTreeMap<TopicId, TopicName>,

@@ -1,9 +1,11 @@
 //! The requests of a group coordinator to the share coordinators, which initialize and delete the state of partitions.
 //!
 //! A group has at most one such request in flight. Otherwise a deletion could be reordered with an initialization, and
-//! remove state that the group relies on. A request starts only after the record that lists its partitions is
-//! committed. If the request fails or the coordinator moves, the partitions stay listed. The next heartbeat then
-//! repeats an initialization, and the client repeats a deletion.
+//! remove state that the group relies on.
+//!
+//! A request starts only after the group has committed a record that lists the partitions as initializing or deleting.
+//! If the request fails or the coordinator moves, the partitions stay listed. An unfinished initialization is then
+//! repeated by the next heartbeat, and an unfinished deletion by the client.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +17,8 @@ use super::partitions::StatePartitions;
 use super::{ShareGroup, records};
 use crate::{Decision, DeleteGroup, Effect, Event, GroupId, Groups, ReplyTo, State, Timer};
 
-/// How long a client waits for a request to the share coordinators, in milliseconds. It is below the clients' default
-/// `request.timeout.ms`.
+/// How long a client's response may wait for the share coordinators, in milliseconds. This is below the clients'
+/// default `request.timeout.ms`, so that a client gets an error before it gives up.
 const REPLY_TIMEOUT_MS: i64 = 25_000;
 
 /// A partition with the offset at which its delivery starts; -1 leaves the choice to `share.auto.offset.reset`.
@@ -120,8 +122,8 @@ impl Groups {
         }
     }
 
-    /// Sends an error to the client that has waited too long. The request itself may still succeed, so it stays
-    /// pending.
+    /// Sends an error to a client that has waited too long for the share coordinators. Our request to the share
+    /// coordinators may still succeed, so that request stays pending.
     pub(crate) fn on_state_change_deadline(&mut self, group: &str, out: &mut Decision) {
         if let Some((_, waiter)) = self.share_changes.by_group.get_mut(group) {
             std::mem::replace(waiter, Waiter::Nobody).fail(ErrorCode::CoordinatorNotAvailable, out);
@@ -147,9 +149,10 @@ impl Groups {
         };
         match &operation {
             StateOperation::Initialize { partitions, .. } => {
-                // The partitions of a topic that is new to the group become assignable only if all of them succeeded.
-                // Otherwise a retry would treat the failed ones as added to a known topic, and start them at offset 0.
-                // A partition with an explicit start offset succeeds or fails on its own.
+                // A topic that is new to the group starts where `share.auto.offset.reset` says (start offset -1). Its
+                // partitions become assignable only if all of them were initialized. Otherwise the retry would take the
+                // failed partitions for ones that were added to a known topic, and would start them at offset 0. A
+                // partition with an explicit start offset succeeds or fails on its own.
                 let is_done = |(topic, index, start): &&Start| match start.0 {
                     -1 => error_of(*topic).is_none(),
                     _ => !errors.contains_key(&(*topic, *index)),

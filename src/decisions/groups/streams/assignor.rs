@@ -1,8 +1,9 @@
 //! The sticky assignor (`StickyTaskAssignor`).
 //!
 //! The assignor first divides the tasks among the processes, and then divides each process's tasks among its members.
-//! Both steps balance each subtopology (`shares.rs`). Within that balance, they move as little state as possible
-//! (`past.rs`). A process gets each task at most once, because its members share one state directory.
+//! Both steps spread the tasks of each subtopology evenly (`shares.rs`). Among the even divisions, they choose the one
+//! that moves the least state (`past.rs`). A process gets each task at most once, because its members share one state
+//! directory.
 
 mod flow;
 mod past;
@@ -22,11 +23,12 @@ use super::tasks::{HeldTasks, Role, SubtopologyId, TaskId, TaskOffsets, Tasks};
 /// The name of the assignor in `group.streams.assignors`.
 pub const STICKY: &str = "sticky";
 
-/// Limits the work for a very large group, in two ways. If members times subtopologies exceeds this number, several
-/// subtopologies are balanced as one. If processes times stateful tasks exceeds it, only some processes are considered
-/// for each new standby.
+/// Limits the assignor's work for a very large group, in two ways. If the number of members times the number of
+/// subtopologies exceeds this limit, several subtopologies are balanced as if they were one. If the number of processes
+/// times the number of stateful tasks exceeds it, only some of the processes are considered for each new standby.
 const MAX_PAIRS: usize = 50_000;
-/// For the standbys of a task, at least this many more processes are considered than there are standbys to place.
+/// The minimum number of spare candidates for the standbys of a task. For example, if a task needs 2 standbys, at least
+/// 2 + 3 processes are considered, provided that the group has that many other processes.
 const SPARE_OFFERS: usize = 3;
 
 /// What the assignor knows of a member.
@@ -138,8 +140,8 @@ fn place_standbys<'a>(active: &[Vec<&'a Job>], sizes: &[usize], copies: usize) -
         for job in jobs.iter().filter(|job| job.kind.is_stateful) {
             let mut costs = job.past.costs();
             costs.remove(&owner);
-            // The candidates for each task begin at a different process. This spreads the standbys of one process's
-            // tasks, so that many processes share its work if it fails.
+            // Start the list of candidate processes at a different process for each task. The standbys of one process's
+            // tasks are then spread over many processes, which share its work if it fails.
             let first = wishes.len() * copies;
             let offered = (first..first + offers).map(|step| (owner + 1 + step % others) % sizes.len());
             let mut choices = Vec::from_iter(offered.map(|other| (other, costs.remove(&other).unwrap_or(RESTORE))));
@@ -154,8 +156,9 @@ fn place_standbys<'a>(active: &[Vec<&'a Job>], sizes: &[usize], copies: usize) -
     standby
 }
 
-/// Returns weights in proportion to `sizes`, but capped: a process can hold only one of the `copies` of each task, so
-/// no weight exceeds `1 / copies` of the total.
+/// Returns a weight for each process, in proportion to its number of members (`sizes`), but capped. Each task is placed
+/// `copies` times, as active or standby, and a process can hold it only once. So no process's weight may exceed
+/// `1 / copies` of the total.
 fn capped(sizes: &[usize], mut copies: usize) -> Vec<usize> {
     let mut sorted = sizes.to_vec();
     sorted.order();

@@ -12,9 +12,9 @@ use super::tasks::{Role, SubtopologyId, TaskId};
 use crate::modern::Committer;
 use crate::offsets::CommitValidator;
 
-/// Checks the partitions of a commit that has an earlier member epoch. The member may commit only for the active tasks
-/// that it has held since that epoch. Such commits are common, because the epoch often rises while a commit is in
-/// flight.
+/// Checks the partitions of a commit whose member epoch is older than the member's current epoch. The member may commit
+/// only for the active tasks that it has held since the commit's epoch. Such commits are common, because the epoch
+/// often rises while a commit is in flight.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct TaskFence {
     readers: Arc<BTreeMap<TopicName, SubtopologyId>>,

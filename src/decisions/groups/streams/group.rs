@@ -32,8 +32,9 @@ pub(super) struct EpochBasis {
     pub validated_topology_epoch: i32,
     /// See [`super::StreamsSettings::assignment_configs`].
     pub assignment_configs: BTreeMap<String, String>,
-    /// The topology epoch whose description a plugin of Apache Kafka has stored, and the epoch whose description it has
-    /// refused (KIP-1331). Ottla does not use these values, and only preserves them.
+    /// Two topology epochs that Apache Kafka keeps for its topology description plugin (KIP-1331): the epoch whose
+    /// description the plugin has stored, and the epoch whose description it has refused. Ottla only preserves these
+    /// values.
     pub description_epochs: (i32, i32),
 }
 
@@ -53,7 +54,7 @@ impl Deref for StreamsGroup {
 
 impl StreamsGroup {
     /// Returns the state that clients see. It is `NotReady` while a group with members lacks topics or has topics with
-    /// the wrong partition counts. Otherwise it is the same as for any modern group.
+    /// the wrong partition counts. Otherwise the states are the same as for a consumer group.
     pub fn state_name(&self) -> &'static str {
         let is_ready = self.topology.as_ref().is_some_and(|it| it.epoch == self.basis.validated_topology_epoch);
         if is_ready || self.is_empty() { self.state().name() } else { "NotReady" }

@@ -91,8 +91,9 @@ impl Groups {
         let tasks_changed = member.assigned != before.assigned;
         let transient = self.streams.entry(&id);
         if transient.checked.is_none() {
-            // This coordinator sees the group for the first time. The previous one may have postponed resending an
-            // assignment until the member's next epoch, so assume that members in an older epoch still need theirs.
+            // This coordinator sees the group for the first time. The previous coordinator may have been waiting for
+            // the next epoch to resend an assignment that a member had missed. That knowledge is lost, so assume that
+            // every member in an older epoch has missed its assignment.
             let rebalancing = was.members().filter(|other| other.epoch < was.epoch);
             transient.behind.extend(rebalancing.map(|other| other.id.clone()));
         }
@@ -108,12 +109,13 @@ impl Groups {
         // The first endpoints of a group have version 0.
         transient.endpoint_epoch = transient.endpoint_epoch.wrapping_add((endpoints_changed && !is_new).into());
         let (endpoint_epoch, shutdown_by) = (transient.endpoint_epoch, transient.shutdown_by.clone());
-        // After a failed heartbeat, the member reports its tasks. If they differ from its assignment, the member has
-        // missed a response.
+        // A member reports the tasks that it owns after one of its heartbeats has failed. If those tasks differ from
+        // its assignment, the member has missed the response that carried the assignment.
         let was_behind = transient.behind.remove(&member.id);
         let is_behind = request.owned.map_or(was_behind, |owned| !owned.iter().eq(member.assigned.keys()));
-        // Do not resend an outdated assignment, because the member would mistake it for the result of the pending
-        // rebalance. The exception is a member that must give up tasks, which cannot wait for the rebalance.
+        // While a new target assignment is pending, do not resend the member's old assignment: the member would mistake
+        // it for the result of the rebalance. The exception is a member that must give up tasks, which has to be told
+        // at once.
         let may_repeat = group.assignment_epoch >= group.epoch || !member.revoking.is_empty();
         let sends_tasks = joins || tasks_changed || (is_behind && may_repeat);
         if is_behind && !sends_tasks {
@@ -159,8 +161,9 @@ impl Groups {
 }
 
 impl Draft<StreamsGroup> {
-    /// Handles a member that rejoins from another process: removes those of its tasks that this process already has
-    /// (KAFKA-21306). A joining member runs no tasks, so there is no need to ask it to give them up.
+    /// Handles a member that rejoins from a different process than before. A process may hold each task only once, so
+    /// the member loses any task that another member of its new process already holds (KAFKA-21306). A joining member
+    /// runs no tasks, so there is no need to ask it to give them up.
     fn drop_doubled_tasks(&mut self, member: &mut Member) {
         let doubled: Vec<_> = member.held().filter(|task| self.group.is_unreleased(member, task)).cloned().collect();
         if doubled.is_empty() {

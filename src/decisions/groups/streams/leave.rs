@@ -31,8 +31,8 @@ impl Groups {
         }
         let member = group.named_member(request)?;
         if request.member_epoch == STATIC_LEAVE {
-            // The returning member starts at epoch 0. Reset the tasks' epochs to 0, so that it can commit offsets for
-            // them.
+            // When this static member returns, it starts at epoch 0. A member may commit offsets only for tasks that it
+            // got in or before the epoch of its commit. So record all its tasks as assigned in epoch 0.
             let assigned = Arc::new(member.assigned.keys().map(|task| (task.clone(), 0)).collect_map());
             draft.explain(member.names(), "left temporarily: its tasks stay assigned until its session expires");
             draft.write_assignment(&Member { epoch: STATIC_LEAVE, assigned, revoking: Arc::default(), ..member });

@@ -68,8 +68,8 @@ fn step(group: &StreamsGroup, member: &Member, epoch: i32, owned: Option<&Tasks>
         if role != Role::Active && target.contains(&(Role::Active, id.clone())) {
             promoted.push((role, id));
         } else if role == Role::Active || !is_converted {
-            // An active task is revoked even if this member keeps it as a standby, because the next owner must wait
-            // until this member reports that it has stopped.
+            // Revoke an active task even if this member keeps it as a standby. The task's next owner must wait until
+            // this member reports that it has stopped running the task.
             revoking.insert((role, id), assigned_in);
         }
     }

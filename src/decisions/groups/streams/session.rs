@@ -37,8 +37,10 @@ impl Groups {
         let session_timeout_ms = self.streams_settings(id).session_timeout_ms;
         self.load_members(now, id, group, session_timeout_ms);
         if self.streams.get(id).is_none() && !group.is_empty() {
-            // Members still know a version number of the endpoints from the previous coordinator. Counting from 0 again
-            // would soon reuse that number for different endpoints, so derive the first number from the clock.
+            // The endpoint epoch is the version number of the group's list of endpoints, and is not stored. Members
+            // still have the number from the previous coordinator. Counting from 0 again could reuse that number for a
+            // different list, and the members would not be sent the new list. So derive the first number from the
+            // clock.
             self.streams.entry(id).endpoint_epoch = (now.0 & 0x3fff_ffff) as i32;
         }
     }

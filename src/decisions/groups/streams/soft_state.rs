@@ -34,8 +34,8 @@ pub(super) struct Transient {
     /// The version of the group's endpoints. It changes when a member's endpoint changes, or when a member with an
     /// endpoint gets different tasks.
     pub endpoint_epoch: i32,
-    /// The members that may have missed their assignment. It is sent to them again once the target assignment is up to
-    /// date.
+    /// The members that may have missed the response with their assignment. Each gets its assignment again once the
+    /// target assignment is up to date.
     pub behind: BTreeSet<MemberId>,
     offsets: BTreeMap<MemberId, ReportedOffsets>,
 }

@@ -40,8 +40,8 @@ pub type Task = (Role, TaskId);
 /// Tasks in any roles.
 pub type Tasks = BTreeSet<Task>;
 
-/// The tasks of a member. Each active task maps to the member epoch in which the member got it, which is used to fence
-/// the offset commits of earlier owners. Standby and warm-up tasks map to 0.
+/// The tasks of a member. Each active task maps to the member epoch in which the member got it. An offset commit for
+/// the task is rejected if it carries an older epoch. Standby and warm-up tasks map to 0.
 pub type HeldTasks = BTreeMap<Task, i32>;
 
 /// For each task, the sum of the offsets in its changelog partitions.

@@ -87,8 +87,8 @@ impl Subtopology {
         sources.chain(group.repartition_sources.iter().map(internal))
     }
 
-    /// Returns true if the subtopologies differ at most in the order of their lists. Clients build these lists from
-    /// sets, so the order is arbitrary (KAFKA-21302).
+    /// Returns true if two subtopologies are equal, ignoring the order of their lists of topics. Clients build these
+    /// lists from sets, so the order is arbitrary (KAFKA-21302).
     fn is_same(&self, other: &Self) -> bool {
         self.sources.iter().collect_set() == other.sources.iter().collect_set()
             && self.source_patterns.iter().collect_set() == other.source_patterns.iter().collect_set()

@@ -109,7 +109,7 @@ impl Builder {
             return 0;
         }
         // Collect the partitions that each member can give away; the highest-numbered one moves first. A moved
-        // partition is not added to its new owner's list, so no partition moves twice in a round.
+        // partition is not added to its new owner's list, so no partition moves twice in one call.
         let mut giveable = BTreeMap::<usize, Vec<usize>>::new();
         for (partition, owner) in topic.owners.iter().enumerate() {
             if let Some(owner) = owner {

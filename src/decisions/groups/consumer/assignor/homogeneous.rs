@@ -28,8 +28,8 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
         let mut room = quota + i64::from(extra);
         assignments.insert(id.clone(), keep_assigned(member, &mut room, &mut free));
         // If the partitions do not divide evenly, some members get an extra one. If this member does not already own an
-        // extra partition, leave the extra to a later member, provided that enough members follow to take all the
-        // remaining extras.
+        // extra partition, leave the extra one to a later member, which may already own one. Do so only if enough
+        // members follow to take all the remaining extra partitions.
         if room > 0 && extra && members_left > extras_left {
             room -= 1;
             extra = false;
@@ -68,8 +68,8 @@ fn unassigned(spec: &GroupSpec, topics: impl Iterator<Item = TopicId>) -> Vec<(T
     taken.into_iter().flat_map(free).collect()
 }
 
-/// Returns the partitions that a member keeps, and subtracts their count from `room`. Partitions that do not fit are
-/// added to `free`.
+/// Returns the current partitions that a member keeps. `room` is how many partitions the member may still get, and is
+/// reduced by the number that it keeps. The partitions that exceed `room` are added to `free`.
 fn keep_assigned(
     member: &Subscriber,
     room: &mut i64,

@@ -103,8 +103,8 @@ impl Network {
         depths
     }
 
-    /// Saturates the free paths on which each edge leads one level deeper (Dinic). Returns false if there was no such
-    /// path.
+    /// Sends as much flow as fits along the paths of cost 0. As in Dinic's algorithm, it uses only paths on which each
+    /// edge leads one step further from the source. Returns false if there was no such path.
     fn fill_free_paths(&mut self) -> bool {
         let depths = self.depths();
         let mut tried = vec![0; self.outgoing.len()];

@@ -8,16 +8,20 @@ use super::flow::Cost;
 use super::{Candidate, Workload};
 use crate::streams::tasks::{Role, SubtopologyId, TaskId};
 
-/// The cost of leaving an active task where it runs. The three values are for a task within its member's fair share
-/// (rounded down), for the task that rounds the share up, and for a task beyond that. So a process that must give up
-/// tasks gives up those that would otherwise have to move between its own members.
+/// The cost of leaving an active task where it runs. The cost depends on how many tasks of the subtopology its member
+/// has. For example, if a member's fair share is 2.5 tasks, its first two tasks cost 0, the third costs 1, and any
+/// further task costs 2.
+///
+/// So a process that must give up tasks takes them from its overloaded members. Those tasks would have had to move to
+/// another member anyway.
 const RUNNING: [Cost; 3] = [0, 1, 2];
 pub(super) const STATELESS_MOVE: Cost = 3;
 const STANDBY: Cost = 6;
-/// The cost of a process that has only the task's state on disk: for the most advanced copy, the second most advanced,
-/// and any other.
+/// The cost of placing a task on a process that does not run it, but has its state on disk. The three values are for
+/// the process with the most recent state, for the process with the second most recent, and for any other.
 const ON_DISK: [Cost; 3] = [9, 12, 15];
-/// The cost of a process without the task's state. Reading the whole changelog is worse than several moves to standbys.
+/// The cost of placing a task on a process that has none of its state. That process must read the whole changelog,
+/// which is worse than moving several tasks to processes that have their standbys.
 pub(super) const RESTORE: Cost = 30;
 
 /// The current placement of one task and of its state. Processes and members are identified by their positions.

@@ -1,8 +1,9 @@
 //! Divides tasks among hosts, which are processes or the members of one process.
 //!
-//! Each host should get its fair share, rounded up or down, at three levels: of each kind of task, of the stateful and
-//! of the stateless tasks, and of all tasks. Among the divisions that come closest to this, the cheapest one is found
-//! as a flow of minimum cost through this network:
+//! Each host should get its fair share of the tasks, rounded up or down. This applies at three levels: to the tasks of
+//! each kind (normally a subtopology), to the stateful and the stateless tasks separately, and to all tasks together.
+//! Among the divisions that come closest to this, we choose the cheapest. It is found as a flow of minimum cost through
+//! this network:
 //!
 //! ```text
 //! source -> task -> a host's tasks of that kind -> its stateful or stateless tasks -> all its tasks -> sink
@@ -30,14 +31,14 @@ pub(super) struct Wish {
     /// The number of different hosts that the task needs.
     pub copies: usize,
     pub choices: Vec<(usize, Cost)>,
-    /// The cost of a host that is not in `choices`; `None` if the task may not go to such a host. Set this only if
-    /// `copies` is 1.
+    /// The cost of placing the task on a host that is not in `choices`; `None` if the task may not go to such a host.
+    /// Set this only if `copies` is 1.
     pub elsewhere: Option<Cost>,
 }
 
 impl Wish {
-    /// Returns the wish of a task that is already placed on `host`. It is included so that it counts towards that
-    /// host's shares.
+    /// Describes a task that is already placed on `host` and cannot move. Such a task is passed to `divide` only so
+    /// that it counts towards that host's share of the tasks.
     pub(super) fn settled(kind: Kind, host: usize) -> Self {
         Self { kind, copies: 1, choices: vec![(host, 0)], elsewhere: None }
     }
@@ -51,7 +52,7 @@ struct Row {
     exits: Vec<EdgeId>,
 }
 
-/// Returns the hosts for each wish. The shares of the hosts are proportional to `weights`.
+/// Returns the hosts for each task in `wishes`. The shares of the hosts are proportional to `weights`.
 pub(super) fn divide(wishes: &[Wish], weights: &[usize]) -> Vec<Vec<usize>> {
     if weights.len() == 1 {
         return vec![vec![0]; wishes.len()];
@@ -77,8 +78,8 @@ pub(super) fn divide(wishes: &[Wish], weights: &[usize]) -> Vec<Vec<usize>> {
     let mut hosts = vec![Vec::new(); wishes.len()];
     for ((wish, tasks), edges) in alike.iter().zip(edges) {
         let mut chosen = edges.into_iter().flat_map(|(host, edge)| repeat_n(host, network.flow(edge)));
-        // Deal the chosen hosts to the tasks in turn. No host is chosen more often than there are tasks, so no host
-        // gets the same task twice.
+        // Hand out the chosen hosts to the tasks round-robin. The entries of one host are consecutive in `chosen`, and
+        // there are no more of them than there are tasks. So no host gets the same task twice.
         for task in repeat_n(tasks, wish.copies).flatten() {
             hosts[*task].extend(chosen.next().or_else(|| vacancies.get_mut(&wish.kind)?.pop_front()));
         }
@@ -105,7 +106,8 @@ fn add_rows(network: &mut Network, wishes: &[Wish], weights: &[usize]) -> BTreeM
     rows
 }
 
-/// Adds a node for each host, which passes the host's share of `count` tasks on to its node in `next`.
+/// Adds a node for each host, with edges to that host's node in `next`. The edges let the host's fair share of `count`
+/// tasks, rounded down, pass at no cost, and make any further tasks expensive.
 fn add_shares(network: &mut Network, count: usize, weights: &[usize], next: &[Node]) -> Vec<Node> {
     let total: usize = weights.iter().sum();
     let mut nodes = Vec::new();
@@ -120,7 +122,7 @@ fn add_shares(network: &mut Network, count: usize, weights: &[usize], next: &[No
     nodes
 }
 
-/// Adds `count` tasks with the same wish. Returns the host and the edge of each choice.
+/// Adds `count` tasks that all have the same choices and costs. Returns the host and the edge of each choice.
 fn add_wish(network: &mut Network, row: &Row, wish: &Wish, count: usize) -> Vec<(usize, EdgeId)> {
     let node = network.add_node();
     network.add_edge(SOURCE, node, count * wish.copies, 0);

@@ -70,8 +70,8 @@ impl<'a> PartitionCounts<'a> {
         subtopology.inputs().map(|topic| self.of(topic)).max().unwrap_or(0)
     }
 
-    /// Derives the partition count of each repartition topic from a subtopology that writes to it. The count is that of
-    /// the subtopology's largest input whose count is already known.
+    /// Derives the partition count of each repartition topic from a subtopology that writes to it. The topic gets as
+    /// many partitions as that subtopology's largest input topic. Inputs whose own count is not yet known are ignored.
     fn derive_repartition_topics(&mut self, mut waiting: Vec<&'a Subtopology>) -> Result<(), Failure> {
         loop {
             let known = self.decided.len();
@@ -98,9 +98,9 @@ impl<'a> PartitionCounts<'a> {
         }
     }
 
-    /// Gives all repartition topics of a copartition group the same partition count. If the group has user topics,
-    /// their count is used. Otherwise the count that the application has chosen for its repartition topics is used, if
-    /// it has chosen one. Otherwise the largest count in the group is used.
+    /// Gives all repartition topics of a copartition group the same partition count. The first of these that exists is
+    /// used: the count of the group's user topics, the count that the application has set for its repartition topics,
+    /// or the largest count in the group.
     fn copartition(
         &mut self,
         group: impl Iterator<Item = &'a TopicName>,
