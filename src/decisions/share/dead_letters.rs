@@ -53,8 +53,8 @@ pub struct Envelope<'a> {
 pub struct Originals {
     /// Record batches.
     pub batches: Bytes,
-    /// The end of the offsets that were read. An offset below it that is not in `batches` has no record to copy. Later
-    /// offsets need another read.
+    /// The offset at which the read of the log ended. If an offset below `end` is not in `batches`, the log has no
+    /// record there to copy. Offsets from `end` on need another read.
     pub end: Offset,
 }
 
@@ -63,11 +63,12 @@ impl Originals {
     pub const NONE: Self = Self { batches: Bytes::new(), end: Offset(i64::MAX) };
 }
 
-/// Builds a batch from as many of `letters` as fit, in order. Returns the batch and the letters that it covers. The
-/// batch has at least one record if the first letter is below `originals.end`.
+/// Builds a batch for the dead letter queue from as many of `letters` as fit, in order. Returns the batch, and the part
+/// of `letters` that it contains. The batch has at least one record if the first of `letters` starts below
+/// `originals.end`.
 ///
-/// If a single record is too large for the queue, the original's headers are left out, and then also its key and value.
-/// Nothing is copied from a damaged original.
+/// If a single record is too large for the queue, the original record's headers are left out. If it is still too large,
+/// the original's key and value are left out too. Nothing is copied from an original that is damaged.
 ///
 /// # Errors
 /// The batch cannot be encoded.

@@ -51,9 +51,9 @@ pub struct SharePartition {
     stored_start: Offset,
     /// The start offset in the write that is in progress.
     writing: Option<Offset>,
-    /// True after a failed write, until a write succeeds. No records are handed out during that time. Their
-    /// acknowledgements could not be stored, so records that were processed would be redelivered until they reach the
-    /// delivery limit.
+    /// True from a failed write to the share coordinator until a write succeeds. No records are delivered during that
+    /// time, because their acknowledgements could not be stored. Records that a consumer had processed would then be
+    /// redelivered until they reach the delivery limit.
     is_unwritable: bool,
     /// No lock expires before this time.
     next_expiry: Option<Timestamp>,
@@ -165,8 +165,9 @@ impl SharePartition {
         let mut had_records = false;
         self.window.update_all(|_, record| match &mut record.state {
             State::Acquired(lock) if *lock.member != *member => {}
-            // The member has acknowledged this record, and the write is pending. If that write fails, the lock should
-            // expire at once.
+            // The member has acknowledged this record, but the share coordinator has not stored that yet. If the write
+            // fails, the member holds the record again. Its session has ended, so make the lock expire at once in that
+            // case.
             State::Acquired(lock) if lock.outcome.is_some() => lock.until = now,
             State::Acquired(_) => {
                 record.change_to(State::released(record.deliveries, rules));
@@ -185,7 +186,8 @@ impl SharePartition {
     }
 
     /// Returns the records that should now be written to the dead letter queue. A record is returned only after the
-    /// share coordinator has stored its state as archiving. Otherwise the next leader could deliver it again.
+    /// share coordinator has stored its state as archiving. Otherwise the partition's next leader could deliver a
+    /// record that is already in the dead letter queue.
     pub fn dead_letters(&self) -> Vec<DeadLetter> {
         let due = self.window.iter().filter_map(|(offsets, record)| match (&record.state, record.write) {
             (State::Archiving(cause), Write::Stored) => {

@@ -1,5 +1,6 @@
 //! The share sessions of a broker (`ShareSessionCache`). A session lists the partitions that a member fetches, so that
-//! its requests name only the changes. It ends with a request of the final epoch, or with its connection.
+//! its requests name only the changes. A session ends when the member sends a request with epoch -1, or when its
+//! connection closes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -75,10 +76,11 @@ impl<T> ShareSessions<T> {
         self.sessions.range(first..).next().is_some_and(|(key, _)| key.group == *group)
     }
 
-    /// Opens a session, and returns the attachment of the member's previous one, which it replaces.
+    /// Opens a session, which replaces the member's previous session if there is one. Returns the value that the caller
+    /// had attached to the previous session.
     ///
     /// # Errors
-    /// SHARE_SESSION_LIMIT_REACHED; a previous session stays.
+    /// SHARE_SESSION_LIMIT_REACHED. In that case, the previous session stays open.
     pub fn open(
         &mut self,
         key: &SessionKey,
@@ -99,8 +101,9 @@ impl<T> ShareSessions<T> {
         Ok(previous)
     }
 
-    /// Applies a request to an existing session, and returns the session's attachment. A request with the final epoch
-    /// changes nothing: handle its acknowledgements, and then call [`Self::close`].
+    /// Applies a request to an existing session, and returns the value that the caller has attached to the session. A
+    /// request with [`FINAL_EPOCH`] asks to close the session, and changes nothing here: handle its acknowledgements,
+    /// and then call [`Self::close`].
     ///
     /// # Errors
     /// SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH, SHARE_SESSION_LIMIT_REACHED.

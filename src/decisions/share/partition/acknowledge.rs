@@ -10,9 +10,9 @@ use crate::{AcknowledgeType, Acknowledgement};
 const NOT_ACQUIRED: &str = "The batch cannot be acknowledged. The batch is not in the acquired state.";
 
 impl SharePartition {
-    /// Applies either all acknowledgements or none. Returns true if they take effect only with the next write to the
-    /// share coordinator. The result of that write is then the answer to the member. Offsets below the start offset are
-    /// ignored.
+    /// Applies either all acknowledgements or none. Returns true if the acknowledgements must be written to the share
+    /// coordinator before they take effect. The caller must then answer the member with the result of the next write.
+    /// Offsets below the start offset are ignored.
     ///
     /// # Errors
     /// INVALID_RECORD_STATE if the member does not hold a record; INVALID_REQUEST for offsets after those in flight.
@@ -69,8 +69,8 @@ impl SharePartition {
         }
         for (_, record) in self.window.overlapping(offsets.clone()) {
             match record.open_lock() {
-                // Accept offsets without a record. Kafka also hands out the offsets between compacted batches, so a
-                // client may acknowledge them.
+                // Accept an acknowledgement of offsets that have no record. A Kafka broker also acquires the offsets
+                // that compaction has removed between two batches, so a client may acknowledge them.
                 None if record.is_void() => {}
                 None => return invalid_state(NOT_ACQUIRED),
                 Some(lock) if *lock.member != *member => {

@@ -53,7 +53,7 @@ struct Candidates {
     offsets: Range<Offset>,
     deliveries: i16,
     cohort: i64,
-    /// True for the records after the window, which count against the limit on records in flight.
+    /// True for records that are not in flight yet. Acquiring them counts against the limit on records in flight.
     are_new: bool,
 }
 
@@ -62,7 +62,7 @@ struct Plan<'a> {
     demand: &'a Demand,
     rules: &'a Rules,
     acquisition: Acquisition,
-    /// The number of new records that may still enter the window.
+    /// How many more records may be put in flight.
     room: i64,
     /// Set if the first acquired records are suspected of crashing their consumers (see `isolation`). Holds their
     /// delivery count, and how many of them may be delivered together.
@@ -73,8 +73,8 @@ struct Plan<'a> {
 
 impl SharePartition {
     /// Returns the offsets that a fetch of `max_records` should read, if the log has them. Returns `None` while writes
-    /// to the share coordinator fail. Also returns `None` if no record in flight is available, and the limit on records
-    /// in flight is reached.
+    /// to the share coordinator fail. Also returns `None` if nothing more can be delivered: the limit on records in
+    /// flight is reached, and none of those records is available for redelivery.
     pub fn wanted(&self, max_records: i64, rules: &Rules) -> Option<Range<Offset>> {
         if self.is_unwritable {
             return None;
@@ -94,8 +94,8 @@ impl SharePartition {
     }
 
     /// Locks available records of `read` for a member. The read must have started at an offset that an earlier call of
-    /// [`Self::wanted`] returned. Compacted and aborted offsets are archived along the way, so even an empty result may
-    /// have advanced the start offset.
+    /// [`Self::wanted`] returned. Offsets that compaction has removed, and records of aborted transactions, are
+    /// archived along the way. So the start offset may advance even if no record is acquired.
     pub fn acquire(&mut self, demand: &Demand, read: &LogRead, now: Timestamp, rules: &Rules) -> Acquisition {
         self.give_up_beyond_limit(rules);
         let room = rules.max_in_flight - self.in_flight();
@@ -151,8 +151,8 @@ impl Plan<'_> {
     fn fill(&mut self, read: &LogRead, candidates: impl Iterator<Item = Candidates>) {
         let (mut candidates, mut at) = (candidates.peekable(), read.from);
         for (position, (batch, is_aborted)) in read.with_aborts().enumerate() {
-            // An acquisition never begins with a control batch. librdkafka does not acknowledge a fetch that has
-            // nothing else, so the batch would stay locked and hold up the queue.
+            // Never begin an acquisition with a control batch, because the fetch might then return nothing else.
+            // librdkafka does not acknowledge such a fetch, so the batch would stay locked and hold up the queue.
             let is_leading_control = batch.is_control && self.acquisition.count == 0;
             let is_void = is_aborted || batch.is_empty || is_leading_control;
             let first_record = if is_void { batch.offsets.end } else { batch.offsets.start };

@@ -30,8 +30,9 @@ pub(super) struct Record {
     pub state: State,
     /// The delivery count.
     pub deliveries: i16,
-    /// The number of records in this record's first delivery. The search for a poison record starts from this number,
-    /// and halves it with each attempt.
+    /// How many records were delivered together with this one, itself included, in its first delivery. If these records
+    /// keep failing, they are redelivered in smaller groups to isolate the poison record. The group size starts from
+    /// this number, and is halved with each attempt.
     pub cohort: i64,
     pub write: Write,
 }

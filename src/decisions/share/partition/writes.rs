@@ -12,10 +12,11 @@ impl SharePartition {
             || self.window.iter().any(|(_, record)| record.write == Write::Queued)
     }
 
-    /// Returns the next write; `None` if nothing has changed, or a write is in progress.
+    /// Returns the next update to write to the share coordinator. Returns `None` if nothing has changed, or if a write
+    /// is in progress.
     ///
-    /// The update carries the start offset that will apply once it is stored. So records that are acknowledged in order
-    /// need no state batch: the new start offset covers them.
+    /// The update's start offset already takes the update's own acknowledgements into account. So records that are
+    /// acknowledged in order need no state batch, because they lie below the new start offset.
     pub fn begin_write(&mut self) -> Option<StateUpdate> {
         if self.writing.is_some() || !self.has_unwritten_changes() {
             return None;
@@ -59,8 +60,8 @@ impl SharePartition {
         })
     }
 
-    /// Ends the write in progress. If the write failed, its acknowledgements are undone, so the members hold those
-    /// records again. Its other changes go into the next write.
+    /// Ends the write to the share coordinator that is in progress. If the write failed, the acknowledgements in it are
+    /// undone, so the members hold those records again. All other changes in it go into the next write.
     pub fn end_write(&mut self, is_stored: bool) {
         let Some(start_offset) = self.writing.take() else { return };
         self.is_unwritable = !is_stored;
