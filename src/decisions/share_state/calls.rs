@@ -119,8 +119,9 @@ impl StateUpdate {
         true
     }
 
-    /// Applies this update to a start offset and a count of completed deliveries, and returns the new values. A count
-    /// is relative to its start offset, so the count that belongs to the higher start offset wins.
+    /// Applies this update to a start offset and a count of completed deliveries, and returns the new values. The count
+    /// covers only the offsets from its start offset on. So if the two start offsets differ, the higher one wins,
+    /// together with its count.
     pub(crate) fn after(&self, start_offset: Offset, count: i32) -> (Offset, i32) {
         match self.start_offset.cmp(&start_offset) {
             Ordering::Less => (start_offset, count),
@@ -148,8 +149,8 @@ impl Summary {
     pub const ABSENT: Self =
         Self { state_epoch: 0, leader_epoch: LeaderEpoch(0), start_offset: Offset(-1), delivery_complete_count: -1 };
 
-    /// Returns the offset from which the lag is counted: the start offset plus the number of completed deliveries.
-    /// Returns `None` if the lag is not known.
+    /// Returns the offset from which the lag is counted. The lag excludes records that are already acknowledged or
+    /// archived, so their number is added to the start offset. Returns `None` if the lag is not known.
     pub fn lag_starts_at(&self) -> Option<Offset> {
         let is_known = self.start_offset != Offset(-1) && self.delivery_complete_count != -1;
         is_known.then(|| Offset(self.start_offset.0.saturating_add(self.delivery_complete_count.into())))

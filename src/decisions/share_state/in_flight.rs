@@ -23,7 +23,8 @@ wire::schema! {
         redeliveries: i64, 0+;
         /// Those with the most deliveries.
         ranges: Vec<InFlightRange>, 0+;
-        /// The partitions that the report covers, as `TOPIC-PARTITION`: those that workers fetch from this leader.
+        /// The partitions that the report covers, as `TOPIC-PARTITION`: those that the group's members fetch from this
+        /// leader.
         partitions: Vec<String>, 0+;
     }
 

@@ -53,8 +53,8 @@ pub enum Event {
     Request(u64, Request),
     /// Topics were deleted, so the state of their share partitions is deleted too.
     TopicsDeleted(BTreeSet<TopicId>),
-    /// Writes a new snapshot of each share partition whose snapshot is old, so that a share partition without traffic
-    /// does not keep the log from being pruned. Sent periodically.
+    /// Writes a new snapshot of each share partition whose snapshot is old. The log can be pruned only up to the oldest
+    /// snapshot that is still needed, so an idle share partition would otherwise hold back pruning. Sent periodically.
     SnapshotCold,
     /// Changes nothing. The runtime sends this event when loading ends and when a timer fires, because this coordinator
     /// has no work to do in either case.
@@ -103,8 +103,9 @@ impl Machine for ShareStates {
 
 fn snapshot_cold(decision: &mut Decision<'_>) {
     let (state, wall) = (decision.state, decision.at.wall);
-    // A cold snapshot, which this function writes, keeps the creation time of the previous one. If every share
-    // partition has a cold snapshot and no updates since, new snapshots would only repeat the same records.
+    // Write nothing if no share partition has changed since this function last renewed its snapshot, because the new
+    // snapshots would only repeat the same records. A renewed snapshot keeps the creation time of the previous one, so
+    // it can be recognized by a write time that differs from its creation time.
     if state.partitions.values().all(|it| it.created_at != it.written_at && it.updates == 0) {
         return;
     }
