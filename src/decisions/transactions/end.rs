@@ -43,9 +43,9 @@ impl Transactions {
         };
         match end {
             Err(error) => {
-                // This error is fatal for the producer, so make sure that this is still the coordinator. Write the
-                // unchanged state again: the response then waits until that record is committed, which never happens on
-                // a deposed coordinator.
+                // This error is fatal for the producer, and may be wrong if another broker has taken over as
+                // coordinator. So write the unchanged state again. The response then waits until that record is
+                // committed, which never happens on a coordinator that has been replaced.
                 if may_have_begun_elsewhere(transaction, request) {
                     out.write(&request.id, Some(Arc::new(Transaction::clone(transaction))));
                 }
@@ -66,9 +66,9 @@ impl Transactions {
     }
 }
 
-/// Returns true if the request may be for a transaction that began on a successor of this coordinator. Under
-/// transaction version 2, brokers add the partitions on behalf of the producer, so the producer does not notice that
-/// its coordinator has moved.
+/// Returns true if the request may be for a transaction that began on another broker, which has replaced this one as
+/// the coordinator. Under transaction version 2, brokers add the partitions on behalf of the producer. So the producer
+/// does not notice that its coordinator has moved, and may send EndTxn to the old one.
 fn may_have_begun_elsewhere(transaction: &Transaction, request: &EndTxn) -> bool {
     request.version == TransactionVersion::V2
         && request.producer == transaction.producer

@@ -213,8 +213,8 @@ impl Machine for Transactions {
         let Decision { records, effects, .. } = out;
         invariants::assert_records(state, &records);
         // Append atomically if the event writes markers. Otherwise the log could accept some records and reject the
-        // rest. A rejection drops all effects of the event, so a transaction could be left in a prepared state with
-        // nothing to trigger its markers.
+        // rest. A rejection drops all effects of the event, including the requests to write markers. A transaction
+        // whose record was accepted would then stay in a prepared state, with nothing to trigger its markers.
         let atomic = effects.iter().any(|effect| matches!(effect, Effect::WriteMarkers(_)));
         Outcome { records, effects, atomic, scope }
     }

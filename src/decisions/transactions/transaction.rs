@@ -239,9 +239,10 @@ impl Transaction {
         }
     }
 
-    /// Returns the error for a request whose producer id is not the current one. If a transaction times out in the last
-    /// epoch of its producer id, the id is replaced. A producer that still sends the old id is then told that it is
-    /// fenced, not that its id is invalid.
+    /// Returns the error for a request whose producer id is not the current one. Normally that is
+    /// INVALID_PRODUCER_ID_MAPPING. But if a transaction times out when its producer id has no epochs left, the
+    /// coordinator replaces the id instead of bumping the epoch. A producer that still sends the old id then gets
+    /// PRODUCER_FENCED.
     pub(crate) fn refusal_of_other_id(&self, sent: ProducerIdAndEpoch) -> ErrorCode {
         if sent.id == self.previous_producer_id && sent.is_exhausted() {
             ErrorCode::ProducerFenced

@@ -4,7 +4,7 @@ use model::ErrorCode;
 
 use crate::{Effect, EndTxn, InitProducerId, ReplyTo, TransactionalId};
 
-/// A parked request that needs a new producer id.
+/// A request that waits for a new producer id.
 pub(crate) enum Waiting {
     /// The transactional id is new, or the epochs of its producer id are exhausted.
     Init(ReplyTo<InitProducerId>, InitProducerId),
