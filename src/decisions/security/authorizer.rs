@@ -117,8 +117,9 @@ impl Client {
     }
 }
 
-/// Returns true if the ACL names one of the user's groups. If it is uncertain whether the user is in that group, a DENY
-/// applies and an ALLOW does not.
+/// Returns true if the ACL names one of the user's groups. A token may leave it uncertain whether the user is in that
+/// group, for example if the issuer has left the groups out. In that case a DENY ACL applies, and an ALLOW ACL does
+/// not.
 fn applies_to_groups(acl: &Acl, groups: &UserGroups) -> bool {
     let Some(group) = acl.principal.strip_prefix("Group:") else { return false };
     match acl.permission_type {
@@ -272,8 +273,9 @@ impl<'a> Search<'a> {
                     continue;
                 }
             } else if !(is_literal && acl.resource_name == WILDCARD) {
-                // This ACL's name is not a prefix of the resource name. Jump to the ACLs for `common`: none of the
-                // skipped names can be a prefix either.
+                // This ACL's name is not a prefix of the resource name. Jump ahead to the ACLs for `common`, the prefix
+                // that both names share. None of the names in between can be a prefix either. For example, for the
+                // resource `foobar`, an ACL for `fooa` makes us jump to `foo`.
                 candidates = acls.starting_at(start_key(common));
                 continue;
             }

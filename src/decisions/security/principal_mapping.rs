@@ -115,8 +115,8 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Escapes each reference to a group that does not exist, so that it is literal text (`escapeLiteralBackReferences`).
-/// Like Apache Kafka, this does not adjust the position of a backslash for the backslashes that were inserted before
-/// it.
+/// Like Apache Kafka, this inserts each backslash at the position that the reference had in the original text. So if
+/// there are several such references, every backslash after the first lands too far to the left.
 fn escape_missing_groups(replacement: &str, group_count: usize) -> String {
     let original: Vec<char> = replacement.chars().collect();
     let mut escaped = original.clone();

@@ -100,8 +100,8 @@ pub enum SaslError {
     /// A failure whose reason is withheld from the client, because it could reveal which users exist.
     #[error("invalid credentials")]
     InvalidCredentials,
-    /// An OAUTHBEARER client asks to act as another user. The text quotes what the client sent, so it must be shown
-    /// only to that client.
+    /// An OAUTHBEARER client asks to act as another user. The error message quotes what the client sent, so it must be
+    /// shown only to that client.
     #[error("{0}")]
     OtherAuthorizationId(String),
     /// The server has no keys to verify a token with yet. The client should try again.

@@ -62,8 +62,9 @@ impl ClaimPath {
         })
     }
 
-    /// Returns true if the issuer has left the claim out of the token. The token then refers to another source for the
-    /// claim (OpenID Connect Core, 5.6.2), or has `hasgroups`, which is Entra's short form of such a reference.
+    /// Returns true if the token says that its issuer has left this claim out. A token says so by referring to another
+    /// source for the claim (OpenID Connect Core, 5.6.2). For the `groups` claim, Microsoft Entra may set `hasgroups`
+    /// instead.
     fn is_left_out(&self, claims: &Claims) -> bool {
         let Some(name) = self.0.first() else { return false };
         let is_elsewhere = claims.get("_claim_names").is_some_and(|names| names.get(name).is_some());

@@ -70,8 +70,8 @@ impl ScramServer {
     fn last(&self, message: &str, challenge: &Challenge) -> Option<Evaluation> {
         let (without_proof, proof) = message.rsplit_once(",p=")?;
         let nonce = without_proof.split(',').nth(1)?.strip_prefix("r=")?;
-        // Compare only the end of the nonce, because librdkafka before 2.6.1 puts the client's part in front a second
-        // time. A replay is still impossible, since the nonce must include the server's random part.
+        // Compare only the end of the nonce, because librdkafka before 2.6.1 repeats the client's part of the nonce at
+        // its start. A replay is still impossible, since the nonce must include the server's random part.
         if !nonce.ends_with(&self.nonce) {
             return None;
         }
