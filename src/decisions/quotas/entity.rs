@@ -26,8 +26,8 @@ pub enum EntityPart<'a> {
     Name(&'a str),
 }
 
-/// Identifies a quota sensor. The sensor measures the combined usage of all clients with this user and client id. A
-/// field that is `None` matches any name.
+/// Identifies a quota sensor, which measures the combined usage of all clients with this user and client id. A field
+/// that is `None` matches any name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MetricTags {
     /// The user.

@@ -27,10 +27,12 @@ impl PartitionChangeQuotas {
         Self { window, buckets: Sensors::default() }
     }
 
-    /// Takes a token for each partition. `quota_of` looks up the quota for a user and client id; see [`find_quota`].
+    /// Charges a client for creating or deleting partitions, by taking one token per partition from its token bucket.
+    /// `quota_of` looks up the quota for a user and client id; see [`find_quota`].
     ///
-    /// Returns the throttle time in milliseconds. Under a permissive quota, this is the time until the bucket is no
-    /// longer overdrawn. Under a strict quota, it is 0 for every accepted change.
+    /// Returns the throttle time in milliseconds. A permissive quota accepts every change, and throttles the client
+    /// until its bucket is no longer overdrawn. A strict quota rejects changes instead of throttling, so an accepted
+    /// change returns 0.
     ///
     /// Even under a strict quota a request may overdraw the bucket. Otherwise a topic with more partitions than the
     /// bucket holds could never be created.

@@ -83,7 +83,8 @@ impl Rate {
     }
 
     /// Returns the period over which the rate is averaged: the time since the oldest sample began. If this period is
-    /// shorter than `window.samples - 1` samples, it is extended by whole samples until it is at least that long.
+    /// shorter than `window.samples - 1` samples, whole samples are added until it is at least that long. Otherwise a
+    /// client's first request would be divided by a very short time, and look like a very high rate.
     fn elapsed_ms(&self, window: Window, now: Timestamp) -> f64 {
         let elapsed_ms = self.samples.front().map_or(0, |oldest| now.ms_since(oldest.begun));
         let missing = (window.samples - 1 - elapsed_ms / window.sample_ms).max(0);

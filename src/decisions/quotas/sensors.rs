@@ -45,8 +45,9 @@ impl<S> Sensors<S> {
         Self { sensors: BTreeMap::new(), by_user: BTreeMap::new(), sweep_at, swept: None, overflow: None, shards }
     }
 
-    /// Returns the sensor with these tags, creating it if needed, or the shared one if there is no room. `is_idle`
-    /// returns true for sensors that can be evicted without losing state.
+    /// Returns the sensor with these tags, and creates it if needed. If there is no room for another sensor, returns
+    /// the overflow sensor, which all clients without their own sensor share. `is_idle` returns true for sensors that
+    /// can be evicted without losing state.
     pub(crate) fn get(
         &mut self,
         tags: MetricTags,
