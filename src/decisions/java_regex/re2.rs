@@ -14,7 +14,8 @@ const SIZE_LIMIT: usize = 1 << 20;
 /// The characters that can occur in the texts to be matched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alphabet {
-    /// Only ASCII, as in topic names. A class such as `\pL` is then small, so that larger patterns fit the size limit.
+    /// Only ASCII, as in topic names. A class such as `\pL` then compiles to only its ASCII letters, so that larger
+    /// patterns fit the limit on the compiled size.
     Ascii,
     /// All characters.
     Unicode,

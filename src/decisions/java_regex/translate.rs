@@ -20,7 +20,7 @@ const WORD_BOUNDARY: &str = concat!(
     r"(?<=[\p{L}\p{Nd}]\p{Mn}*)(?![\p{L}\p{Nd}\p{Mn}_])|(?<=_)(?![\p{L}\p{Nd}_])|",
     r"(?<![\p{L}\p{Nd}]\p{Mn}*)(?<!_)(?=[\p{L}\p{Nd}_])"
 );
-/// An alternative that never matches. Adding it keeps the engine from factoring a common prefix out of the other
+/// An alternative that never matches. Adding it keeps `fancy_regex` from factoring a common prefix out of the other
 /// alternatives, which would change the order in which they are tried.
 const NEVER: &str = class::EMPTY;
 
@@ -42,8 +42,8 @@ pub(crate) struct Translated {
 pub(crate) struct Groups {
     pub(crate) count: usize,
     pub(crate) names: BTreeMap<String, usize>,
-    /// The groups in which Java may keep text from an attempt that it has abandoned by backtracking. A reference to
-    /// such a group is refused.
+    /// The capture groups in which Java may keep text from a match attempt that it has since abandoned by backtracking.
+    /// We refuse a reference to such a group, because the result could differ from Java's.
     stale: BTreeSet<usize>,
 }
 
@@ -93,9 +93,9 @@ struct Translator<'a> {
     groups: Groups,
     closed_groups: BTreeSet<usize>,
     back_references: BTreeSet<usize>,
-    /// True if the pattern repeats something that may be empty, as in `(a*)*`. Java leaves such a loop after an empty
-    /// round, and the engine does not. Both accept the same texts, but they may divide a text differently among the
-    /// parts of the pattern.
+    /// True if the pattern repeats something that may be empty, as in `(a*)*`. Java leaves such a loop after an
+    /// iteration that matches nothing, and `fancy_regex` does not. Both accept the same texts, but they may divide a
+    /// text differently among the parts of the pattern.
     has_empty_loop: bool,
     /// True if the result can depend on the order in which matches are tried. This is so in a replacement, and with
     /// back references, atomic groups and possessive quantifiers.
@@ -173,8 +173,8 @@ impl Translator<'_> {
     }
 
     fn end_of_line(&self) -> Piece {
-        // If `$` ends a pattern that must match the whole text, plain `\z` is enough. That avoids a look-ahead, for
-        // which the engine would need backtracking.
+        // Java's `$` also matches before a final line break, which takes a look-ahead, and so backtracking. But if `$`
+        // ends a pattern that must match the whole text, it can match only at the very end, so plain `\z` is enough.
         let is_last = self.extent == Extent::Whole && self.depth == 0 && matches!(self.rest.peek(), None | Some('|'));
         Piece::position(if is_last { r"\z" } else { END_OF_LINE })
     }

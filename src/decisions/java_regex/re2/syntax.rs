@@ -37,9 +37,9 @@ const MAX_REPEAT: u32 = 1000;
 /// The maximum nesting depth, the same as in the regex engine's compiler.
 const MAX_DEPTH: usize = 250;
 
-/// The limit on the work for one pattern's classes: the number of ranges in its Unicode properties, plus the number of
-/// letters whose case is folded. This needs its own limit, because the time and memory are spent before the size of the
-/// compiled expression is known.
+/// The limit on the work of building one pattern's character classes. The work is the number of ranges in the pattern's
+/// Unicode properties, plus the number of letters whose case is folded. The limit on the compiled size does not cover
+/// this work, because the classes are built before that size is known.
 const MAX_CLASS_WORK: usize = 100_000;
 
 type ParseResult<T> = Result<T, &'static str>;
