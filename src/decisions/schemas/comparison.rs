@@ -53,8 +53,8 @@ impl Problems {
 /// The index of a reader's type, and that of a writer's.
 type Pair = (usize, usize);
 
-/// The results for the pairs that have been compared so far. A pair is assumed to be compatible while it is being
-/// compared, so that the comparison of recursive types ends.
+/// The results for the pairs of a reader's type and a writer's type that have been compared so far. While a pair is
+/// being compared, it is assumed to be compatible. Otherwise the comparison of a recursive type would never end.
 #[derive(Default)]
 pub struct Verdicts {
     first_problems: BTreeMap<Pair, Option<Problem>>,
@@ -90,8 +90,8 @@ impl Verdicts {
 
     pub fn finish(&mut self, pair: Pair, problems: &Problems) {
         let Some(problem) = problems.0.first() else { return };
-        // This pair was assumed to be compatible, and is not. Forget the pairs that were found compatible since it was
-        // begun, because those results may depend on the wrong assumption.
+        // While this pair of types was being compared, it was assumed to be compatible, but it is not. Forget the pairs
+        // that were found compatible in the meantime, because those results may depend on the wrong assumption.
         while let Some(later) = self.compatible.pop()
             && later != pair
         {

@@ -1,4 +1,4 @@
-//! Decides whether a schema that a client sends is one that is stored.
+//! Decides whether a schema that a client sends is the same as a stored schema.
 //!
 //! Clients and registries spell the same schema in several ways. A *form* is a text from which those differences are
 //! removed. Forms are only compared, and are never written to the registry. A client's schema matches a stored schema
@@ -17,9 +17,9 @@ impl Schema {
         })
     }
 
-    /// Returns the forms to search for, the best match first. As in Confluent's registry, an Avro schema is found with
-    /// and without `normalize`. The other formats are found only with the value of `normalize` that they were
-    /// registered with.
+    /// Returns the canonical texts (forms) by which to look for this schema among the stored ones, the best match
+    /// first. As in Confluent's registry, an Avro schema is found whether or not the request sets `normalize`. A schema
+    /// of another format is found only if `normalize` is the same as when the schema was registered.
     pub fn sought_forms(&self, normalizes: bool) -> Result<Vec<String>> {
         let schema = match &self.parsed {
             Parsed::Avro(schema) => return Ok(vec![avro_form(schema)?]),
@@ -30,9 +30,10 @@ impl Schema {
         if !self.is_descriptor {
             return Ok(vec![schema.form(true, Entries::NotCounted, Options::All)?]);
         }
-        // A record names its message type by message indexes, and a client that sends a descriptor counts map entries
-        // in those indexes. So the descriptor must not match a text that lacks a map entry before a nested message.
-        // Otherwise the client's records would be decoded as the next message of that text.
+        // A record names its message type by position (its message indexes). In a descriptor, each map field adds a
+        // nested entry message, which takes up a position. In a text with `map<K, V>`, it does not. So a descriptor
+        // that has a map entry before another nested message must not match a text without that entry. Otherwise the
+        // client's records would be decoded as the wrong message.
         let form = |options| schema.form(normalizes, Entries::Counted, options);
         Ok(vec![form(Options::All)?, form(Options::BuiltIn)?])
     }
@@ -49,7 +50,8 @@ impl Schema {
 }
 
 fn avro_form(schema: &avro::Schema) -> Result<String> {
-    // Printing may exceed a limit when the referenced types are written in place. No client can send the schema in that
-    // spelling either, so it is safe to leave those types out.
+    // The text for comparing includes the definitions of all referenced types, and may therefore exceed a limit. In
+    // that case, leave those definitions out. No match is lost: a client that sent the schema with the definitions
+    // included would exceed the limit too.
     avro::print(schema, avro::Style::Compared).or_else(|_| avro::print(schema, avro::Style::Normalized))
 }

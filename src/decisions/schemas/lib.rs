@@ -147,8 +147,9 @@ impl Schema {
         Ok(Self { is_descriptor, ..Self::parse_stored(format, &text, dependencies)? })
     }
 
-    /// Parses a registered schema. Avro's names and defaults are not checked, and a `$ref` or a Protobuf type that
-    /// cannot be resolved is compared by its name.
+    /// Parses a registered schema. This is less strict than [`Self::parse`]. Avro's names and defaults are not checked.
+    /// A `$ref` or a Protobuf type that cannot be resolved is accepted, and compatibility checks compare it by its
+    /// name.
     pub fn parse_stored(format: Format, text: &str, dependencies: &[Dependency<'_>]) -> Result<Self> {
         Self::read(format, text, dependencies, Origin::Stored)
     }
@@ -183,7 +184,8 @@ impl Schema {
         }
     }
 
-    /// Returns true if a record can be of the type with this full name. For JSON Schema that is the `title`.
+    /// Returns true if a Kafka record with this schema can have the type with this full name. The type name of a JSON
+    /// Schema is its `title`.
     pub fn has_record_name(&self, name: &str) -> bool {
         match &self.parsed {
             Parsed::Avro(schema) => schema.has_record_name(name),
@@ -214,9 +216,9 @@ impl Schema {
         }
     }
 
-    /// Returns whether the sender of this schema counts map entries in its message indexes when it normalizes.
-    /// Serializers that send descriptors always count them. Java's serializer sends text, and leaves the map entries
-    /// out if it normalizes.
+    /// Returns whether the client that sent this schema, when it normalizes, counts the entry messages of map fields in
+    /// its records' message indexes. A serializer that sends a descriptor always counts them. Java's serializer sends
+    /// text, and does not count them if it normalizes.
     fn normal_entries(&self) -> protobuf::Entries {
         if self.is_descriptor { protobuf::Entries::Counted } else { protobuf::Entries::NotCounted }
     }

@@ -8,8 +8,8 @@ use crate::{Invalid, Result};
 pub const MAX_TEXT_BYTES: usize = 1 << 20;
 /// The maximum size of a schema together with all that it refers to.
 pub const MAX_TOTAL_BYTES: usize = 4 << 20;
-/// The maximum nesting of JSON, and of Avro types when their names are followed. It also limits the length of a chain
-/// of `$ref`s that lead directly to each other.
+/// The maximum nesting depth of JSON, and of Avro types, where a reference to a named type counts like the type itself.
+/// This also limits the length of a chain in which one `$ref` points directly to the next.
 pub const MAX_DEPTH: usize = 200;
 /// The maximum nesting of Protobuf definitions and option values.
 pub const MAX_PROTOBUF_DEPTH: usize = 32;
@@ -41,8 +41,8 @@ impl Budget {
         self.spend(16)
     }
 
-    /// Spends the steps for a Protobuf message. A message is expensive, because its lists take a kilobyte or more once
-    /// they have an item.
+    /// Charges the work budget for one Protobuf message. A message costs many steps, because its lists take a kilobyte
+    /// or more of memory as soon as they have an item.
     pub fn message(&self) -> Result<()> {
         self.spend(192)
     }

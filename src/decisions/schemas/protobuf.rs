@@ -50,8 +50,9 @@ impl Schema {
         link::link(&mut file, &mut imported, budget)?;
         let mut schema = Self { file, imported };
         if let Some(bytes) = descriptor(text) {
-            // Decode the descriptor again: its options can be read only now that their definitions are known. Then
-            // print and parse the result, because the schema must be that of the text that will be stored.
+            // Decode the descriptor a second time. Its options can be read only with their definitions, which were not
+            // known the first time. Then print the result and parse it again: the registry stores the printed text, so
+            // the schema must be exactly what that text parses to.
             let text = printer::print(&decode::file(&bytes, &Index::new(&schema), budget)?)?;
             schema.file = parser::parse(&text, budget)?;
             link::link(&mut schema.file, &mut schema.imported, budget)?;

@@ -97,7 +97,8 @@ impl Parser<'_> {
         }
         let qualified = Name::new(name, namespace);
         // A type without a namespace is visible from every namespace once its definition is complete. Older releases of
-        // Avro also made it visible inside its own definition, so we allow that in stored schemas.
+        // Avro also made it visible from other namespaces within its own definition. A stored schema may rely on that,
+        // so we allow it there.
         for (candidate, may_be_open) in [(&qualified, true), (&Name::new(name, ""), self.origin == Origin::Stored)] {
             match self.names.get_full(candidate) {
                 Some((index, _, State::Defined(_))) => return Ok(Type::Named(index)),

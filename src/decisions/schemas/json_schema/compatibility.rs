@@ -33,9 +33,10 @@ pub struct Comparison<'a> {
     /// True under a `not`, where reader and writer change places.
     is_reversed: bool,
     verdicts: Verdicts,
-    /// The pairs that were nested too deeply for the stack, each with its `is_reversed`. They are assumed to be
-    /// compatible until `confirm_postponed` compares them. Even a flat schema can need this, because definitions that
-    /// refer to each other form long paths.
+    /// The pairs of subschemas whose comparison was put off, because the recursion had become too deep for the stack.
+    /// Each has the value that `is_reversed` had at the time. They are assumed to be compatible until
+    /// `confirm_postponed` compares them. Even a flat schema can recurse that deeply, if its definitions refer to each
+    /// other in a long chain.
     postponed: BTreeSet<(Id, Id, bool)>,
     pub patterns: Patterns<'a>,
     pub budget: Budget,
@@ -58,8 +59,9 @@ impl Comparison<'_> {
         if !has_subschemas && !reading.is_combination() && !written.is_combination() {
             return self.leaves(reading, written);
         }
-        // Normal and reversed comparisons share one table of verdicts, because a verdict in one direction may depend on
-        // an assumption in the other. The lowest bit of the first index tells the directions apart.
+        // Under a `not`, reader and writer change places. These reversed comparisons share one table of results with
+        // the normal ones, because a result in one direction may depend on an assumption made in the other. The lowest
+        // bit of the pair's first number says which direction it is.
         let pair = (2 * reader + usize::from(self.is_reversed), writer);
         if self.depth == MAX_OPEN_PAIRS && !self.verdicts.has(pair) {
             self.budget.node()?;
@@ -81,8 +83,9 @@ impl Comparison<'_> {
         Ok(problems)
     }
 
-    /// Compares the postponed pairs, and returns false if any of them has a problem. The whole comparison must then
-    /// start again, and will find that problem among the verdicts.
+    /// Compares the pairs of subschemas that were put off because the recursion was too deep. Returns false if any of
+    /// them has a problem. Those pairs had been assumed to be compatible, so the whole comparison must then start
+    /// again. It will find the problem cached in `verdicts`.
     fn confirm_postponed(&mut self) -> Result<bool> {
         let mut is_confirmed = true;
         while let Some((reader, writer, is_reversed)) = self.postponed.pop_first() {
@@ -148,8 +151,8 @@ impl Comparison<'_> {
             }
             (Node::AnyOf(choices) | Node::OneOf(choices), _) => {
                 self.budget.spend(choices.len())?;
-                // If the writer's schema is a combination of another kind, it must match one of the reader's choices as
-                // a whole.
+                // The writer's schema must match one of the reader's choices as a whole. If the writer's schema is
+                // itself a combination of subschemas, try only the choices that are combinations too.
                 let is_candidate =
                     |choice: &&Id| !written.is_combination() || follow(schema, **choice).1.is_combination();
                 let mut pairs = choices.iter().filter(is_candidate).map(|choice| (*choice, writer));
@@ -173,8 +176,9 @@ impl Comparison<'_> {
         Ok(problems)
     }
 
-    /// Looks for a compatible pair. If there is none, returns the problems of the first pair whose two nodes are of the
-    /// same kind. If there is no such pair either, reports a mismatch of the pair `whole`.
+    /// Succeeds if any of `pairs`, each a reader's and a writer's subschema, is compatible. Otherwise it returns the
+    /// problems of the first pair whose subschemas are of the same kind, such as two objects. If no pair is of the same
+    /// kind, it reports a mismatch between the two enclosing schemas, `whole`.
     fn any(&mut self, pairs: &mut dyn Iterator<Item = (Id, Id)>, whole: (Id, Id)) -> Result<Problems> {
         let mut closest = None;
         for (reader, writer) in pairs {

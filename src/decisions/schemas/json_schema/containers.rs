@@ -74,8 +74,8 @@ impl<'a> Comparison<'a> {
         Ok(if written == [ANYTHING] && !problems.is_empty() { Problems::of(ADDED_TO_OPEN_MODEL) } else { problems })
     }
 
-    /// Returns the schemas of the patterns that match the property `name`, and that only the reader has. Returns none
-    /// unless the reader also lists `name` in its `properties`.
+    /// Returns the schemas of the reader's `patternProperties` that match the property `name` and that the writer
+    /// lacks. The result is empty if the reader does not also list `name` in its `properties`.
     fn added_patterns(&mut self, name: &str, reader: &'a Object, writer: &Object) -> Result<Vec<Id>> {
         let mut schemas = Vec::new();
         if !reader.properties.contains_key(name) {
@@ -92,8 +92,8 @@ impl<'a> Comparison<'a> {
         Ok(schemas)
     }
 
-    /// Returns the schemas that may apply to a property. If a pattern cannot be evaluated, both cases are included:
-    /// that it matches, and that it does not.
+    /// Returns the schemas that may apply to a property. If we cannot tell whether a pattern in `patternProperties`
+    /// matches the name, the result covers both cases: that it matches, and that it does not.
     fn schemas_of(&mut self, name: &str, object: &'a Object) -> Result<Vec<Id>> {
         self.budget.text(name)?;
         if let Some(schema) = object.properties.get(name) {

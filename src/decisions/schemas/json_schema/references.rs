@@ -76,8 +76,9 @@ impl<'a> References<'a> {
         Ok(())
     }
 
-    /// Records the scope of the objects inside a value, such as that of `default`, and ignores any `$id` there. The
-    /// objects need a scope because, under an unknown keyword, `default` may really be the name of a subschema.
+    /// Indexes a JSON value that is data and not a schema, such as the value of `default`. Any `$id` in it is ignored.
+    /// Its objects still get a scope for resolving a `$ref`, because they may be schemas after all: under a keyword
+    /// that we do not know, `default` may just be the name of a subschema.
     fn index_value(&mut self, json: &'a Json, scope: &Scope<'a>) {
         match json {
             Json::Array(items) => items.iter().for_each(|item| self.index_value(item, scope)),
@@ -96,9 +97,10 @@ impl<'a> References<'a> {
     pub fn resolve(&self, from: &Json, reference: &str) -> Result<Option<&'a Json>> {
         let Some(scope) = self.scopes.get(&ptr::from_ref(from)) else { return Ok(None) };
         let (uri, fragment) = split_fragment(reference);
-        // Each case has a fallback. Schema generators give every subschema an `$id`, but still write pointers from the
-        // top of the document. And clients name a dependency exactly as the `$ref` spells it, regardless of the base
-        // URI.
+        // Look in two places: first where the standard says, and then where real schemas expect. For a `$ref` without a
+        // URI, the second place is the top of the document, because schema generators give every subschema an `$id` but
+        // still write pointers from the top. For a `$ref` with a URI, the second try ignores the base URI, because
+        // clients name a dependency exactly as the `$ref` spells it.
         let candidates = if uri.is_empty() {
             [Some(scope.resource), Some(scope.document)]
         } else {

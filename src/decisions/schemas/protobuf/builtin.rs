@@ -34,8 +34,9 @@ pub fn file(path: &str) -> Option<File> {
     let budget = &Budget::default();
     if path.starts_with("google/protobuf/") {
         let bytes = DescriptorPool::global().get_file_by_name(path)?.file_descriptor_proto().encode_to_vec();
-        // Decoding needs the standard options, because an option marks the entries of maps. `descriptor.proto` defines
-        // those options, but has no maps itself, so it can be decoded without them.
+        // Decoding a descriptor needs the definitions of the standard options, because the option `map_entry` marks the
+        // entry messages of maps. Those definitions come from `descriptor.proto`. That file has no maps, so it can be
+        // decoded without them.
         let index = if path == DESCRIPTOR_PATH { Index::default() } else { Index::of_standard_options() };
         return decode::file(&bytes, &index, budget).ok();
     }

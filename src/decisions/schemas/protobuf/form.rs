@@ -2,7 +2,8 @@
 //! different ways, so those differences are removed: whether the syntax `proto2` is declared, the spelling of options,
 //! and the order of most statements.
 //!
-//! The order of messages and fields and the spelling of types stay, because they tell versions apart.
+//! The order of messages, the order of fields, and the spelling of type names are kept. Files that differ in any of
+//! these count as different versions of a schema.
 
 use indexmap::IndexMap;
 use sorting::Order as _;
@@ -36,7 +37,8 @@ pub fn print(mut file: File, kept: Options) -> Result<String> {
             tidier.options(&mut method.options);
         }
     }
-    // Start with a comment line. No printed file does, so this form can never equal the text of a stored schema.
+    // Start with a comment line. The printer never starts a file with a comment, so this text for comparing cannot be
+    // mistaken for the text of a stored schema.
     Ok(format!("//\n{}", printer::print(&file)?))
 }
 
@@ -118,8 +120,9 @@ impl Tidier {
     }
 }
 
-/// Adds a member to `members`. The outer `levels` of its value come from a dotted name, and are merged with those of
-/// earlier statements. For example, `(a).b = 1` and `(a).c = 2` become `(a) = { b: 1, c: 2 }`.
+/// Adds an option, or a member of an option's value, to `members`. Options with dotted names are merged: for example,
+/// `(a).b = 1` and `(a).c = 2` become `(a) = { b: 1, c: 2 }`. `levels` says how many outer levels of `value` come from
+/// the dotted name, and only those levels are merged.
 fn merge(members: &mut IndexMap<String, Value>, name: String, value: Value, levels: usize) {
     match (members.get_mut(&name), value) {
         (None, value) => _ = members.insert(name, value),

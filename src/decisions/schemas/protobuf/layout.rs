@@ -274,8 +274,8 @@ impl<'a> Builder<'a> {
     }
 }
 
-/// Returns true if a message is the entry of a map that JSON can show as an object. A registry also accepts maps whose
-/// keys cannot be member names in JSON, and we treat those maps as lists.
+/// Returns true if a message is the entry type of a map that can be shown as a JSON object. A registry also accepts
+/// maps whose keys cannot be member names in JSON, such as `bytes`. We treat those maps as lists of entries.
 fn is_map_entry(message: &tree::Message) -> bool {
     let Some((key, value)) = message.as_map_entry() else { return false };
     let has_plain_key =

@@ -102,8 +102,8 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// Takes a name with dots. It costs the same number of steps as a short name, so that the normal form of a schema,
-    /// which has full names, can be parsed within the same budget.
+    /// Reads a name that may have dots. It costs the same part of the work budget however many dots it has. Normalizing
+    /// replaces short names with full names, and the normalized schema must still parse within the budget.
     pub fn dotted_name(&mut self) -> Result<String> {
         self.budget.node()?;
         let mut name = if self.peek() == "." { String::new() } else { self.name_part()?.to_owned() };

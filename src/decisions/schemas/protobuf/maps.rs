@@ -13,8 +13,8 @@ type Uses<'a> = BTreeMap<&'a str, usize>;
 /// Whether the sender of a file counts map entries in the message indexes of its records.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Entries {
-    /// The sender counts them. So an entry stays an explicit message if a nested message follows it, and that message
-    /// keeps its index.
+    /// The sender counts map entries. So if another nested message follows an entry message, the entry is not turned
+    /// into `map<K, V>`. Removing the entry would change the index of the message after it.
     Counted,
     NotCounted,
 }

@@ -4,8 +4,8 @@ use indexmap::IndexMap;
 
 pub const MAX_FIELD_NUMBER: i32 = (1 << 29) - 1;
 
-/// The types of fields in the order of `FieldDescriptorProto.Type`, which counts from 1. The gaps are for groups,
-/// messages and enums.
+/// The types of fields in the order of `FieldDescriptorProto.Type`, which counts from 1. The empty strings stand for
+/// groups, messages and enums.
 pub const SCALARS: [&str; 18] = [
     "double", "float", "int64", "uint64", "int32", "fixed64", "fixed32", "bool", "string", "", "", "bytes", "uint32",
     "", "sfixed32", "sfixed64", "sint32", "sint64",
@@ -200,7 +200,8 @@ impl Message {
         self.fields.iter().chain(self.oneofs.iter().flat_map(|oneof| &oneof.fields))
     }
 
-    /// Returns the types of key and value, if the message is the entry of a map as a descriptor spells it.
+    /// If this message is the entry message that a descriptor has for a map field, returns the map's key and value
+    /// types.
     pub fn as_map_entry(&self) -> Option<(&Type, &Type)> {
         let ([key, value], [option]) = (&self.fields[..], &self.options[..]) else { return None };
         let (key, value) = if key.number < value.number { (key, value) } else { (value, key) };
@@ -239,7 +240,8 @@ impl Field {
         name
     }
 
-    /// Returns the name of a map's entry message. Unlike `protoc`, the registry does not capitalize a name of one word.
+    /// Returns the name of a map's entry message. Unlike `protoc`, the registry does not capitalize a field name of one
+    /// word: `tags` gives `tagsEntry`, whereas `my_tags` gives `MyTagsEntry`.
     pub fn entry_name(&self) -> String {
         let mut name = String::new();
         let mut starts_word = self.name.contains('_');
