@@ -42,9 +42,10 @@ struct Decoder<'a> {
 }
 
 impl Decoder<'_> {
-    /// Writes one value. The recursion needs no depth check of its own. A union never contains a union, and a name
-    /// never stands for a union or another name. So the recursion soon opens an object or an array, and the output
-    /// limits the depth of those.
+    /// Writes one value. The recursion needs no depth check of its own, because the output limits how deeply objects
+    /// and arrays are nested. Only unions and references to named types recurse without opening an object or an array,
+    /// and they cannot form a long chain: a union never contains a union, and a named type is never a union or another
+    /// reference.
     fn value(&mut self, of: &Type) -> Written {
         let (input, out) = (&mut self.input, &mut *self.out);
         match of {

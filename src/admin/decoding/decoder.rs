@@ -99,8 +99,8 @@ impl Decoder {
         Ok(Some(Decoded { text: out.into_text(), schema_id: Some(id), types, omits_defaults: schema.is_protobuf() }))
     }
 
-    /// Writes a key or value. If `is_whole` is false, `bytes` may be only its start. `Auto` and `Raw` write nothing,
-    /// and return `None`.
+    /// Writes a key or value. If `is_whole` is false, `bytes` may hold only the start of the value. `Auto` and `Raw`
+    /// write nothing, and return `None`.
     pub(crate) fn write(self, bytes: &[u8], is_whole: bool, out: &mut Output) -> Option<Written> {
         Some(match self {
             Self::Auto | Self::Raw => return None,

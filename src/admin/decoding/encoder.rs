@@ -76,8 +76,8 @@ impl Encoder {
         self.encode_as(text, &Types::default())
     }
 
-    /// Encodes a copy of a key or value. `decoded` was decoded from `stored`, perhaps with another schema, and may have
-    /// been edited since.
+    /// Encodes a key or value that is being copied from an existing record. `stored` is the original. `decoded` is its
+    /// decoded form, which may come from another schema than this encoder's, and may have been edited since.
     ///
     /// # Errors
     /// As for [`Self::encode`]; or the schema has several types, and the value's type is not among them.
@@ -103,8 +103,8 @@ impl Encoder {
         }
     }
 
-    /// Returns true if this schema decodes `payload` to the same text and types as in `decoded`. A copy can then reuse
-    /// the original bytes, which preserves everything that the JSON does not show.
+    /// Returns true if this schema decodes `payload` to the same text and types as in `decoded`. When a record is
+    /// copied, its original bytes can then be reused, which preserves everything that the JSON does not show.
     fn means(&self, payload: &[u8], decoded: &Decoded) -> bool {
         let mut out = Output::with(MAX_BYTES, Detail::Branches);
         let written = match &self.kind {
@@ -121,8 +121,8 @@ impl Encoder {
         check_size(text)?;
         let text = str::from_utf8(text).map_err(|_| EncodeError::new("it is not UTF-8"))?;
         let (json, mut out) = (tree::parse(text)?, self.prefix.clone());
-        // Limit the steps: a union tries each of its branches, and defaults are expanded, so the length of the text
-        // alone does not bound the work.
+        // Limit the number of steps, because the length of the text alone does not bound the work. A union tries each
+        // of its branches, and a missing field is filled in from its default.
         let max_steps = 100_000 + 16 * text.len();
         match &self.kind {
             Kind::Avro(layout) => avro::write(layout, &json, types, max_steps, &mut out)?,

@@ -121,7 +121,7 @@ fn start(bytes: &[u8], length: usize) -> (&[u8], bool) {
 }
 
 /// Decodes a value with the schema that it names, and says whether the text shows the whole value. On failure, the
-/// returned `Shown` has no text, and the caller must fill that in.
+/// returned `Shown` has no text, and the caller must supply a fallback text.
 fn decode(
     stored: Stored<'_>,
     is_whole: bool,

@@ -9,8 +9,8 @@ pub struct Types {
     /// The full name of the Avro type or of the Protobuf message. If the schema is a union, this is the name of the
     /// branch.
     pub name: Option<String>,
-    /// The branch of each nested Avro union, by JSON pointer. A union is left out if its branch is evident, as when it
-    /// has only null and one other type.
+    /// The branch that each nested Avro union has taken, keyed by the JSON pointer of its value. A union is left out if
+    /// the JSON already shows its branch, for example if it has only null and one other type.
     pub branches: BTreeMap<String, String>,
 }
 

@@ -22,8 +22,8 @@ pub fn write(layout: &Layout, json: &Json, types: &Types, max_steps: usize, out:
     if writer.steps_left == 0 { Err(EncodeError::too_complex()) } else { written }
 }
 
-/// Returns the index of the root's branch with this name. If the root is not a union, it counts as a union with one
-/// branch.
+/// Returns the index of the branch with this name in the schema's top-level union. If the schema is not a union, it
+/// counts as a union with one branch.
 pub fn root_named(layout: &Layout, name: &str) -> Option<usize> {
     let root = &layout.root;
     branch_named(layout, if let Type::Union(branches) = root { branches } else { std::slice::from_ref(root) }, name)
@@ -39,8 +39,8 @@ struct Writer<'a> {
     pointer: Pointer,
     out: &'a mut Vec<u8>,
     steps_left: usize,
-    /// True while a field's default is being written. A default is in the form of the underlying type, not of the
-    /// logical type.
+    /// True while a field's default is being written. For a logical type, a default is given as the underlying type:
+    /// for example, a date's default is a number of days.
     is_in_default: bool,
 }
 
@@ -130,7 +130,7 @@ impl<'a> Writer<'a> {
 
     /// Writes a union. The branch is the first of these that works:
     ///
-    /// 1. For a copy, the branch that the original value had.
+    /// 1. If the value is copied from an existing record, the branch that the original value had.
     /// 2. The branch that accepts the value.
     /// 3. The branch that the value names as `{"TYPE": VALUE}`, as in Avro's own JSON encoding.
     fn union(&mut self, branches: &[Type], json: &Json, depth: usize) -> Encoded {
@@ -139,9 +139,9 @@ impl<'a> Writer<'a> {
             let has_several_named = branches.iter().filter(|branch| matches!(branch, Type::Named(_))).count() > 1;
             match branch_named(self.layout, branches, name) {
                 Some(index) => match self.branch(branches, index, json, depth) {
-                    // The value no longer fits its former branch. Try the others, because an edit may have turned a
-                    // string into a number, for example. But never turn a record into another type unless the value
-                    // names that type.
+                    // The value was copied from a record, and no longer fits the branch that it had there. Try the
+                    // other branches, because an edit may have turned a string into a number, for example. But never
+                    // turn a record into another type unless the value names that type.
                     Err(_) if !matches!(branches[index], Type::Named(_)) || self.wrapped(branches, json).is_some() => {}
                     written => return written,
                 },
@@ -185,8 +185,8 @@ impl<'a> Writer<'a> {
         let layout = self.layout;
         let mut order = Vec::from_iter(0..branches.len());
         if !self.is_in_default {
-            // Try these types last. They would round a number or read text as bytes, whereas another branch may keep
-            // the value exactly.
+            // Try `double`, `float`, `bytes` and `fixed` last. They would round a number or read text as bytes, whereas
+            // another branch may keep the value exactly.
             order.sort_by_key(|index| match layout.resolved(&branches[*index]) {
                 Type::Double | Type::Bytes | Type::Fixed(_) => 1,
                 Type::Float => 2,

@@ -58,8 +58,8 @@ impl Validator {
 
 struct References {
     all: Vec<Reference>,
-    /// How many more bytes may be retrieved. Without this limit, a schema that refers to itself by a relative path
-    /// would be retrieved for ever, under a new address each time.
+    /// How many more bytes of referenced schemas the validator may retrieve. Without this limit, a schema that refers
+    /// to itself by a relative path would be retrieved for ever, under a new address each time.
     bytes_left: AtomicUsize,
 }
 
@@ -72,8 +72,8 @@ impl References {
 }
 
 impl Retrieve for References {
-    /// Finds a reference by the end of the URI. A reference is named as the `$ref` is written, which may be a relative
-    /// URI.
+    /// Returns the referenced schema whose name matches the end of `uri`. The whole URI need not match, because the
+    /// registry names a reference as its `$ref` is written, and that may be a relative URI.
     fn retrieve(&self, uri: &Uri<String>) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
         let is_named = |reference: &&Reference| {
             let name = reference.name.split('#').next().unwrap_or_default().trim_start_matches(['.', '/']);

@@ -25,7 +25,8 @@ fn message(layout: &Layout, of: &Message, json: &Json, out: &mut Vec<u8>) -> Enc
     Ok(())
 }
 
-/// Writes the members of an object as fields. If the message is unknown, all member names must be field numbers.
+/// Writes the members of an object as fields. If the message type is unknown (`of` is `None`), all member names must be
+/// field numbers.
 fn fields<'j>(
     layout: &Layout,
     of: Option<&Message>,
@@ -37,8 +38,8 @@ fn fields<'j>(
         let refused = |reason: &str| Err(EncodeError::new(reason).within(name));
         let number = name.parse().ok().filter(|number| (1..=MAX_TAG).contains(number));
         let field = of.and_then(|message| match number {
-            // The decoder shows the fields of common types by number, as it does unknown fields, so read them back in
-            // that form.
+            // The decoder shows the fields of the built-in `google.type` and `confluent.type` messages by number, like
+            // fields that the schema lacks. So encode such a numbered field as an unknown field too.
             Some(_) if message.is_common_type => None,
             Some(number) => message.field(number),
             None => message.field_named(name),

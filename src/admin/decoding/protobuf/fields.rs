@@ -6,8 +6,8 @@ use prost_reflect::prost::encoding::{DecodeContext, WireType, decode_key, decode
 
 use crate::output::{DecodeError, take_at_most};
 
-/// The maximum number of values in one message. A value may take only two bytes in the message, but takes 24 bytes
-/// here.
+/// The maximum number of values in one message. This bounds the memory: a value may take only two bytes on the wire,
+/// but takes 24 bytes once it is parsed.
 const MAX_VALUES: usize = 1 << 20;
 
 /// One occurrence of a field.

@@ -29,8 +29,8 @@ fn nested<'a>(layout: &'a Layout, outer: &Message, index: usize) -> Option<&'a M
     Some(&layout.messages[*found?])
 }
 
-/// Returns the messages that a value can be, as indexes into the layout, each with its encoded message indexes. The
-/// file's first message comes first.
+/// Returns the message types that a value of this schema can have. Each is given as its position in `layout.messages`,
+/// together with the encoded message indexes that select it in a record. The file's first message comes first.
 pub fn all(layout: &Layout) -> Vec<(usize, Vec<u8>)> {
     let mut paths = Vec::from_iter(layout.top.iter().enumerate().map(|(at, message)| (*message, vec![at])));
     let mut visited = 0;

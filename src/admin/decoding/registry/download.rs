@@ -89,9 +89,9 @@ impl<'a> Download<'a> {
         Self { fetch, started: monotonic(), text_bytes: 0, names: BTreeSet::new(), references: Vec::new() }
     }
 
-    /// Downloads the schema with an id in a topic's records. Each context has its own ids, so the same id can stand for
-    /// several schemas. A context in which one of the topic's subjects has the id takes precedence over the default
-    /// context.
+    /// Downloads the schema for an id that was found in a record of `topic`. A registry can have several contexts
+    /// (namespaces of subjects), and the same id can stand for a different schema in each. We prefer a context in which
+    /// the topic's key or value subject has this id, and otherwise use the default context.
     fn get_for_topic(&mut self, id: i32, topic: &str) -> Result<Option<Response>, SchemaError> {
         let path = |name: &str| format!("/schemas/ids/{id}?subject={}", subject::escaped(name));
         let name = format!("{topic}-value");

@@ -66,8 +66,8 @@ impl Messages {
         self.chosen.is_none() || self.chosen == name.and_then(|name| self.named(name))
     }
 
-    /// Checks that the message is unambiguous for a copy whose original type is unknown: either the user has chosen a
-    /// message, or the schema has only one at its top level.
+    /// Checks that we can tell which message type to write when copying a value whose original type is unknown. Either
+    /// the user must have chosen a message, or the schema must have only one top-level message.
     pub fn check_evident(&self) -> Encoded {
         if self.chosen.is_some() || self.layout.top.len() == 1 {
             return Ok(());
@@ -75,7 +75,8 @@ impl Messages {
         Err(EncodeError::new(format!("its message is not known: choose one of {}", self.listed())))
     }
 
-    /// Writes the message indexes and the value. For a copy, `former` is the type of the original value.
+    /// Writes the message indexes and the value. If the value is copied from an existing record, `former` is the type
+    /// of the original value.
     pub fn write(&self, json: &Json, former: Option<&str>, out: &mut Vec<u8>) -> Encoded {
         let mut choice = self.chosen.unwrap_or(0);
         if let Some(name) = former {

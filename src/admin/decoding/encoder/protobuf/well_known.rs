@@ -1,7 +1,8 @@
 //! Protobuf's [standard JSON](https://protobuf.dev/programming-guides/json/) for its well-known types.
 //!
-//! The decoder shows all of these types except `Timestamp` as plain messages. So if an object could be either a plain
-//! message or the standard form, it is read as a plain message.
+//! The decoder uses the standard JSON only for `Timestamp`. It shows the other well-known types field by field, like
+//! any plain message. The encoder must accept the decoder's output, so a JSON object that could be in either form is
+//! read as a plain message.
 
 use chrono::{DateTime, Utc};
 use prost_reflect::prost::Message as _;
@@ -160,8 +161,8 @@ fn write_part(number: u32, content: &[u8], out: &mut Vec<u8>) {
     write_tagged(number, WireType::LengthDelimited, content, out);
 }
 
-/// Returns true for an object that is empty, or whose only member `fits`. A member that is named in `fields` counts as
-/// absent if it is null.
+/// Returns true if the JSON could be a plain message with at most one field set: an empty object, or an object whose
+/// only member satisfies `fits`. A null member counts as absent if its name is in `fields`.
 fn is_plain(json: &Json, fields: &[&str], fits: impl Fn(&str, &Json) -> bool) -> bool {
     let Json::Object(members) = json else { return false };
     let mut present =
