@@ -1,8 +1,8 @@
 //! Moves replicas between the log directories of this broker, with one task per move (`ReplicaAlterLogDirsManager`,
 //! KIP-113).
 //!
-//! [`AlterLogDirsManager::start`] starts a move. Its task copies records into a future log until the copy has caught up. It
-//! then asks the controller to assign the new directory, and replaces the current log with the future log.
+//! [`AlterLogDirsManager::start`] starts a move. Its task copies records into a future log until the copy has caught
+//! up. It then asks the controller to assign the new directory, and replaces the current log with the future log.
 //! `replication::alter_log_dirs` decides on the next step, and `storage` does the copying.
 
 mod task;

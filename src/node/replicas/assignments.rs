@@ -55,8 +55,9 @@ impl Assignments {
     pub(crate) fn report_if_changed(&self, partition: &Partition, registered: &PartitionRegistration) {
         let Some(dir) = self.logs.dir_of(&partition.id) else { return };
         let target = partition.future().and_then(|future| future.directory());
-        // A corrupt replica, or one that hands over its leadership, is reported as lost even though its directory is
-        // online. That makes the controller elect another broker as leader.
+        // A replica that is corrupt, or is handing over its leadership, is reported as being in a lost directory,
+        // although its real directory is online. The controller then takes the replica offline, and elects another
+        // leader.
         let directory = match partition.standing() {
             _ if partition.log().is_corrupt() && registered.replicas.len() > 1 => DirectoryId::LOST_DIR,
             Standing::Leaving => DirectoryId::LOST_DIR,

@@ -1,5 +1,6 @@
 //! Registered brokers and their epochs, for ISR decisions: a partition leader adds a follower to the ISR only if its
-//! broker is active (neither fenced nor in controlled shutdown), its broker epoch is current, and its directory is online.
+//! broker is active (neither fenced nor in controlled shutdown), its broker epoch is current, and its directory is
+//! online.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

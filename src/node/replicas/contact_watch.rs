@@ -1,13 +1,14 @@
-//! The periodic check of a broker's contact with the voters and with its followers. It measures time by counting its
-//! own runs, so that a pause of this broker is not mistaken for silence of the other nodes.
+//! Checks periodically whether this broker is still in contact with the voters (the controllers) and with its
+//! followers. The check measures time by counting its own runs, so that a pause of this broker is not mistaken for
+//! silence of the other nodes.
 //!
 //! | do the voters answer? | do the followers fetch? | what the leader does |
 //! |---|---|---|
-//! | yes | yes | acknowledges acks=1 writes without waiting for the followers (`replication::lease`) |
-//! | no | yes | acknowledges writes once the ISR has the records |
-//! | no | one in the ISR does not | is *cut off* there: refuses new writes that it cannot acknowledge (`cut_off.rs`) |
-//! | no | none does | is *alone*: also fails the writes that wait, and sends all its clients away |
-//! | yes | some have told the voters that they cannot | evicts them, or hands over (`followers.rs`) |
+//! | yes | yes | It acknowledges acks=1 writes without waiting for the followers (`replication::lease`). |
+//! | no | yes | It acknowledges writes only once the ISR has the records. |
+//! | no | an in-sync follower does not | It refuses new writes to that follower's partitions, which are called *cut off* (`cut_off.rs`). |
+//! | no | no follower does | It also fails the writes that are waiting, and sends its clients away. The broker is called *alone*. |
+//! | yes | some have told the voters that they cannot | It removes those followers from the ISR, or hands over its leadership (`followers.rs`). |
 
 mod cut_off;
 mod followers;
@@ -39,8 +40,8 @@ pub struct ContactWatch {
     slow: SlowFollowers,
 }
 
-/// The brokers that have fetched lately, each with the milliseconds that it has left to fetch again before it counts as
-/// silent.
+/// The brokers that have recently fetched from this broker. The value is a countdown in milliseconds: a broker that
+/// does not fetch again within that time counts as silent.
 #[derive(Default)]
 struct Fetches(BTreeMap<NodeId, i64>);
 

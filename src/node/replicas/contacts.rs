@@ -1,5 +1,5 @@
-//! This broker's contact with the voters and with its followers. Pings and fetches are recorded here, and
-//! `contact_watch.rs` acts on these records.
+//! Records what this broker hears from the other nodes: the voters' answers to its pings, and its followers' fetches.
+//! `contact_watch.rs` uses these records to detect broken links.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
@@ -16,13 +16,14 @@ pub struct Contacts {
     pub lease: Mutex<Lease>,
     /// The followers that have fetched since the last check.
     pub(crate) fetched: Mutex<BTreeSet<NodeId>>,
-    /// The complaints that the voters have passed on since the last check.
+    /// The followers' reports that they cannot fetch, which the voters have passed on since the last check.
     pub(crate) complaints: Mutex<BTreeMap<NodeId, Complaint>>,
     /// The problems that this broker reports in its own pings: unreachable leaders, and a stalled disk.
     pub(crate) own: Mutex<Complaint>,
     pub(crate) is_alone: AtomicBool,
-    /// The uptime since which some partition is cut off, or 0 while none is. Each fetch reads this value, so it has no
-    /// lock.
+    /// The uptime at which this broker began to have *cut-off* partitions, or 0 if it has none. A partition is cut off
+    /// if its leader has lost contact with both the voters and an in-sync follower. Each fetch reads this value, so it
+    /// is an atomic and needs no lock.
     cut_off_since: AtomicI64,
 }
 

@@ -7,8 +7,9 @@ use kafka_protocol::messages::{
     AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
 };
 
-/// The most partitions in one request. The controller refuses a request with 250,000 elements, so retrying such a
-/// request would never help. The controller also does nothing else while it decides on a request.
+/// The maximum number of partitions in one request to the controller. Without a limit, a request could reach 250,000
+/// elements, and the controller would refuse it on every retry. Large requests also block the controller, which does
+/// nothing else while it handles one.
 pub(crate) const MAX_PARTITIONS: usize = 2_000;
 
 /// Sends requests to the active controller. Each call makes one attempt. A request that returns an error may still have
@@ -26,6 +27,7 @@ pub trait ControllerLink: Send + Sync {
     /// Waits before a retry.
     fn pause(&self) -> BoxFuture<'_, ()>;
 
-    /// Sends the next heartbeat at once, because a log directory may have failed or a replica is in doubt.
+    /// Sends the next heartbeat at once, because a log directory may have failed or a replica may lack committed
+    /// records.
     fn send_heartbeat(&self);
 }

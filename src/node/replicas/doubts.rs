@@ -1,6 +1,9 @@
-//! Tells the controller about replicas that lack committed records. Such a report is called a *doubt*, and has one of
-//! two reasons. Either a replica on this broker is *short*: it has lost its newest records. Or a follower on this
-//! broker *objects* to its leader, because the leader orders it to truncate committed records.
+//! Tells the controller about replicas that lack committed records. Such a report is called a *doubt*. There are two
+//! kinds:
+//!
+//! - A replica on this broker is *short*, which means that it has lost its newest records.
+//! - A follower on this broker *objects*: it refuses its leader's order to truncate, because it would lose committed
+//!   records that the leader lacks.
 //!
 //! Each heartbeat carries [`DoubtedReplicas::report`] to the controller. The controller's response is passed to
 //! [`DoubtedReplicas::obey`].
@@ -26,8 +29,8 @@ pub struct DoubtedReplicas {
     logs: Arc<LogManager>,
     partitions: Arc<Partitions>,
     controller: Arc<dyn ControllerLink>,
-    /// The short replicas, each with the leader epoch in which the loss was noticed. None of the lost records has a
-    /// later epoch.
+    /// The replicas that have lost their newest records, each with the leader epoch in which the loss was noticed. None
+    /// of the lost records can have a later epoch than that.
     short: Mutex<BTreeMap<TopicIdPartition, LeaderEpoch>>,
     objections: Mutex<BTreeMap<TopicIdPartition, Objection>>,
 }
@@ -47,7 +50,8 @@ impl DoubtedReplicas {
         Self { metadata, logs, partitions, controller, short: Mutex::default(), objections: Mutex::default() }
     }
 
-    /// Records that a replica is short, if it is. Call this after its log was opened or truncated in `epoch`.
+    /// Checks whether a replica has lost its newest records, and if so, has the next heartbeat report that. Call this
+    /// after the replica's log was opened or truncated in leader epoch `epoch`.
     pub(crate) fn check(&self, partition: &Partition, epoch: LeaderEpoch) {
         if partition.log().lost_end().is_some() {
             self.logs.note_not_intact(&partition.id);
@@ -56,8 +60,9 @@ impl DoubtedReplicas {
         }
     }
 
-    /// Gives up the records that a short follower has lost, if the follower has just fetched records of a later leader
-    /// epoch at their offsets. Those cannot be the lost records.
+    /// Checks what a follower has fetched after it lost its newest records, which ended at `lost_end`. If the fetched
+    /// records have a later leader epoch than the one in which the loss was noticed, they are new records that reuse
+    /// the offsets. The lost records will then not come back, so they are recorded as dropped.
     pub(crate) fn check_refill(&self, partition: &Partition, lost_end: Offset) {
         let Some(noticed_in) = self.short.lock().get(&partition.key()).copied() else { return };
         let log = partition.log();
@@ -69,8 +74,8 @@ impl DoubtedReplicas {
         }
     }
 
-    /// Objects to a truncation that the leader of `epoch` has ordered. Returns false if the controller has overruled
-    /// the objection, so the follower must truncate.
+    /// Refuses a truncation that the leader of `epoch` has ordered, and asks the controller to decide. Returns false if
+    /// the controller has already decided against this follower, which must then truncate.
     pub(crate) fn object(&self, partition: &Partition, epoch: LeaderEpoch) -> bool {
         let mut objections = self.objections.lock();
         if let Some(earlier) = objections.get(&partition.key())
@@ -89,7 +94,8 @@ impl DoubtedReplicas {
         self.objections.lock().remove(&partition.key());
     }
 
-    /// Returns the doubts for a heartbeat, or `None` if this broker needs no ruling. Does not wait for a disk.
+    /// Lists the replicas that have lost committed records or refuse to truncate, for the next heartbeat. Returns
+    /// `None` if the controller has nothing to decide for this broker. Does not wait for a disk.
     pub fn report(&self) -> Option<Doubts> {
         let mut doubts = Doubts { short: self.trusted_but_short(), ..Default::default() };
         self.objections.lock().retain(|(topic, index), objection| {
@@ -105,8 +111,8 @@ impl DoubtedReplicas {
         is_needed.then_some(doubts)
     }
 
-    /// Returns the short replicas that the metadata still lists as in sync or as eligible to lead. Partitions with only
-    /// one replica are left out.
+    /// Returns the replicas that have lost their newest records, but that the metadata still lists as in sync or as
+    /// eligible to lead. Partitions with only one replica are left out.
     pub fn trusted_but_short(&self) -> Vec<PartitionId> {
         let mut keys = self.logs.vanished();
         let mut short = self.short.lock();
@@ -128,8 +134,9 @@ impl DoubtedReplicas {
         trusted
     }
 
-    /// Carries out the controller's rulings on the doubts in `sent`. Every objection that is not upheld is overruled. A
-    /// controller that cannot compare logs sends no rulings, and so overrules all objections.
+    /// Carries out the controller's decisions about the replicas that the last heartbeat reported (`sent`). A follower
+    /// that has refused to truncate must truncate after all, unless `rulings` upholds its refusal. A controller that
+    /// cannot compare logs sends no rulings, so under such a controller every follower truncates.
     pub fn obey(self: &Arc<Self>, sent: &Doubts, rulings: Rulings) {
         let upheld = rulings.upheld.iter().map(PartitionId::key).collect_set();
         for extent in sent.objections.iter().filter(|it| !upheld.contains(&it.id.key())) {

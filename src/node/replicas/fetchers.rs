@@ -41,7 +41,8 @@ use crate::read::remote::RemoteReads;
 use crate::shutdown::Shutdown;
 use crate::throttles::Throttles;
 
-/// How long a partition's new fetcher waits for the old fetcher to finish a write, before the partition is postponed.
+/// When a partition moves to another fetcher, the old fetcher may still be writing to its log. The new fetcher waits
+/// this long for that write to end. After that, adding the partition is retried later.
 const HANDOVER_PATIENCE: Duration = Duration::from_millis(5);
 
 /// The fetchers of this broker, by leader and number.
@@ -104,8 +105,8 @@ struct LeaderFetcher {
 /// How a follower's log is truncated.
 enum Cut {
     At(Offset),
-    /// As `At`, but as far as the leader's epochs show, the only committed records that the leader lacks are those that
-    /// compaction has removed.
+    /// Truncates a compacted log to this offset, as `At` does. Committed records may be removed, but that is no loss:
+    /// judging by the leader's epochs, the leader lacks only records that compaction has removed.
     Compacted(Offset),
     /// The whole log is dropped. It starts over at the end offset of this producer state.
     Fully(Producers),
@@ -216,8 +217,9 @@ fn number_of((topic, index): TopicIdPartition, count: u32) -> u32 {
 }
 
 impl LeaderFetcher {
-    /// Adds the partition in this epoch. Returns false if it is already being fetched in this epoch, or if it is
-    /// postponed because its former fetcher is still writing.
+    /// Starts fetching the partition in this leader epoch. Returns false if it is already being fetched in this epoch.
+    /// Also returns false if the partition's previous fetcher is still writing to the log; the call is then retried
+    /// later.
     fn add(&self, local: &LocalReplicas, partition: &Partition, epoch: LeaderEpoch) -> bool {
         let key = (partition.topic_id, partition.id.partition);
         if self.fetcher.lock().follower(key).is_some_and(|follower| follower.leader_epoch() == epoch) {
@@ -266,9 +268,9 @@ impl LeaderFetcher {
         self.fetcher.lock().update(partition.key(), epoch, stored_start, change)
     }
 
-    /// Finds the partitions whose log start offset this broker's own retention has raised, so that the leader is told.
-    /// Responses do not list an idle partition, so nothing else would notice the change, and the leader would keep
-    /// sending consumers here for deleted records.
+    /// Finds the partitions whose log start offset has been raised by this broker's own retention, so that the next
+    /// fetch tells the leader. An idle partition does not appear in fetch responses, so no other code would notice the
+    /// change. The leader would then keep sending consumers to this follower for records that it has deleted.
     fn find_raised_starts(&self, local: &LocalReplicas, fetcher: &Fetcher) {
         let raised = fetcher.log_starts().filter(|((topic, index), told)| {
             local.partitions.get(*topic, *index).is_some_and(|partition| partition.log().start_offset() > *told)
@@ -276,8 +278,8 @@ impl LeaderFetcher {
         self.unstored.lock().extend(raised.map(|(key, _)| key));
     }
 
-    /// Puts the log start offsets that have been stored by now into the next request. DeleteRecords on the leader waits
-    /// for these offsets.
+    /// Puts each new log start offset into the next fetch request, once that offset is safely on disk. A DeleteRecords
+    /// request on the leader waits until the followers have reported their new log start offsets.
     fn report_starts(&self, local: &LocalReplicas, fetcher: &mut Fetcher) {
         self.unstored.lock().retain(|key| {
             let Some(log) = local.partitions.get(key.0, key.1).map(|partition| partition.log()) else { return false };
@@ -369,8 +371,9 @@ impl LeaderFetcher {
         let backoff = local.metadata.backoff();
         let is_news = self.update(partition, epoch, |follower| {
             let is_news = follower.is_newly_stuck(backoff);
-            // Only a replica outside the ISR waits for `space::PAUSE`. An in-sync replica fetches again soon, so that
-            // its leader can continue without it.
+            // Only a replica outside the ISR pauses for `space::PAUSE`. An in-sync replica fetches again soon, because
+            // its fetch tells the leader that its disk is full. The leader can then remove it from the ISR and
+            // continue.
             if partition.membership() != Membership::InSync {
                 let _ = follower.wait(backoff.now.plus_ms(space::PAUSE.as_millis() as i64));
             }

@@ -1,11 +1,12 @@
-//! Hands over the leaderships of a log directory whose disk stays stalled. When the disk works again, its replicas are
-//! made available again.
+//! Hands the leadership of partitions to other brokers when the disk of a log directory stays stalled. When the disk
+//! works again, its replicas are made available again.
 //!
 //! The directory is not taken offline, because it would then stay offline until a restart. Instead, its replicas are
-//! only reported as being in a lost directory (KIP-858), which makes any controller elect another leader. No
-//! acknowledged record is lost on the way, whatever its `acks`, because each step waits for evidence that the previous
-//! one is complete (see [`Standing`]). A leader with a damaged log (`unfit.rs`) or a full disk (`room.rs`) takes the
-//! same steps.
+//! only reported as being in a lost directory (KIP-858), which makes any controller elect another leader.
+//!
+//! A handover loses no acknowledged record, even with acks=1, because the leader first waits until its followers have
+//! fetched all such records. Each later step also waits for evidence that the previous one is complete (see
+//! [`Standing`]). A leader with a damaged log (`unfit.rs`) or a full disk (`room.rs`) takes the same steps.
 
 use std::sync::Arc;
 
@@ -22,11 +23,11 @@ use crate::partition::{Partition, Standing};
 
 /// A follower that has not been caught up for this many milliseconds may have left the ISR.
 const MAX_LAG_MS: i64 = 3_000;
-/// A disk counts as working again after this many checks in a row in which no write has lasted half of `STALL_MS`. The
-/// delay only serves to keep the leaderships from going back and forth.
+/// A stalled disk counts as working again after this many good checks in a row. A check is good if no write has taken
+/// as long as half of `STALL_MS`. The delay only serves to keep the leaderships from going back and forth.
 const CALM_CHECKS: u32 = 6;
-/// The leaders on a full disk look for successors after this many checks. The wait gives followers whose disks have
-/// filled up at the same time a chance to report that.
+/// When the disk has been full for this many checks, its leaders try to hand over to followers that have room. The
+/// followers' disks may have filled up at the same time, and the wait gives them a chance to report that.
 const FULL_CHECKS: u32 = 4;
 
 /// Watches one log directory.
@@ -91,8 +92,8 @@ impl Handovers {
         self.handed_over.retain(|(partition, _)| partition.standing() != Standing::Serving);
     }
 
-    /// Hands over those of `partitions` that are on this disk. They are partitions whose followers are running, but
-    /// cannot reach this broker.
+    /// Hands over the leadership of partitions whose followers are running, but cannot reach this broker. Ignores the
+    /// `partitions` that are on other disks.
     pub fn leave_to_followers(&mut self, replicas: &ReplicaManager, partitions: &[Arc<Partition>]) {
         let before = self.handed_over.len();
         for partition in partitions {
@@ -180,8 +181,9 @@ impl Handovers {
             Standing::Away if is_over || registered.leader == me => {
                 partition.set_standing(Standing::Serving);
                 replicas.partitions.postpone(partition.topic_id, partition.id.partition);
-                // Report the real directory even if the metadata shows it already. A report that the replica is lost
-                // may still be queued, or be on its way to the controller.
+                // Report the replica's real directory even if the metadata shows it already. Our earlier report that
+                // the replica is in a lost directory may still be queued or in flight, and this report must supersede
+                // it.
                 let target = partition.future().and_then(|future| future.directory());
                 target.or_else(|| Some(replicas.logs.dir_of(&partition.id)?.id())).into_iter().for_each(report);
             }
@@ -202,8 +204,9 @@ fn registration(replicas: &ReplicaManager, partition: &Arc<Partition>) -> Option
     published.image.topic_by_id(topic)?.partitions.get(&index).cloned()
 }
 
-/// Returns true if this broker leads the partition and has enough successors. A follower never begins a handover. So
-/// even if several disks stall together, a partition keeps a leader, and as many in-sync replicas as its writes need.
+/// Returns true if this broker leads the partition, and enough followers could take over. A handover takes the replica
+/// offline, and only a leader begins one, never a follower. So even if several disks stall together, a partition keeps
+/// a leader, and as many in-sync replicas as its writes need.
 fn can_hand_over_to(replicas: &ReplicaManager, partition: &Arc<Partition>, successors: Successors) -> bool {
     let Some(registered) = registration(replicas, partition) else { return false };
     if registered.leader != replicas.metadata.id()
@@ -212,14 +215,14 @@ fn can_hand_over_to(replicas: &ReplicaManager, partition: &Arc<Partition>, succe
         return false;
     }
     if partition.is_blocked_by_damage() {
-        // The followers cannot catch up past the damage, so do not require that. Any successor is better than this
-        // leader.
+        // The followers cannot fetch past the damage in this log, so do not require them to be caught up. Any replica
+        // that can be elected is better than this leader.
         let mut eligible = registered.isr.iter().chain(&registered.elr).filter(|id| **id != registered.leader);
         return replicas.metadata.with_image(|image| eligible.any(|id| image.is_active(*id)));
     }
     let successors = if successors == Successors::InSync || partition.is_suspended() {
-        // A suspended replica was elected during the stall and has not taken its role yet, so only the metadata knows
-        // its followers.
+        // A suspended replica was elected while its disk was stalled, and has not been able to act as the leader yet.
+        // It has no record of its followers' fetches, so count the followers in the metadata's ISR.
         registered.isr.len().saturating_sub(1)
     } else {
         // A follower that has stopped stays in the ISR for a while, so count only those that keep fetching.

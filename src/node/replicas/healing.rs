@@ -1,20 +1,26 @@
 //! Finds damage in the replicas of this broker, and repairs it. `storage::log` knows what is damaged, and
-//! `replication::repair` decides which batches may take its place. Each log directory has its own tasks.
+//! `replication::repair` decides which batches may replace the damaged ones. Each log directory has its own tasks.
+//!
+//! A segment in which damage is noticed becomes *suspect*. A closer check finds it sound, or leaves a *hole*: a range
+//! of offsets whose records are damaged. The hole is filled from another copy of the records, if there is one.
 //!
 //! ```text
-//! a read, a start,             repairs                holes               holes
-//! scrubber, verification --> suspect segment --> sound, or a hole --> filled, or lost --> skipped by an operator
+//! suspect segment        damage was noticed by a read, at startup, by the scrubber or by a verification
+//! --> sound, or a hole   `repairs` has checked the segment
+//! --> filled, or lost    `holes` has searched the other copies
+//! --> skipped            an operator has given up the lost offsets (`holes`)
 //! ```
 //!
 //! | module | job |
 //! |---|---|
-//! | `scrubber`, `verification` | read segments, on a schedule or on an operator's order |
-//! | `tiered_heads` | finds first segments that are neither on the disk nor in the tier |
-//! | `attempts`, `recurrence` | decide when a damaged replica is repaired, and when that is given up |
-//! | `repairs` | the steps of one attempt |
-//! | `holes`, `answers`, `sources` | fill a hole, choose among the other copies, and ask one of them |
-//! | `aside` | removes the bad files in the end |
-//! | `reports`, `dropped` | tell peers, the controller and operators |
+//! | `scrubber`, `verification` | Read segments to find damage, on a schedule or on an operator's order. |
+//! | `tiered_heads` | Finds logs whose first segments are neither on the disk nor in remote storage. |
+//! | `attempts`, `recurrence` | Decide when to try a repair, and when to stop trying. |
+//! | `repairs` | Runs the steps of one attempt to repair a replica. |
+//! | `holes` | Fills a hole with good batches. |
+//! | `sources`, `answers` | Ask the other copies for the missing batches, and choose among their answers. |
+//! | `aside` | Deletes the damaged files that a repair has kept, once they are old or take too much space. |
+//! | `reports`, `dropped` | Report damage and lost records to other brokers, the controller and operators. |
 
 mod answers;
 mod aside;
@@ -145,7 +151,8 @@ impl Pace {
     /// Counts bytes that were read or written, and waits until the limit allows more.
     async fn after(&self, bytes: u64) {
         let wait_ms = self.0.lock().charge(bytes, monotonic());
-        // Skip short waits and let them add up. That way, the time that the work itself takes counts as waiting time.
+        // Sleep only for the part of the wait that exceeds `SLACK_MS`. The remainder is carried over, so that the time
+        // that the next read or write takes counts as part of the wait.
         if wait_ms > SLACK_MS {
             host::task::sleep(Duration::from_millis(wait_ms - SLACK_MS)).await;
         }

@@ -17,11 +17,11 @@ use storage::log::Log;
 use storage::manager::{CreateError, LogManager, LogSpec};
 use tracing::warn;
 
-/// How long the publisher waits for an errand that creates logs. Meanwhile no other change of the metadata takes effect
-/// on this broker.
+/// How long the metadata publisher waits for a job that creates logs. While it waits, no other change of the metadata
+/// takes effect on this broker.
 const CREATION_PATIENCE: Duration = Duration::from_secs(2);
-/// How long the publisher waits for any other errand. The wait is short, because nothing depends on a deletion except a
-/// new log of the same name.
+/// How long the metadata publisher waits for any other job on a disk, such as deleting logs. The wait is short, because
+/// nothing depends on a deletion except a new log of the same name.
 const PATIENCE: Duration = Duration::from_millis(300);
 /// The number of logs that one errand creates.
 const LOGS_PER_ERRAND: usize = 16;

@@ -76,8 +76,8 @@ pub struct ReplicaManager {
     /// Whether other brokers need this one while it shuts down.
     pub shutdown: Arc<Shutdown>,
     log_errands: Arc<LogErrands>,
-    /// The replicas that were reported as lost while they waited for their logs. An entry stays until the metadata
-    /// shows the replica as lost.
+    /// The replicas whose leadership this broker has given up because their logs could not be opened yet. It does that
+    /// by reporting them as being in a lost directory. An entry stays until the metadata shows that directory.
     given_up_unopened: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     pub(crate) others: Arc<OtherReplicas>,
     brokers: Arc<Brokers>,

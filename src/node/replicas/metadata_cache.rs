@@ -170,7 +170,8 @@ impl MetadataCache {
         alive.map_or(NodeId::NONE, |(id, _)| *id)
     }
 
-    /// Calls `read` with the published image. This is cheaper than [`MetadataCache::published`] when many threads do it.
+    /// Calls `read` with the published image. This is cheaper than [`MetadataCache::published`] when many threads do
+    /// it.
     pub fn with_image<T>(&self, read: impl FnOnce(&Image) -> T) -> T {
         read(&self.image.load().image)
     }

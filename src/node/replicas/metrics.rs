@@ -13,7 +13,7 @@ pub struct ReplicaMetrics {
     pub isr_expands: Counter,
     /// Offsets that replicas have dropped to follow a leader.
     pub truncated_offsets: Counter,
-    /// Number of segments that were mended, and of stretches of records that were copied into holes.
+    /// Number of repairs: segments that were repaired locally, and ranges of missing records that were copied back.
     pub repairs: Counter,
     /// The size of those stretches.
     pub repaired_bytes: Counter,

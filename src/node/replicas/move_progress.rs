@@ -71,8 +71,8 @@ impl MoveProgress {
                     tracing::warn!("the moves to broker {target} make no progress: {cause}");
                 }
                 Trouble::Move.keep(&mut watch.stuck, target, cause);
-                // Compare with the current lag from now on. Moves that have fallen behind then count as healthy again
-                // as soon as their lag shrinks.
+                // From now on, measure progress against the current lag, not against the lowest lag so far. Moves that
+                // have fallen behind then count as healthy again as soon as their lag shrinks.
                 (watch.left, watch.since) = (left, monotonic());
             }
         }

@@ -45,8 +45,8 @@ pub use standing::Standing;
 
 /// How long a change of the role waits for the writes in progress, before it suspends the replica instead.
 const ROLE_PATIENCE: Duration = Duration::from_millis(500);
-/// How long a change of the role waits on a disk that is already slow. The wait is short, because the waits of all
-/// replicas on that disk add up.
+/// How long a change between leader and follower waits for the writes in progress, if the disk is known to be slow. The
+/// wait is short, because the replicas change their roles one after the other, so their waits add up.
 const ROLE_PATIENCE_IF_SLOW: Duration = Duration::from_millis(20);
 
 /// This broker's replica of a partition. It holds the log and the role (leader or follower).
@@ -99,16 +99,16 @@ pub struct Partition {
     membership: Mutex<Membership>,
     /// The [`Standing`].
     standing: AtomicUsize,
-    /// True while `role` is outdated, because a write to this replica's log is still in progress and prevents the
-    /// change.
+    /// True if the replica should have changed its role (leader or follower), but a write to its log is still in
+    /// progress and blocks the change. `role` is outdated meanwhile, and the replica neither leads nor follows.
     is_suspended: AtomicBool,
     contact: contact::Contact,
     syncs: syncs::Syncs,
     /// Appends hold this lock, so that no append is in progress when the role changes or the log is replaced.
     role: RoleLock,
     log: ArcSwap<Log>,
-    /// The future replica, while this replica is moving to another log directory. A move begins and completes only
-    /// while `role` keeps writes out.
+    /// The future replica, while this replica is moving to another log directory. Writes to the log are locked out (by
+    /// `role`) at the moment when a move begins, and again when it completes.
     future: ArcSwapOption<FutureReplica>,
     brokers: Arc<Brokers>,
     leader_epoch: AtomicI32,
@@ -218,8 +218,9 @@ impl Partition {
             self.suspend();
             return Ok(());
         };
-        // If an epoch was skipped, another broker may have led meanwhile, and the new epoch must start at the very end
-        // of the log. The leader state learns of that end only when the pending syncs are done, so wait for them.
+        // If the leader epoch has risen by more than one, another broker may have led in between. The new epoch must
+        // then start at the very end of the log. But `Leader` is told of appended records only after their sync, so it
+        // does not know that end until the pending syncs are done. Wait for them.
         if self.syncs.are_pending() && epoch.0 - 1 > self.leader_epoch().0 {
             self.suspend();
             return Ok(());
@@ -246,8 +247,8 @@ impl Partition {
         };
         self.leader_epoch.store(epoch.0, Ordering::Release);
         self.is_suspended.store(false, Ordering::Release);
-        // Update the high watermark before unlocking the role. Once the role is unlocked, a move to another log
-        // directory may replace the log, and the new log would miss the update.
+        // Update the high watermark before releasing the lock on `role`. After that, a move to another log directory
+        // may replace the log, and the new log would miss the update.
         self.apply_effects(&self.log(), &effects);
         self.assert_role(&role);
         drop(role);
@@ -264,8 +265,8 @@ impl Partition {
             return self.wake();
         }
         let Some(mut role) = self.role.try_write(self.role_patience()) else { return self.suspend() };
-        // A follower's fetch tells the leader that the whole log is safely stored. So the syncs that this replica began
-        // as leader must end first.
+        // A follower's fetch tells the leader that all records below the fetch offset are safely stored. So this
+        // replica must not start to follow until the syncs that it began as the leader have ended.
         if self.syncs.are_pending() {
             return self.suspend();
         }
@@ -286,8 +287,9 @@ impl Partition {
         !self.is_suspended() && self.is_leader() == leads && self.leader_epoch() == epoch
     }
 
-    /// Returns how long a change of the role may wait for writes. A suspended replica does not wait at all. It begins
-    /// no new write, so its role is free unless the write that caused the suspension is still stalled.
+    /// Returns how long a change of the role may wait for the writes in progress. There is no wait if an earlier
+    /// attempt has already timed out and suspended the replica. A suspended replica begins no new writes, so either the
+    /// lock is free by now, or the same write is still stalled.
     fn role_patience(&self) -> Duration {
         if self.is_suspended() {
             return Duration::ZERO;

@@ -32,7 +32,8 @@ pub struct Partitions {
     pub(crate) logs: Arc<LogManager>,
     /// Sharded, because every partition of every request is looked up here.
     hosted: Sharded<RwLock<Hosted>>,
-    /// Assigned partitions whose logs could not be opened, or that wait for their disks. The metadata publisher retries.
+    /// Assigned partitions whose logs could not be opened, or that wait for their disks. The metadata publisher
+    /// retries.
     postponed: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     on_postponed: Notify,
 }

@@ -1,5 +1,5 @@
-//! One read of one partition, from its disk or from remote storage. Fetches, share fetches, dead letters and the
-//! repairs of other replicas build on it.
+//! Reads records from one partition, on its disk or in remote storage. This serves fetches, share fetches, the copying
+//! of records to dead-letter topics, and other replicas that repair themselves.
 
 mod batches;
 mod hiding;
@@ -42,8 +42,8 @@ pub enum Purpose {
     Follower,
     /// Always checked.
     Repair,
-    /// The broker itself, which reads the batch headers to decide which batches to hide from a consumer. Always
-    /// checked, because no client would notice if a damaged header made the broker skip records.
+    /// The broker itself, which reads the batch headers to decide which batches to hide from a consumer. These batches
+    /// are always checked for damage. A damaged header could make the broker skip records, and no client would notice.
     Search,
 }
 
@@ -77,8 +77,8 @@ pub struct Records {
 /// What a read waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pending {
-    /// The disk: its read turns are all taken, and the records are not in the page cache. Nothing wakes the reader when
-    /// a turn is free, so the reader must poll.
+    /// The read waits for the disk: the records are not in the page cache, and all permits to read from the disk are
+    /// taken. Nothing wakes the reader when a permit is free, so the reader must poll.
     Disk,
     /// Remote storage. Its answer wakes the partition's fetches.
     Remote,

@@ -95,7 +95,8 @@ impl RemoteLogManager {
         self.tier.get().ok_or(MetadataError::Off)?.topic.current_segments(topic, index).await
     }
 
-    /// Returns the last offset of a log that is recorded as copied; -1 if there is none, or if that is not known yet.
+    /// Returns the last offset of a log that the remote log metadata lists as uploaded; -1 if there is none, or if that
+    /// is not known yet.
     pub fn highest_offset(&self, partition: &Partition) -> Offset {
         let log = partition.log();
         match self.segments(partition.topic_id, partition.id.partition) {
@@ -104,7 +105,8 @@ impl RemoteLogManager {
         }
     }
 
-    /// Records that a read has not found a segment in the store, so that the next read prefers another copy.
+    /// Records that a read has not found a segment in the object store. If another remote segment has the same offsets,
+    /// the next read prefers that one.
     pub fn record_absence(&self, segment: &SegmentId) {
         if let Some(tier) = self.tier.get() {
             tier.topic.set_sighting(segment, Sighting::Absent(host::clock::uptime()));

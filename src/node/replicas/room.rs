@@ -1,9 +1,10 @@
-//! What a leader does about replicas whose disks are short of space. `storage::space` has the rule for one disk.
+//! Decides what a leader does when the disks of some replicas are low on space. `storage::space` decides whether a
+//! single disk has room.
 //!
-//! | in-sync replicas with room for the topic | the leader |
+//! | in-sync replicas with room for the topic | what the leader does |
 //! |---|---|
-//! | enough ([`Replicas::needed`]) | goes on without the followers that have none, or hands over if it has none itself |
-//! | fewer | refuses clients and keeps its ISR, so that the high watermark reaches the end and records can be deleted |
+//! | There are enough ([`Replicas::needed`]). | It removes the followers without room from the ISR. If its own disk has no room, it hands over the leadership. |
+//! | There are too few. | It refuses producers and keeps its ISR. The high watermark can then reach the end of the log, so that records can be deleted. |
 //!
 //! A follower that reports nothing, such as Apache Kafka, counts as having room.
 
@@ -23,8 +24,8 @@ use crate::partition::Partition;
 /// The space on the disks of this broker's followers.
 pub struct Room {
     metadata: Arc<MetadataCache>,
-    /// The shortages that each follower has reported. The map is almost always empty, and then no further check is
-    /// made.
+    /// The disks that each follower has reported as low on space. This map is almost always empty, and the leader then
+    /// skips all checks of its followers' space.
     followers: ArcSwap<BTreeMap<NodeId, Shortages>>,
 }
 
@@ -86,8 +87,9 @@ impl Room {
         self.look(partition, |replicas| replicas.treatment(follower)).unwrap_or_default()
     }
 
-    /// Returns true if this leader has no room for clients' records, and enough in-sync followers report no shortage at
-    /// all. If a little room were enough, the leadership would go round in a circle among disks that fill up together.
+    /// Returns true if this leader's disk has no room for producers' records, and enough in-sync followers have plenty
+    /// of room. A follower whose disk is even slightly low on space does not count. Otherwise the leadership would be
+    /// passed round and round among disks that fill up together.
     pub(crate) fn wants_successor(&self, partition: &Partition) -> bool {
         partition.is_leader()
             && !partition.has_room_for(Writer::Client)

@@ -1,9 +1,9 @@
-//! Tells a broker that is shutting down whether other brokers still need it: a follower that fetches from it, or a
-//! leader that has it in an ISR. If no controller is available, neither role can be taken away from this broker, so
-//! writes with acks=all would stop when it exits.
+//! Tells a broker that is shutting down whether other brokers still need it. It is needed while a follower fetches from
+//! it, or a leader has it in an ISR. If no controller is available, nobody can elect another leader or shrink the ISR,
+//! so writes with acks=all would stop when this broker exits.
 //!
-//! A stopping broker says so in its own fetches and responses, so that brokers that stop together do not wait for each
-//! other.
+//! A broker that is shutting down announces that in its fetches and fetch responses, so that brokers that stop together
+//! do not wait for each other.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -33,8 +33,9 @@ impl Shutdown {
         self.has_begun.load(Relaxed)
     }
 
-    /// Notes that another broker needs this broker, unless that broker is stopping too. `fields` are the tagged fields
-    /// of a Fetch request from an authorized follower, or of a response from a leader that has this broker in an ISR.
+    /// Notes that another broker still needs this one, unless `fields` say that the other broker is stopping too.
+    /// `fields` are the tagged fields of a Fetch request from an authorized follower, or of a Fetch response from a
+    /// leader that has this broker in an ISR.
     pub fn note_fetch(&self, fields: &TaggedFields) {
         if self.has_begun() && !own_fields::is_requested::<StoppingBroker>(fields) {
             *self.needed_at.lock() = Some(monotonic());

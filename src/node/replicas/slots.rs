@@ -15,8 +15,8 @@ pub struct Slots {
 pub struct Slot<'a>(&'a Slots);
 
 impl Slots {
-    /// Waits until fewer than `limit()` places are taken, and takes one. A waiting task notices a higher limit when
-    /// the next place is freed.
+    /// Waits until fewer than `limit()` tasks hold a slot, and takes a slot. If the limit is raised meanwhile, a
+    /// waiting task notices that only when the next slot is freed.
     pub async fn take(&self, limit: impl Fn() -> i32) -> Slot<'_> {
         let one_more = |taken: i32| (taken < limit().max(1)).then_some(taken + 1);
         let try_take = || self.taken.fetch_update(Ordering::AcqRel, Ordering::Acquire, one_more).ok();

@@ -80,8 +80,8 @@ impl Rate {
         self.free_at().is_some()
     }
 
-    /// Returns the uptime at which the rate drops back to its limit if nothing more is copied; `None` if the limit is
-    /// not exceeded.
+    /// Returns the uptime at which the measured rate will be back within its limit, if no more bytes are transferred.
+    /// Returns `None` if the rate is within the limit already.
     pub fn free_at(&self) -> Option<Timestamp> {
         self.0.lock().free_at(host::clock::uptime())
     }

@@ -1,5 +1,6 @@
-//! Refuses the logs of topics in tiered storage (KIP-405) while it is switched off. Loading such a log would raise its
-//! start offset to the first local segment, and all remote segments below it would later be deleted.
+//! Refuses to start a broker that has logs in tiered storage (KIP-405), if tiered storage is switched off. Loading such
+//! a log would raise its start offset to the first local segment, and all remote segments below that offset would later
+//! be deleted.
 
 use config::NodeConfig;
 use metadata::{ConfigResource, Image};
@@ -12,7 +13,7 @@ const METADATA_PLUG_IN: &str = "remote.log.metadata.manager.class.";
 /// The number of topics that the error message names.
 const NAMED_TOPICS: usize = 10;
 
-/// Call this before any log is opened.
+/// Checks that no replica on this broker needs tiered storage while it is off. Call this before any log is opened.
 ///
 /// # Errors
 /// This broker has a replica of a topic that may have remote segments, and tiered storage is off.

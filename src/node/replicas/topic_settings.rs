@@ -57,8 +57,9 @@ impl TopicSettings {
                     && config.remote_storage_enable
                     && !(config.compact && overrides.contains_key("cleanup.policy"))
                     && model::InternalTopic::named(topic).is_none();
-                // A tiered topic is never compacted. Otherwise a change of the broker's default `cleanup.policy` would
-                // end the tier, and give up its remote segments.
+                // A tiered topic is never compacted, even if the broker's default `cleanup.policy` says so. Otherwise a
+                // change of that default would switch off tiered storage for the topic, and the topic would lose its
+                // remote segments.
                 config.compact &= !is_tiered;
                 let mut settings = Self::from_config(node, &config, is_tiered);
                 let ends = image.topic(topic).into_iter().flat_map(|it| [it.partitions.first(), it.partitions.last()]);
@@ -79,17 +80,21 @@ impl TopicSettings {
         }
     }
 
-    /// Switches off retention for a mirror's copy, whose log start offset follows that of the source. The copy's own
-    /// retention could delete the wrong records, because configs arrive later than records, and because its segments
-    /// have other boundaries. Only a copy that a rule protects from deletions keeps its own retention.
+    /// Switches off retention for a topic that a mirror copies. Its log start offset follows that of the source cluster
+    /// instead. Local retention could delete records that the source keeps, because config changes are copied later
+    /// than records, and because the segments here have other boundaries.
+    ///
+    /// The exception is a topic for which a rule forbids deleting the oldest records. Such a topic does not follow the
+    /// source's log start offset, so it keeps its own retention.
     fn leave_deletes_to_source(&mut self, image: &Image, topic: &str) {
         self.log.is_mirrored = true;
         if mirroring::protecting_rule(image, topic).is_none() {
             self.log.retention_ms = -1;
             self.log.retention_bytes = -1;
         }
-        // The copy may have missed tombstones or markers, so suspend its compaction. Without a marker, compaction would
-        // let an aborted record replace a committed one.
+        // If the mirror may have missed tombstones or transaction markers, suspend compaction. Without its abort
+        // marker, an aborted record would look committed, and compaction would let it replace the committed record with
+        // the same key.
         if !Mark::MayLackTombstones.all_of(image, topic).is_empty() {
             self.log.min_compaction_lag_ms = i64::MAX / 2;
         }

@@ -9,8 +9,8 @@ use model::{LeaderEpoch, PartitionIndex, TopicId};
 
 use crate::partition::Partition;
 
-/// The least time between two handovers of a replica. The pause is needed because the leadership keeps coming back if
-/// all copies are damaged.
+/// The minimum time between two handovers of the leadership by the same replica. If all replicas of a partition are
+/// damaged, each new leader hands over too, so without this pause the leadership would move constantly.
 const PAUSE_MS: u64 = 30_000;
 
 /// The leaders on this broker that want a successor.
@@ -24,8 +24,8 @@ struct Unfit {
 }
 
 impl UnfitLeaders {
-    /// Asks for the leadership of `epoch` to be handed over as soon as enough replicas are in sync. The replica then
-    /// becomes a follower.
+    /// Asks for this replica's leadership in `epoch` to be handed to another broker, as soon as enough replicas are in
+    /// sync. This replica then becomes a follower.
     pub fn ask_for_successor(&self, partition: &Arc<Partition>, epoch: LeaderEpoch) {
         let (mut all, key) = (self.0.lock(), (partition.topic_id, partition.id.partition));
         let not_before = all.get(&key).map_or_else(monotonic, |earlier| earlier.not_before);

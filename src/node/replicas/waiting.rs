@@ -1,10 +1,10 @@
-//! Replicas that stay offline until another broker leads their partitions: their log directory is missing, or they have
-//! two logs that differ. `storage::manager` has the rules. This module asks the leaders, and reports missing
-//! directories to health.
+//! Keeps a replica offline until another broker leads its partition, if the replica's log directory is missing or it
+//! has two logs that differ. `storage::manager` decides which replicas must wait. This module asks their leaders, and
+//! reports missing directories to `ottla cluster health`.
 //!
-//! The metadata alone does not prove that a broker leads. After a power cut, it still names the leaders and ISRs from
-//! before, and those brokers may lack their disks too. So a leader must answer a request that only a leader with an
-//! open log can answer, in the current leader epoch.
+//! The metadata alone does not prove that another broker leads. After a power cut, the metadata still names the leaders
+//! and ISRs from before, and those brokers may have lost their disks too. So the supposed leader is sent a request that
+//! succeeds only if it has an open log and leads in the current leader epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,8 +29,9 @@ use crate::partitions::Partitions;
 
 /// How often the leaders are asked while a replica waits.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How long a start with an unformatted directory waits for the leaders. If one of them has just failed, this is enough
-/// for its session to expire and for another broker to take over.
+/// How long a broker that starts with an unformatted log directory waits for other brokers to confirm that they lead
+/// its partitions. If a leader has just failed, this is enough for its session to expire and for another broker to take
+/// over.
 const NEW_DISK_PATIENCE: Duration = Duration::from_secs(15);
 
 /// The replicas of this broker that wait for another broker to lead.
@@ -39,8 +40,8 @@ pub struct WaitingReplicas {
     logs: Arc<LogManager>,
     partitions: Arc<Partitions>,
     others: Arc<OtherReplicas>,
-    /// The waiting replicas. Each has the leader epoch that another broker confirmed in the last round, or `None` if no
-    /// leader confirmed.
+    /// The replicas that wait for another broker to lead. The value is the leader epoch in which that broker, when last
+    /// asked, confirmed that it leads; `None` if no broker confirmed that.
     replicas: Mutex<BTreeMap<TopicIdPartition, Option<LeaderEpoch>>>,
     on_added: Notify,
 }
@@ -77,8 +78,9 @@ impl WaitingReplicas {
         Ok(())
     }
 
-    /// Returns true if an unformatted directory would go offline only because leaders have not answered yet. A partition
-    /// without another replica gets no other leader, so waiting would not help then.
+    /// Returns true if waiting longer for the leaders could keep an unformatted directory online. Such a directory may
+    /// be the mount point of a missing disk, so it goes offline unless other brokers lead all partitions that may be on
+    /// that disk. Waiting does not help if one of those partitions has no other replica.
     fn is_new_disk_at_stake(&self, in_doubt: &BTreeSet<TopicPartition>, confirmed: &Confirmed) -> bool {
         if self.logs.unformatted_dirs().is_empty() {
             return false;
@@ -136,8 +138,8 @@ impl WaitingReplicas {
         }
     }
 
-    /// Asks the leaders of the waiting replicas, and has the metadata publisher open the replicas whose leaders answer.
-    /// Returns the replicas that must keep waiting.
+    /// Asks the leader of each waiting replica to confirm that it leads. If it does, the metadata publisher opens the
+    /// replica. Returns the replicas that must keep waiting.
     async fn retry_those_with_leaders(&self) -> Vec<TopicPartition> {
         let published = self.metadata.published();
         let mut waiting = BTreeMap::new();
@@ -186,7 +188,7 @@ impl WaitingReplicas {
         confirmed
     }
 
-    /// Holds a trouble for each missing directory that `waiting` replicas are assigned to.
+    /// Reports to `ottla cluster health` each missing directory that `waiting` replicas are assigned to.
     fn report_missing_dirs(&self, waiting: &[TopicPartition], troubles: &mut BTreeMap<DirectoryId, Option<Held>>) {
         let published = self.metadata.published();
         let mut by_dir: BTreeMap<DirectoryId, Vec<&TopicPartition>> = BTreeMap::new();

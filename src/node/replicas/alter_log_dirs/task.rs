@@ -194,8 +194,9 @@ impl AlterLogDirsTask {
     /// Asks the controller to assign the replica to the target log directory.
     async fn assign(&mut self, moves: &AlterLogDirsManager) {
         self.assigned = host::clock::monotonic();
-        // Do not replace the report of a handover (`handovers.rs`). The handover has reported the replica as being in a
-        // lost directory, and it can only end once the metadata shows that.
+        // Leave the assignment alone while the replica hands over its leadership (`handovers.rs`). The handover has
+        // reported the replica as being in a lost directory, and can only end once the metadata shows that. Assigning
+        // the target directory now would overwrite that report.
         if self.partition.standing() == Standing::Leaving {
             return;
         }

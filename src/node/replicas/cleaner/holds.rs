@@ -1,5 +1,5 @@
-//! Reports a trouble if something holds back the compaction of a log for a long time. The cause may be another replica,
-//! an uncommitted record, an open transaction, or a cleaner that is too busy.
+//! Reports to `ottla cluster health` if something holds back the compaction of a log for a long time. The cause may be
+//! another replica, an uncommitted record, an open transaction, or a cleaner that is too busy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use crate::manager::ReplicaManager;
 use crate::other_replicas::CompactedReplica;
 
 const CHECK: Duration = Duration::from_secs(60);
-/// A delay is reported once it has lasted this long. A shorter one is normal during a restart, during a transaction, or
-/// with a busy cleaner.
+/// A delayed compaction is reported once the delay has lasted this long. Shorter delays are normal during a restart,
+/// during a transaction, or with a busy cleaner.
 const LONG_MS: u64 = 3_600_000;
 
 /// The logs whose last compaction had to keep tombstones or markers, because another replica may still need them.
@@ -28,8 +28,8 @@ pub(super) struct Holds(Mutex<BTreeMap<TopicPartition, Hold>>);
 struct Hold {
     replica: CompactedReplica,
     since: Instant,
-    /// True if the replica has held back more than one compaction. A single time means little, because the replica's
-    /// own compaction may simply not have been due yet.
+    /// True if `replica` has made more than one compaction keep its tombstones or markers. A single time means little,
+    /// because that replica's own compaction may simply not have been due yet.
     has_recurred: bool,
 }
 
@@ -66,8 +66,8 @@ impl Holds {
             if !is_stuck || since.elapsed_ms() < LONG_MS || stop.is_set() {
                 continue;
             }
-            // The next compaction may be weeks away, so the recorded hold may be outdated. Ask the other replicas
-            // whether its cause still exists.
+            // What we know dates from the last compaction, and the next one may be weeks away. So ask the other
+            // replicas whether the same replica still lags behind with its compaction.
             let (least_compacted, without_report) = replicas.others.least_compacted(&partition).await;
             if replica.upto != Offset::NONE && without_report.contains(&replica.broker) {
                 if since.elapsed_ms() < usual_delay_of_kafka_ms(replicas, &partition) {
@@ -94,7 +94,8 @@ fn usual_delay_of_kafka_ms(replicas: &ReplicaManager, partition: &TopicPartition
     config.segment_ms.saturating_mul(2).saturating_add(config.delete_retention_ms).unsigned_abs()
 }
 
-/// The logs whose compaction is delayed, each with the time since which it has been waiting at the same offset.
+/// The logs whose compaction is delayed. Each entry has the cause of the delay, including the offset at which the
+/// compaction waits, and the time when that cause was first seen.
 #[derive(Default)]
 struct Delays(BTreeMap<TopicPartition, (CompactionDelay, Instant)>);
 

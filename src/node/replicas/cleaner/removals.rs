@@ -1,8 +1,9 @@
 //! Finds out which expired tombstones and markers a replica on Apache Kafka has removed, by reading that replica.
 //!
-//! Kafka does not report how far it has compacted. As long as its replica has a tombstone or a marker, it may also have
-//! the older records that the tombstone deletes or the marker aborts. If this replica dropped its tombstone or marker
-//! first, a repair could copy those records from Kafka. They would then be undeleted, or count as committed.
+//! Kafka does not report how far it has compacted. As long as Kafka's replica has a tombstone or a transaction marker,
+//! it may also have the older records that the tombstone deletes or the marker aborts. Suppose that our replica drops
+//! the tombstone or marker first, and later repairs damage by copying from Kafka. It would get those older records
+//! back, so a deleted key would reappear, or aborted records would count as committed.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,8 +18,8 @@ use storage::log::Log;
 
 use crate::other_replicas::{CompactedReplica, OtherReplicas, READ_BYTES};
 
-/// The comparison ends after this many reads in a row that find nothing to remove. Kafka has evidently not compacted
-/// that far.
+/// Stop reading Kafka's replica after this many reads in a row have found no tombstone or marker that Kafka has
+/// removed. Kafka has evidently not compacted that far.
 const MAX_VAIN_READS: usize = 8;
 /// The most ranges that one comparison collects, to bound its memory. The next compaction gets further.
 const MAX_RANGES: usize = 1 << 16;
@@ -40,7 +41,8 @@ pub(super) struct Found {
     pub(super) removed: Vec<Range<Offset>>,
     /// The first expired tombstone or marker that another replica still has, and the broker of that replica.
     pub(super) first_kept: Option<CompactedReplica>,
-    /// True if the batch that was compared last is in the last range of `removed`, so the next batch can extend it.
+    /// True if the batch that was compared last is part of the last range in `removed`. If the other replicas have
+    /// removed the next batch too, that range is extended instead of starting a new one.
     is_range_open: bool,
 }
 

@@ -1,17 +1,20 @@
 //! Finds the partitions that are *cut off*: their leader has lost contact with both the voters and an in-sync follower.
 //! That follower may have become the new leader.
 //!
-//! Such a partition can acknowledge nothing. A producer has one connection for all partitions, with responses in order,
-//! so a write that waits for a cut-off partition holds up the writes to other partitions. Reads continue, because the
-//! last surviving broker of a cluster cannot tell its situation from being cut off.
+//! The leader of such a partition cannot acknowledge any write, so it refuses new writes instead of letting them wait.
+//! A producer uses one connection for all its partitions on a broker, and gets its responses in order, so a waiting
+//! write would hold up the writes to other partitions too.
+//!
+//! Reads continue. To the last surviving broker of a cluster, the loss of all other nodes looks the same as being cut
+//! off, and that broker should still serve its records.
 
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::{CHECK_MS, Fetches};
 use crate::manager::ReplicaManager;
 
-/// How long the lease must have lapsed before a partition counts as cut off. After a shorter lapse, the next ping may
-/// restore the lease.
+/// How long this broker must have been without a lease before a partition can count as cut off. The lease is the
+/// voters' promise not to replace this broker early. After a shorter lapse, the next ping may still renew it.
 const LAPSE_MS: i64 = 1_500;
 
 #[derive(Default)]
@@ -32,17 +35,18 @@ impl CutOff {
         if self.lapsed_ms < LAPSE_MS && !had_partitions {
             return;
         }
-        // If this broker is cut off from all other brokers, their last fetches still count for up to `patience_ms`. So
-        // only a longer time proves that some broker still fetches.
+        // A follower counts as fetching for `patience_ms` after its last fetch. So even a broker that has lost all its
+        // links seems to have followers for that long. Only a longer time proves that some broker really still fetches.
         let serves_others = self.fetched_ms > patience_ms;
         let session_ms = i64::from(replicas.metadata.config().kraft.broker_session_timeout_ms);
         let mut cut_off = Vec::new();
         for partition in replicas.partitions.all() {
             let followers = partition.in_sync_followers();
             let misses_follower = followers.iter().any(|follower| fetches.is_silent(follower.id));
-            // A kept partition gets no other leader before the session expires. So let its writes wait until then,
-            // unless this broker still serves other brokers, in which case the waiting writes would hold up writes that
-            // can succeed.
+            // `is_kept` means that the controller will not elect another leader for this partition before this broker's
+            // session expires. Until then the links may recover, so let the partition's writes wait. But do not wait
+            // that long if other brokers still fetch from this one: the waiting writes would hold up writes to
+            // partitions that work.
             let is_kept = !model::may_leave_isr_early(followers.len(), partition.min_insync_replicas())
                 || contacts.lease.lock().keeps(partition.topic_id);
             let limit_ms = if is_kept && !serves_others { session_ms.max(LAPSE_MS) } else { LAPSE_MS };

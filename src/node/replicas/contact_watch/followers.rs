@@ -1,12 +1,14 @@
 //! Lets writes continue within seconds when followers are running but cannot fetch, because their link to this leader
 //! is cut or their disk has stalled.
 //!
-//! This takes evidence from both sides. The follower must send a complaint through the voters, which also shows that it
-//! is alive. And this leader must see that the follower makes no progress. So neither a slow link nor a dead follower
-//! triggers this mechanism.
+//! The leader acts only if it has evidence from both sides. First, the follower must *complain*: it reports its problem
+//! to the voters, which pass the report on to this leader. That also shows that the follower is alive. Second, this
+//! leader must see that the follower makes no progress. So neither a slow link nor a dead follower triggers this
+//! mechanism.
 //!
 //! A broken link does not show which side is at fault, so the replica that leaves the ISR may be the healthy one.
-//! Therefore a replica leaves for this reason only if a spare copy remains in the ISR ([`may_leave_isr_early`]).
+//! Therefore a replica leaves for this reason only if at least two replicas remain in the ISR
+//! ([`may_leave_isr_early`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,8 +22,8 @@ use super::Fetches;
 use crate::manager::ReplicaManager;
 use crate::partition::{InSyncFollower, Partition, Standing};
 
-/// A complaint counts once this many checks in a row have seen it. By then, the other followers have complained too if
-/// they have a reason to.
+/// A follower's report that it cannot fetch is acted on once this many checks in a row have seen it. The delay gives
+/// the other followers time to report the same problem, if they have it.
 const CHECKS: u32 = 3;
 
 #[derive(Default)]
@@ -33,8 +35,8 @@ pub(super) struct LostFollowers {
 }
 
 impl LostFollowers {
-    /// Proposes to remove stuck followers from their ISRs. Returns the partitions for which this broker should hand
-    /// over its leadership instead.
+    /// Proposes to remove from their ISRs the followers that report that they cannot fetch. If no follower of a
+    /// partition can reach this broker, this broker should hand over its leadership instead. Returns those partitions.
     pub(super) fn check(&mut self, replicas: &ReplicaManager, fetches: &Fetches) -> Vec<Arc<Partition>> {
         self.take_complaints(replicas);
         let before = std::mem::take(&mut self.before);
@@ -84,9 +86,10 @@ impl LostFollowers {
         (*checks >= CHECKS).then_some(complaint)
     }
 
-    /// Returns true if all in-sync followers have lost their link to this leader, and have no other problem. A handover
-    /// takes the old leader out of the ISR. So the leadership cannot go round in a circle, even if the followers turn
-    /// out to have lost their links to each other too.
+    /// Returns true if all in-sync followers have lost their link to this leader, and have no other problem.
+    ///
+    /// The followers may turn out to have lost their links to each other too. Even so, the leadership cannot be passed
+    /// around for ever, because each handover takes the old leader out of the ISR.
     fn should_hand_over(
         &self,
         me: NodeId,
@@ -107,8 +110,9 @@ impl LostFollowers {
         may_leave_isr_early(followers.len(), partition.min_insync_replicas()) && partition.is_drained()
     }
 
-    /// Proposes an ISR without the stuck followers. A follower is stuck if it complains, holds the high watermark back,
-    /// and has not advanced since the previous check (`earlier`).
+    /// Proposes an ISR without the stuck followers. A follower is stuck if it reports that it cannot fetch, holds the
+    /// high watermark back, and has not advanced since the previous check. `earlier` has the followers' offsets at that
+    /// check.
     fn evict(
         &self,
         me: NodeId,
@@ -127,7 +131,8 @@ impl LostFollowers {
                     }
                     stuck.push(follower.id);
                 }
-                // It may be dead, and so is no spare copy. Writes would still wait for it.
+                // This follower does not fetch, so it may be dead. It would be no reliable second replica in the ISR,
+                // and writes would still wait for it.
                 _ if fetches.is_silent(follower.id) => return None,
                 _ => {}
             }

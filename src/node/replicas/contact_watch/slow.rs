@@ -1,4 +1,4 @@
-//! Reports a trouble for a follower that stays in sync, but makes writes with acks=all wait for seconds.
+//! Warns in `ottla cluster health` of an in-sync follower that makes writes with acks=all wait for seconds.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use crate::manager::ReplicaManager;
 /// The time from one round to the next.
 const PAUSE_MS: i64 = 8_000;
 
-/// Works in rounds. A round first records the end offset of each log that has uncommitted records. Some time later, it
-/// checks whether the followers have reached those offsets.
+/// Finds in-sync followers that replicate slowly. It works in rounds. A round first records the end offset of each log
+/// that has uncommitted records. Some time later, it checks whether the followers have reached those offsets.
 #[derive(Default)]
 pub(super) struct SlowFollowers {
     elapsed_ms: i64,

@@ -26,8 +26,9 @@ use crate::throttles::Rate;
 #[derive(Clone, Copy)]
 enum OutOfRange {
     InTier,
-    /// The offset is at or below this log start offset of the leader. The number is the value of `Partition::fetching`
-    /// at the time.
+    /// The fetch offset is at or below the leader's log start offset, which is the first field. The second field is the
+    /// value that `Partition::fetching` had then, to detect that the partition has since been assigned to a fetcher
+    /// again.
     Below(Offset, u64),
     Unknown,
 }
@@ -99,9 +100,9 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             idle(&leader, wake).await;
             continue;
         };
-        // A fetch that waits for records (a long poll) is interrupted when a partition is added. Without a fetch
-        // session, interrupting the fetch requires a reconnect. To get a session quickly, the first fetch after
-        // connecting or after an interruption does not wait for records.
+        // When a partition is added, a fetch that waits for records (a long poll) is interrupted. That is cheap with a
+        // fetch session, but without one it takes a reconnect. So the first fetch after connecting or after an
+        // interruption does not wait for records, and thereby opens a session quickly.
         let is_short_poll = connection.is_none() || is_interrupted;
         leader.link.begin_waiting(now);
         let round_trip = async {
@@ -211,8 +212,8 @@ fn deadline(local: &LocalReplicas) -> Instant {
 }
 
 impl LeaderFetcher {
-    /// Handles a fetch response. Returns the partitions whose fetch offset is not on the leader's disk, with their
-    /// leader epochs. The caller must find out at which offsets these partitions continue.
+    /// Handles a fetch response. Returns the partitions whose fetch offset is outside the leader's local log, with
+    /// their leader epochs. For each of them, the caller must find out from which offset to continue fetching.
     async fn handle_response(
         &self,
         local: &LocalReplicas,

@@ -1,10 +1,14 @@
-//! Makes a follower of a mirror's compacted partition agree with its new leader on the batches above the high
-//! watermark. The two may have copied those offsets at different stages of the source's compaction, and leader epochs
-//! do not reveal such a difference.
+//! Makes the uncommitted batches of a follower match those of its new leader, in a compacted partition that a mirror
+//! copies from another cluster. The source cluster keeps compacting, so two leaders that copy the same offsets at
+//! different times can get different batches. Those batches have the same leader epochs, so the usual check for
+//! divergence does not notice the difference.
 //!
-//! During the comparison the follower is *held*, which means that it sends no ordinary fetches. It reads from the
-//! leader as a repair does, because such reads acknowledge nothing. A difference may also come from the leader's own
-//! compaction of committed batches. So the follower drops nothing until it has read the batches that replace its own.
+//! The follower therefore compares the batches themselves. Meanwhile it is *held*, which means that it sends no
+//! ordinary fetches, because the leader would take those as proof that the follower has the leader's records. It reads
+//! from the leader as a repair does, which proves nothing to the leader.
+//!
+//! The batches may also differ because the leader has compacted committed batches itself. So the follower drops nothing
+//! until it has read the batches that replace its own.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -23,11 +27,13 @@ use super::{LeaderFetcher, LocalReplicas, request};
 use crate::partition::{FollowerError, Partition};
 use crate::special_timestamps::{EARLIEST, LATEST};
 
-/// How many bytes of a replacement a replica keeps in memory if it cannot be elected. It still reads the rest, to make
-/// sure that the leader has it, and later fetches that part again.
+/// Limits the memory for the leader's batches that are to replace this follower's, if the follower cannot be elected
+/// leader. The follower still reads the batches beyond this limit, to make sure that the leader has them. But it
+/// discards them, and fetches them again later.
 const KEPT_BYTES: usize = 64 << 20;
-/// The least time between two interruptions of the fetcher. Compared partitions rejoin the fetch in groups, because
-/// each interruption costs a new request for all partitions of the fetcher.
+/// The minimum time between two interruptions of the fetcher. A partition whose comparison is done rejoins the fetches
+/// by interrupting the fetch in flight, which costs a new request for all partitions of the fetcher. With this
+/// interval, many partitions share one interruption.
 const WAKE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The leader's batches, from the first one that the follower lacks.
@@ -114,8 +120,9 @@ impl Comparison<'_> {
         }
         let handovers = *partition.fetching.lock();
         let replacement = self.replacement().await?;
-        // The logs may also diverge below the compared offsets. Check that first: once this log ends with the leader's
-        // batches, the next fetch could no longer detect it.
+        // The logs may also diverge below the offsets that were compared, so check the leader epochs before replacing
+        // anything. Afterwards this log would end with the leader's own batches, and the epoch check of the next fetch
+        // would find nothing wrong.
         let diverges_at = if replacement.is_some() { self.divergence().await? } else { None };
         let replacement = diverges_at.map(|from| Replacement { from, bytes: Vec::new() }).or(replacement);
         let _turn = partition.log().disk().writes.take().await;
@@ -149,8 +156,9 @@ impl Comparison<'_> {
         fetcher.follower(self.partition.key()).is_some_and(|it| it.is_held() && it.leader_epoch() == self.epoch)
     }
 
-    /// Reads the leader's batches that must replace the end of this log. Returns `None` if this log can stay as it is.
-    /// Offsets that the leader has deleted are left to the ordinary fetches.
+    /// Compares the uncommitted end of this log with the leader's log. Returns the leader's batches from the first
+    /// difference on, or `None` if this log can stay as it is. Offsets that the leader has deleted are not compared;
+    /// the ordinary fetches deal with those.
     async fn replacement(&self) -> io::Result<Option<Replacement>> {
         let (leader_start, leader_end) = (self.offset(EARLIEST).await?, self.offset(LATEST).await?);
         let log = self.partition.log();

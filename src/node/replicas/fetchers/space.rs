@@ -1,6 +1,6 @@
-//! Decides whether a follower has room for what it has fetched. A replica that a reassignment adds needs room for the
-//! leader's whole log. A copy that had to stop halfway would be useless, and would only make a healthy disk short of
-//! space.
+//! Decides whether a follower's disk has room for the records that it has fetched. A replica that is being added by a
+//! reassignment needs room for the leader's whole log. If it had to stop halfway, the partial replica would be useless,
+//! and would only have filled up a healthy disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -15,8 +15,8 @@ use tokio::sync::Notify;
 use super::{LeaderFetcher, LocalReplicas};
 use crate::partition::{Membership, Partition};
 
-/// How long a follower without room waits before its next fetch. It keeps fetching, because the responses tell it which
-/// records it may delete.
+/// How long a follower whose disk is full waits before its next fetch. It keeps fetching although it cannot append,
+/// because each response has the leader's log start offset, below which the follower may delete its records.
 pub(super) const PAUSE: Duration = Duration::from_secs(3);
 /// The least time between two requests for the sizes of a leader's logs.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
@@ -83,8 +83,8 @@ pub(super) fn check(partition: &Partition, bytes: usize, sizes: &LeaderSizes) ->
     if partition.has_room_for(writer) { Ok(()) } else { Err(Refusal::DiskFull) }
 }
 
-/// Asks the leader for the sizes that [`check`] has requested. If the leader does not answer, the copy continues for as
-/// long as each fetch has room.
+/// Asks the leader for the sizes of the logs that [`check`] needs to know. If the leader does not answer, a new replica
+/// keeps copying as long as the disk has room for each single response.
 pub(super) async fn ask_for_sizes(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
     loop {
         leader.sizes.on_wanted.notified().await;

@@ -1,4 +1,5 @@
-//! Restarts a follower whose next records are only in remote storage (`TierStateMachine`).
+//! Starts a follower's log over when the records that it needs next are only in remote storage (`TierStateMachine`).
+//! This module calls that a *restart* of the follower.
 //!
 //! Each restart is a task with its own connection to the leader, so that a slow store delays no other partition.
 //! Meanwhile the follower backs off, as after any error. Each further OFFSET_MOVED_TO_TIERED_STORAGE starts a new
@@ -41,7 +42,8 @@ enum RestartError {
 /// The restarts of one fetcher. They end when it is dropped.
 pub struct Restarts {
     tasks: JoinSet<()>,
-    /// A token for each partition. The partition's task holds a second reference to the token for as long as it runs.
+    /// Tracks which partitions have a restart in progress. The restart's task holds a clone of the partition's `Arc`,
+    /// so a reference count above 1 means that the task is still running.
     running: BTreeMap<TopicIdPartition, Arc<()>>,
     permits: Arc<Semaphore>,
 }

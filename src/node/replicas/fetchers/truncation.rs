@@ -13,20 +13,20 @@ use super::{Cut, LeaderFetcher, LocalReplicas};
 use crate::partition::Partition;
 use crate::topic_settings::TopicSettings;
 
-/// The pause with which lost records are reported as a trouble. A trouble lasts for twice its pause, so the warning
-/// stays for an hour.
+/// Half of the time for which `ottla cluster health` warns that acknowledged records were lost. `Trouble::recurs` keeps
+/// a warning for twice the duration that it is given, so this warning stays for an hour.
 const HALF_OF_WARNING: Duration = Duration::from_secs(1_800);
 
 impl LeaderFetcher {
-    /// Handles the order to truncate that a leader on Ottla 0.4.0 gives only because this log ends in one of the
-    /// leader's gaps. Drops only the records that are not known to be committed. `storage/log/divergence.rs` explains
-    /// why that is enough.
+    /// Handles a needless order to truncate from a leader on Ottla 0.4.0. Such a leader reports a divergence when its
+    /// compaction has removed the offsets at which this log ends. The follower then drops only the records that it does
+    /// not know to be committed. `storage/log/divergence.rs` explains why that is enough.
     pub(super) fn truncate_uncommitted(&self, local: &LocalReplicas, partition: &Partition, order: Truncation) {
         let config = local.metadata.config();
         let settings =
             local.metadata.with_image(|image| TopicSettings::of(&config, image, partition.id.topic.as_str()));
-        // With unclean elections or a mirror, the records that were in the leader's gap may well differ from those that
-        // this replica has as committed. So treat the order like any other.
+        // With unclean elections or a mirror, the records that the leader has compacted away may really have differed
+        // from this replica's committed records at the same offsets. So treat this as an ordinary order to truncate.
         if settings.allows_unclean_election || kind_of(partition) == LogKind::Mirrored {
             return self.truncate_or_object(local, partition, order);
         }
@@ -66,11 +66,12 @@ impl LeaderFetcher {
     }
 }
 
-/// Returns true if a follower whose log ends in a gap of its leader should drop its last records. That is so if it has
-/// records that it does not know to be committed.
+/// Returns true if a follower should drop its last records, given that the leader's compaction has removed those
+/// offsets and so they cannot be compared. It should if it does not know these records to be committed.
 ///
-/// A mirror's follower is an exception. Its leader copies the gaps of the source, so the follower can be in sync
-/// although it ends in a gap. It compares the bytes of its batches instead (`mirrored_tails.rs`).
+/// The follower of a mirrored partition is an exception. Its leader copies the offset gaps of the source cluster, so
+/// the follower can be in sync although its log ends in such a gap. It compares the bytes of its batches with the
+/// leader's instead (`mirrored_tails.rs`).
 pub(super) fn may_drop_tail(partition: &Partition) -> bool {
     let log = partition.log();
     committed_end(&log) < log.end_offset() && kind_of(partition) != LogKind::Mirrored
@@ -78,8 +79,8 @@ pub(super) fn may_drop_tail(partition: &Partition) -> bool {
 
 /// Returns the offset below which all records of a log are known to be committed.
 pub(super) fn committed_end(log: &Log) -> Offset {
-    // Only committed records are compacted. After a crash, the stored high watermark may be older than the last
-    // compaction, so use whichever is higher.
+    // Only committed records are compacted, so everything below the cleaner's checkpoint is committed too. After a
+    // crash, the stored high watermark may be lower than that checkpoint, so use whichever is higher.
     let compacted = log.compaction().checkpoint().filter(|checkpoint| *checkpoint <= log.end_offset());
     log.high_watermark().max(compacted.unwrap_or(Offset::NONE))
 }
@@ -95,8 +96,9 @@ fn kind_of(partition: &Partition) -> LogKind {
     }
 }
 
-/// Counts the offsets that a truncation has dropped. Reports a trouble if this broker had acknowledged any of them,
-/// from `lost_from` on, to a producer with acks=1 or acks=0.
+/// Counts the offsets that a truncation has dropped, for the metrics. Also warns in `ottla cluster health` if this
+/// broker had acknowledged any of these records with acks=1 or acks=0. The warning covers only offsets from `lost_from`
+/// on.
 pub(super) fn count(local: &LocalReplicas, partition: &Partition, end_before: Offset, lost_from: Offset) {
     local.metrics.truncated_offsets.add(u64::try_from(end_before.0 - partition.log().end_offset().0).unwrap_or(0));
     let acknowledged = partition.take_lost_acknowledgements();

@@ -1,11 +1,12 @@
-//! Decides which batches to use for the first missing offset of a hole, given the answers of the *sources*: the other
-//! replicas, the tier, and the files that were set aside. Does no I/O.
+//! Chooses the batches with which to fill the start of a hole (a range of offsets whose records are damaged). It
+//! compares the answers of the *sources*: the other replicas, remote storage, and this replica's own files that were
+//! set aside as unreadable. Does no I/O.
 //!
-//! | batches | are taken |
+//! | the batches that a source has sent | when they are taken |
 //! |---|---|
-//! | have this log's leader epochs, and no gap unless the topic is compacted | at once |
-//! | the same, in a mirror's tail that their replica has not committed | if no source has better ones |
-//! | have a gap, or a committed epoch that this log does not know | if all sources have answered, and none has the gap |
+//! | They have this log's leader epochs, and skip no offsets unless the topic is compacted. | They are taken at once. |
+//! | They fit in the same way, but a mirror has copied them, and the replica that sent them has not committed them. | They are taken if no source has better ones. |
+//! | They skip offsets, or are committed but have a leader epoch that this log does not know. | They are taken if all sources have answered, and none has records at the skipped offsets. |
 
 use std::io;
 use std::ops::Range;
@@ -52,7 +53,8 @@ pub(super) struct Answers<'a> {
     uncommitted: Option<Found>,
     /// The first batches received that match the third row of that table.
     inexact: Option<Found>,
-    /// True if the hole is at the start of this log, and a source's log starts later without a stated reason.
+    /// True if the missing offsets are the first of this log, and a replica on Apache Kafka says that its own log
+    /// starts after them. Kafka does not say whether it has deleted those records or lost them.
     starts_later: bool,
 }
 
@@ -89,7 +91,8 @@ impl<'a> Answers<'a> {
         Self { wanted, miss, uncommitted: None, inexact: None, starts_later: false }
     }
 
-    /// Records the answer of a source. Returns its batches if they are so good that no other source needs to be asked.
+    /// Records what a source (another replica, remote storage or a local file) has answered. Returns the source's
+    /// batches if they fit exactly, so that no other source needs to be asked.
     pub(super) fn add(&mut self, source: Source, answer: io::Result<Answer>, own: OwnLog) -> Option<Found> {
         match answer {
             Ok(Answer::Batches(batches, high_watermark)) => return self.add_batches(&batches, high_watermark, own),
@@ -116,8 +119,9 @@ impl<'a> Answers<'a> {
 
     fn add_batches(&mut self, batches: &Bytes, high_watermark: Offset, own: OwnLog) -> Option<Found> {
         if let Some(found) = Found::fitting(self.wanted, batches) {
-            // The source has not committed these batches of a mirror. It may have copied the offsets at another stage
-            // of the mirrored topic's compaction than this replica did.
+            // A mirror has copied these batches from another cluster, and the replica that sent them has not committed
+            // them. The two replicas may have copied the offsets at different stages of that cluster's compaction, so
+            // the batches may differ from the ones that this replica has lost.
             let may_differ = own.has_mirrored_tail && high_watermark < found.offsets.end;
             if !may_differ {
                 return Some(found);
@@ -126,8 +130,9 @@ impl<'a> Answers<'a> {
             return None;
         }
         if self.inexact.is_none() {
-            // The batches do not fit exactly, but may still be right. A gap is possible if the topic was once
-            // compacted. An unknown epoch is possible if this log's epochs were rebuilt while it had the hole.
+            // The batches do not fit exactly, but may still be right. They may skip offsets because the topic was once
+            // compacted. And they may have a leader epoch that this log lacks, because this log's epochs may have been
+            // rebuilt while those offsets were missing.
             let trusted_below = high_watermark.min(own.high_watermark);
             let lenient = Wanted { allows_gaps: true, trusted_below, ..self.wanted.clone() };
             self.inexact = Found::fitting(&lenient, batches);
@@ -138,8 +143,8 @@ impl<'a> Answers<'a> {
         None
     }
 
-    /// Records that a source may have the records from `offset` on. The miss always covers at least one offset, so the
-    /// search advances whatever a source says.
+    /// Records that a source may have the records from `offset` on, so the range that no source has ends there at the
+    /// latest. That range keeps at least one offset, so the repair advances whatever a source says.
     fn resume_by(&mut self, offset: Offset) {
         let missing = &mut self.miss.offsets;
         missing.end = missing.end.min(offset).max(missing.start.plus(1));

@@ -1,5 +1,5 @@
-//! Removes the files that were set aside when they are too old, when they take too much space in total, or when the
-//! disk needs their space.
+//! Deletes the `*.aside` files, in which a log keeps damaged or dropped records. A file is deleted when it is too old,
+//! when these files take too much space in total, or when the disk needs the space.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::{Healing, on_disk};
 struct Kept {
     file: SetAside,
     log: Arc<Log>,
-    /// True if the log is still damaged, so that the file may be all that is left of its records.
+    /// True if the file's log is still damaged. The file may then be the only remaining copy of the records in it.
     is_needed: bool,
 }
 
@@ -37,8 +37,8 @@ impl Healing {
             let is_old = now().ms_since(file.since) > config.healing.set_aside_retention_ms;
             let is_surplus = total_bytes > config.healing.set_aside_retention_bytes.unsigned_abs();
             let must_go = if is_needed {
-                // Keep a file that was unreadable: the read error may pass, and the repair then takes the records from
-                // it.
+                // Keep a file that was set aside because of a read error. The error may be temporary, and the repair
+                // can then still take the records from this file.
                 is_surplus && !file.was_unreadable()
             } else {
                 is_surplus || is_old || lacking_bytes > 0
@@ -53,8 +53,8 @@ impl Healing {
         Ok(())
     }
 
-    /// Returns the files in the order in which they may be removed: first those that are not needed, and within each
-    /// group the oldest first.
+    /// Returns the `*.aside` files in the order in which they may be deleted. The files of logs that are still damaged
+    /// come last, because they may still be needed. Apart from that, the oldest files come first.
     fn files_set_aside(&self, dir: &LogDir) -> Vec<Kept> {
         let mut files = Vec::new();
         for partition in self.replicas_in(dir) {

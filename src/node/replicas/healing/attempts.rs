@@ -18,7 +18,8 @@ use super::repairs::restorable_from;
 use crate::partition::Partition;
 
 const TICK: Duration = Duration::from_millis(500);
-/// The time between two rounds. A round checks all logs for damage, and removes old files that were set aside.
+/// The time between two full rounds of the repair task. In such a round, it looks at every log for known damage, and
+/// deletes old `*.aside` files, in which damaged records were kept.
 const ROUND_MS: u64 = 60_000;
 /// The pause after the first attempt. It doubles with each further one.
 const FIRST_PAUSE_MS: u64 = 250;
@@ -26,8 +27,8 @@ const FIRST_PAUSE_MS: u64 = 250;
 const MAX_PAUSE_MS: u64 = 4_000;
 /// The longest pause after an attempt has failed, or when no replica has the records.
 const MAX_HOPELESS_PAUSE_MS: u64 = 30_000;
-/// The longest pause while the disk has no room for the repair. Attempts continue, because one may find that the
-/// missing records have been deleted by now.
+/// The longest pause between two attempts while the disk has no room for the repair. The attempts continue, because the
+/// missing records may be deleted in the meantime, and then the repair needs no room.
 const MAX_ROOMLESS_PAUSE_MS: u64 = 120_000;
 
 /// How an attempt has ended.
@@ -45,7 +46,7 @@ struct Retry {
     outcome: Outcome,
     due: Instant,
     pause_ms: u64,
-    /// Reports the failure as a trouble for as long as it is kept.
+    /// Shows the failure in `ottla cluster health` until this value is dropped.
     trouble: Option<Held>,
 }
 
@@ -63,8 +64,9 @@ impl Healing {
                 self.recurrences.lock().expire(monotonic());
                 self.tidy(&dir).await;
             }
-            // A log sets the disk's damage hint when it finds damage. If its replica was postponed, the hint may have
-            // been taken before the replica was listed in `partitions`, so the hint alone is not enough.
+            // A log sets a flag on its disk (the damage hint) when it finds damage. That flag alone is not enough: if a
+            // replica was slow to open, we may have read and cleared the flag before the replica appeared in
+            // `partitions`. So also look for damage while any replica is postponed.
             let may_have_new_damage = dir.disk().take_damage_hint() || self.partitions.has_postponed();
             if may_have_new_damage || is_round || !retries.is_empty() {
                 retries = self.attempt_all(&dir, retries).await;
@@ -171,7 +173,8 @@ impl Outcome {
     }
 }
 
-/// Reports a failed attempt as a trouble. Also logs it, unless the previous attempt has failed in the same way.
+/// Reports a failed repair attempt to `ottla cluster health`. Also logs it, unless the previous attempt has failed in
+/// the same way.
 fn report(partition: &Partition, outcome: &Outcome, earlier: Option<Retry>) -> Option<Held> {
     let (kind, failure) = outcome.failure()?;
     let mut trouble = None;
@@ -180,7 +183,8 @@ fn report(partition: &Partition, outcome: &Outcome, earlier: Option<Retry>) -> O
         && let Some((earlier_kind, earlier_failure)) = earlier.outcome.failure()
         && earlier_kind == kind
     {
-        // A lack of room counts as the same failure, although the missing amount differs from one attempt to the next.
+        // Two attempts that both lacked disk space count as the same failure, although their messages differ in the
+        // number of missing bytes.
         let still_lacks_room = matches!((&earlier.outcome, outcome), (Outcome::NoRoom(..), Outcome::NoRoom(..)));
         is_new = failure != earlier_failure && !still_lacks_room;
         trouble = earlier.trouble;

@@ -1,5 +1,5 @@
-//! Reports the committed records that replicas have dropped, for the cluster's health and for the metrics. The head of
-//! each log stores these offsets, so they are still known after a restart.
+//! Reports the committed records that replicas have lost for good, for `ottla cluster health` and for the metrics. Each
+//! log stores these offsets on disk (in its `Head`), so they are still known after a restart.
 
 use host::clock::now;
 use model::Offset;

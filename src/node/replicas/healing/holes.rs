@@ -1,6 +1,7 @@
-//! Closes a hole with batches from whichever source has them, one range of offsets after the other.
+//! Fills a hole (a range of offsets whose records are damaged) with batches from wherever a good copy exists.
 //!
-//! Each range is filled, or turns out to be deleted, or remains a hole. Only an operator can give up a hole.
+//! The repair goes through the hole one range of offsets at a time. Each range is filled, or turns out to have been
+//! deleted on purpose, or stays missing. Only an operator can make the log skip offsets that stay missing.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,8 +24,8 @@ struct HoleRepair<'a> {
     healing: &'a Healing,
     partition: &'a Partition,
     log: &'a Arc<Log>,
-    /// How often the log had been truncated when its epochs were copied into `wanted`. After one more truncation, the
-    /// log refuses the batches.
+    /// The log's count of truncations at the time when its leader epochs were copied into `wanted`. If the log is
+    /// truncated again, those epochs may be outdated, so the log refuses the batches of this repair.
     truncations: u64,
     /// The sources to ask. The one that has supplied batches most recently comes first.
     sources: Vec<Source>,
@@ -34,7 +35,8 @@ struct HoleRepair<'a> {
 }
 
 impl Healing {
-    /// Fills as much of a hole as the sources have, and notes in the log why the rest is missing.
+    /// Fills a hole (a range of damaged offsets) as far as good copies of its records can be found. For the offsets
+    /// that stay missing, stores in the log whether they are lost or may still turn up.
     pub(super) async fn close_hole(&self, partition: &Partition, log: &Arc<Log>, hole: Hole) -> Result<(), CleanError> {
         let mut repair = HoleRepair::new(self, partition, log, &hole)?;
         let mut misses: Vec<Miss> = Vec::new();
@@ -59,7 +61,8 @@ impl Healing {
                 misses.push(miss);
             }
         }
-        // Record the misses last. Only after the ranges between them have been filled is each miss a hole of its own.
+        // Record the state of the ranges that stay missing only now. The log keeps that state for each hole, and these
+        // ranges became separate holes only when the offsets between them were filled.
         for miss in &misses {
             repair.record(miss, &hole);
         }
@@ -78,7 +81,8 @@ impl Healing {
             }
         }
         partition.wake();
-        // The skip also counts as a success if the hole was filled instead, perhaps from a replica that has skipped it.
+        // The skip has succeeded if these offsets are no longer missing. That includes the case that they were filled
+        // instead, perhaps from a replica that has already skipped them.
         let overlaps = |hole: &Hole| offsets.start < hole.offsets.end && hole.offsets.start < offsets.end;
         if log.repair().holes().iter().any(overlaps) {
             return Err(ErrorCode::OffsetNotAvailable);
@@ -155,8 +159,8 @@ impl<'a> HoleRepair<'a> {
         answers.conclude()
     }
 
-    /// Writes one new segment, starting with `found`. The segment ends at the end of the hole, at the next offset that
-    /// no source has, or when it reaches `segment.bytes`.
+    /// Writes one new segment into the hole, starting with the batches in `found`. The segment ends when the hole is
+    /// filled, when no source has the next offset, or when it reaches `segment.bytes`.
     async fn fill(&mut self, mut found: Found) -> Result<(), CleanError> {
         let room = self.log.disk().volume.check_room(Work::Copy, self.filled_bytes, self.bytes_left(&found));
         room.map_err(|refused| CleanError::NoSpace(refused.into()))?;
@@ -183,8 +187,9 @@ impl<'a> HoleRepair<'a> {
             found = next;
         }
         let source = self.sources[0];
-        // Compaction may have removed the last offsets of the segment that was set aside. Its file has no later batch
-        // that would show this gap, so treat the rest of the hole as closed if the segment may end here.
+        // The batches came from this replica's own old segment file, and compaction may have removed that segment's
+        // last offsets. The file has no later batch that would reveal such a gap. So if the log's record of its gaps
+        // allows the segment to end here, treat the remaining offsets as compacted away, not as missing.
         if source == Source::SetAside && self.log.repair().may_lack(self.wanted.offsets.clone()) {
             self.wanted.offsets.start = end;
         }
@@ -200,9 +205,9 @@ impl<'a> HoleRepair<'a> {
         Ok(())
     }
 
-    /// Estimates the size of the rest of the hole. The repair starts only if all of it fits, so segments that an
-    /// operator has deleted to free the disk do not come back too early. The estimate errs on the low side, which is
-    /// safe because each write checks for room again.
+    /// Estimates how many bytes are still needed to fill the hole. The repair starts only if all of them fit on the
+    /// disk. Otherwise, if an operator has deleted segments to free the disk, the repair would fill it up again. The
+    /// estimate errs on the low side, which is safe because each write checks for room again.
     fn bytes_left(&self, found: &Found) -> u64 {
         let found_bytes = found.batches.len() as u64;
         // In a compacted log, the number of offsets says nothing about the size.
@@ -228,8 +233,9 @@ impl<'a> HoleRepair<'a> {
         let log = self.log.clone();
         info!(partition = %self.partition.id, %start, "the missing records are deleted elsewhere; raising the log start offset");
         on_disk(move || {
-            // A replica deletes only committed records, so the high watermark may rise to `start`. This replica's own
-            // records below `start` are deleted along with the hole.
+            // Another replica has deleted the records below `start`, and replicas delete only committed records. So the
+            // high watermark may rise to `start`. This replica deletes its good records below `start` along with the
+            // damaged ones.
             log.set_high_watermark(start);
             match log.increment_log_start_offset(start) {
                 Ok(()) => Ok(()),
@@ -240,8 +246,8 @@ impl<'a> HoleRepair<'a> {
         .await
     }
 
-    /// Records how the search for missing offsets has ended. Also logs that, unless the previous search (`before`) has
-    /// ended in the same way.
+    /// Stores in the log whether the offsets of `miss` are lost or may still turn up. Also logs a message, unless the
+    /// previous attempt (`before`) had the same result.
     fn record(&self, miss: &Miss, before: &Hole) {
         let id = &self.partition.id;
         let first = miss.offsets.start;
@@ -267,8 +273,8 @@ impl<'a> HoleRepair<'a> {
         if miss.silent.is_empty() && !miss.awaits_repair {
             return Search::Lost;
         }
-        // If the leader has not answered, it may have the missing records. `Search::New` keeps this replica out of the
-        // ISR until that is known.
+        // If the leader has not answered, it may have the missing records, and then this replica is not in sync.
+        // `Search::New` keeps this replica out of the ISR until the leader has answered.
         if let Some(leader) = self.healing.metadata.leader_of(self.partition.topic_id, self.partition.id.partition)
             && miss.silent.iter().any(|(source, _)| *source == Source::Broker(leader.0))
         {

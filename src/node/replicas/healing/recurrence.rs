@@ -1,8 +1,8 @@
-//! Stops repairing a place that is damaged again after every repair. Such repairs are costly: each one copies up to a
-//! segment, and sets a file aside.
+//! Stops repairing a part of a log that is damaged again after every repair. Such repairs are costly: each one copies
+//! up to a segment, and keeps the damaged file on the disk.
 //!
-//! Repairs are counted for each place in a log. So a replica that is damaged often, but in different places, keeps
-//! being repaired.
+//! Repairs are counted separately for each *place*: a segment, or a range of missing offsets. So a replica that is
+//! damaged often, but in different places, keeps being repaired.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -35,10 +35,12 @@ impl Healing {
         Ok(given_up)
     }
 
-    /// Mends the suspect segments in order, because the check of a segment needs the producer state of the segments
-    /// before it. Stops at a segment whose damage keeps recurring, and returns that segment.
+    /// Checks the segments that are suspected of damage, and repairs what can be repaired without another replica.
+    /// Takes them in offset order, because the check of a segment needs the producer state of the segments before it.
+    /// Stops at a segment whose damage keeps recurring, and returns that segment.
     async fn mend_suspects(&self, partition: &Partition, log: &Arc<Log>) -> Result<Option<Recurring>, CleanError> {
-        // The loop is bounded, because readers may keep marking a segment as suspect although no damage is found in it.
+        // Take no more segments than are suspected of damage now. Readers may keep reporting a segment in which the
+        // check finds no damage, and the loop would then never end.
         for _ in 0..log.repair().suspect_count() {
             let Some(base) = log.repair().first_suspect_base() else { break };
             if let Err(recurring) = self.check_recurrence(partition, Place::Segment(base)) {
@@ -58,7 +60,7 @@ impl Healing {
         Ok(None)
     }
 
-    /// Runs a mending to its end, at the pace of repairs. Returns `None` if the segment was sound.
+    /// Checks and repairs one segment, within the rate limit for repairs. Returns `None` if the segment was sound.
     async fn mend(&self, mut mending: Mending) -> Result<Option<Mended>, CleanError> {
         loop {
             let step;
@@ -70,15 +72,17 @@ impl Healing {
         }
     }
 
-    /// Rebuilds the producer state from the log if the state is invalid. The state for the offsets below the local log
-    /// comes from another replica and from the tier.
+    /// Rebuilds the producer state by replaying the log, if damage has made that state invalid. Records that are no
+    /// longer on this disk cannot be replayed here, so the state that they built comes from another replica and from
+    /// remote storage.
     async fn restore_producers(&self, partition: &Partition, log: &Arc<Log>) -> Result<(), CleanError> {
         let Some(from) = restorable_from(log) else { return Ok(()) };
         let own = log.clone();
         let tier_end = on_disk(move || Ok(own.repair().producers_needed_from_tier(now())?)).await?;
         if tier_end.is_some() {
-            // First make sure that the tier and this disk together have all batches. A batch that is only on another
-            // replica's disk would be left out of the replay, and its transaction would remain unknown.
+            // First make sure that remote storage and this disk together have all batches. If a batch existed only on
+            // another replica's disk, the replay would miss it, and the producer state would not know of that batch's
+            // transaction.
             if self.check_tiered_head(partition).await.is_none() {
                 let reason = "the producer state is in remote storage, or on a replica that does not answer";
                 return Err(CleanError::Uncleanable(reason.to_owned()));
@@ -111,8 +115,8 @@ impl Healing {
         Ok(())
     }
 
-    /// Returns the producer state for the batches below `start`, preferably from another replica. Returns `None` if no
-    /// replica has answered, and this one should wait for an answer.
+    /// Returns the producer state for the batches below `start`, preferably from another replica. If no other replica
+    /// answers, a leader uses what its own log knows. A follower gets `None` instead, and should ask again later.
     async fn ask_for_producers(&self, partition: &Partition, log: &Log, start: Offset) -> Option<Producers> {
         // A leader cannot wait, because it accepts no idempotent write while its producer state is invalid.
         let can_wait = !partition.is_leader();
@@ -146,8 +150,8 @@ impl Healing {
     }
 }
 
-/// Returns the offset from which the producer state must be restored. Returns `None` if the state is valid, or if a
-/// hole above that offset may still be filled.
+/// Returns the offset from which the producer state must be rebuilt. Returns `None` if the state is valid. Also returns
+/// `None` while damaged records above that offset may still be repaired, because the rebuild needs them.
 pub(super) fn restorable_from(log: &Log) -> Option<Offset> {
     let from = log.repair().producers_invalid_from()?;
     let awaits_records = log.repair().holes().iter().any(|hole| hole.offsets.end > from && hole.search != Search::Lost);

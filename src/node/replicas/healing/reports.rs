@@ -49,8 +49,9 @@ impl Healing {
                 return None;
             }
             let mut extent = partition.extent();
-            // A replica with a mirrored tail cannot claim to be intact. The process may have been killed after it
-            // truncated the tail, and before it appended the replacement.
+            // A replica whose uncommitted batches were copied by a mirror cannot assert that it has lost no records.
+            // Such a replica may replace those batches with its leader's, and the process may have been killed after
+            // the truncation and before the append.
             if !partition.has_mirrored_tail() {
                 extent.intact_min_isr = self.logs.intact_min_isr(&partition.id).unwrap_or(0).try_into().unwrap_or(0);
                 extent.was_found_empty = self.logs.was_found_empty(&partition.id);
@@ -62,8 +63,9 @@ impl Healing {
 }
 
 fn report(partition: &Partition) -> ReplicaReport {
-    // Read the verification first, then the suspect segments, then the holes. Damage passes through these stages in the
-    // same order, so damage that moves on meanwhile is still seen in one of them.
+    // Damage is first found by a verification, then marks its segment as suspect, and finally becomes a hole (a range
+    // of missing offsets). Read these three in the same order. Damage that moves on to the next stage meanwhile then
+    // still appears in the report.
     let (log, verification) = (partition.log(), partition.health.lock().verification.clone());
     let is_suspect = log.repair().has_suspects();
     let holes = log.repair().holes().into_iter().take(MAX_HOLES).map(|hole| {

@@ -63,8 +63,8 @@ pub(super) struct Checked {
 }
 
 impl Healing {
-    /// Reads the whole directory once in each interval. Each replica gets a share of the interval in proportion to its
-    /// size.
+    /// Reads all segments of a log directory once in each scrub interval, to find damage. The work is spread over the
+    /// whole interval: each replica gets a share of the time in proportion to its size.
     pub(super) async fn scrub(self: Arc<Self>, dir: Arc<LogDir>) {
         let config = self.metadata.config().healing.clone();
         let interval_ms = config.scrub_interval_ms;
@@ -122,7 +122,8 @@ impl Healing {
             let next = log.sealed_segments(offset).first().map_or(Offset(i64::MAX), |segment| segment.next_base);
             match self.check_segment(log, offset, pace, |_, _| {}).await {
                 Ok(_) | Err(CleanError::Storage(StorageError::Closed | StorageError::Failed(_))) => {}
-                // Bad sectors are damage, and do not come here. Whether the directory has failed is left to the repairs.
+                // Bad sectors are damage, and do not come here. Whether the directory has failed is left to the
+                // repairs.
                 Err(error) => {
                     error!(partition = %id, %offset, %error, "the scrubber cannot read a segment");
                     is_readable = false;
@@ -146,8 +147,8 @@ impl Healing {
         self.partitions.get(self.metadata.topic_id(&id.topic)?, id.partition)
     }
 
-    /// Checks the segment that contains `offset`, and marks it as suspect if it is damaged. After each step, calls
-    /// `on_step` with the number of bytes read and the good batches found.
+    /// Checks the segment that contains `offset` for damage, and marks it for repair if it finds any. The segment is
+    /// read in steps. After each step, calls `on_step` with the number of bytes read and the good batches found.
     pub(super) async fn check_segment(
         &self,
         log: Arc<Log>,

@@ -37,13 +37,13 @@ pub(super) enum Answer {
     Compacted,
     /// The source has none of the wanted records below this offset.
     MissingUpto(Offset),
-    /// The source has none of the wanted records below this offset until its own repair is done. Afterwards it may have
-    /// the records, or a later batch which shows that their offsets are a gap.
+    /// The source is a replica that is damaged too, and has none of the wanted records below this offset until its own
+    /// repair is done. Afterwards it may have the records, or be able to show that compaction has removed them.
     RepairingUpto(Offset),
     /// The source has deleted the records below this offset on purpose.
     DeletedUpto(Offset),
-    /// The source's log starts at this offset. The source is Apache Kafka, so the earlier records may have been deleted
-    /// on purpose, or its first segments may have been lost.
+    /// The source is a replica on Apache Kafka, and its log starts at this offset. Kafka does not say why: it may have
+    /// deleted the earlier records on purpose, or may have lost its first segments.
     StartsAt(Offset),
 }
 
@@ -58,8 +58,8 @@ impl fmt::Display for Source {
 }
 
 impl Healing {
-    /// Asks one source for the wanted offsets. An error means that the source may have the records, but has not said
-    /// so.
+    /// Asks another replica, remote storage or a local file for the wanted offsets. An error means that this source
+    /// gave no usable answer, so it may still have the records.
     pub(super) async fn ask(&self, source: Source, partition: &Partition, wanted: &Wanted) -> io::Result<Answer> {
         let offsets = wanted.offsets.clone();
         match source {
@@ -121,8 +121,8 @@ async fn ask_files_set_aside(partition: &Partition, offsets: Range<Offset>) -> i
     }
 }
 
-/// Derives an answer from the holes that another replica reports. Returns `None` if those holes do not explain why a
-/// fetch from that replica at `from` returned no batch.
+/// Explains why a fetch at `from` from another replica returned no batch, using that replica's report of its own holes
+/// (ranges of damaged offsets). Returns `None` if the holes do not explain it.
 fn answer_of_holes(report: &ReplicaReport, from: Offset, error: ErrorCode) -> Option<Answer> {
     // A replica with a suspect segment does not know all of its holes yet.
     if report.is_suspect {
@@ -130,18 +130,20 @@ fn answer_of_holes(report: &ReplicaReport, from: Offset, error: ErrorCode) -> Op
     }
     let hole = report.holes.iter().find(|hole| hole.upto > from)?;
     if hole.from <= from {
-        // Wait for the other replica only if it expects to read the records from its own disk. That takes a limited
-        // time and depends on no other replica, so two replicas never wait for each other.
+        // The other replica lacks these records too. Wait for its repair only if it expects to recover them from its
+        // own disk. That takes a limited time and depends on no other replica, so two replicas never wait for each
+        // other.
         let answer = if hole.expects_salvage { Answer::RepairingUpto } else { Answer::MissingUpto };
         return Some(answer(hole.upto));
     }
-    // The hole begins above `from`. The fetch may still have run into it, if compaction has left no record in between.
+    // The other replica's damage begins above `from`. The fetch may still have run into it, if compaction has left no
+    // record between `from` and the damage.
     let has_run_into_hole = report.is_compacted && error != ErrorCode::None;
     if !has_run_into_hole {
         return None;
     }
-    // The repair of a hole waits only for a hole that begins at a higher offset, so two repairs never wait for each
-    // other.
+    // Waiting cannot deadlock here. We wait only for damage that begins at a higher offset than ours, so the other
+    // replica does not wait for us in turn.
     Some(if hole.is_lost { Answer::MissingUpto(hole.upto) } else { Answer::RepairingUpto(hole.upto) })
 }
 

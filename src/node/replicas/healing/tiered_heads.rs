@@ -1,4 +1,4 @@
-//! Finds tiered logs that have lost their first segments before those were copied to the tier.
+//! Finds tiered logs that have lost their first segments before those were uploaded to remote storage (the *tier*).
 //!
 //! On the disk, such a loss looks as if local retention had deleted the segments. So each tiered log is compared with
 //! the tier once after the broker starts, and again before its producer state is restored from the tier.
@@ -34,8 +34,8 @@ impl Healing {
         }
     }
 
-    /// Finds the offsets below the local log that the tier lacks but another replica still has on its disk, and makes
-    /// them a hole. Returns `None` if that cannot be determined yet.
+    /// Looks for offsets below the local log that remote storage lacks, but that another replica still has on its disk.
+    /// Marks those offsets as missing, so that a repair fetches them. Returns `None` if that cannot be determined yet.
     pub(super) async fn check_tiered_head(&self, partition: &Partition) -> Option<()> {
         let log = partition.log();
         let start = log.start_offset();
@@ -46,8 +46,8 @@ impl Healing {
         let segments = self.remote.current_segments(partition.topic_id, partition.id.partition).await.ok()?;
         let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
         let others = self.others.of(partition.key())?;
-        // Look for the first missing offset, not for the end of the tier. As a leader, this replica may have copied
-        // later segments since the loss.
+        // Look for the first offset that remote storage lacks, not for its last offset. This replica may have been the
+        // leader since it lost the segments, and may have uploaded later ones.
         if segments.first_missing(&lineage, start) >= local_start {
             return Some(());
         }

@@ -14,7 +14,8 @@ use wire::own_fields::{DIGESTS, ReplicaOrder, ReplicaOrders, Verification};
 use super::{Healing, Pace};
 use crate::partition::Partition;
 
-/// The orders that have not been started yet, each with its id. Only the latest order for a replica is kept.
+/// The verifications that an operator has ordered and that have not started yet, each with its id. If a replica gets
+/// several orders, only the latest is kept.
 #[derive(Default)]
 pub(super) struct Queue {
     orders: Mutex<BTreeMap<TopicIdPartition, (i64, ReplicaOrder)>>,

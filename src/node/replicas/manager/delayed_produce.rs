@@ -9,11 +9,13 @@ use tokio::sync::Notify;
 
 use crate::partition::{Acks, LeaderAppend, Partition};
 
-/// How often a waiting append with acks=1 checks whether this leader has its lease again. The append has to poll,
-/// because only a commit wakes it.
+/// An append with acks=1 waits for the followers while this leader has no lease (the voters' promise not to replace it
+/// early). This is how often the append checks whether the lease is back. It has to poll, because a renewed lease does
+/// not wake it.
 const LEASE_CHECK: Duration = Duration::from_millis(20);
-/// The least time for which an append with acks=1 waits for the lease. Kafka ignores the request's timeout with acks=1,
-/// so a short timeout must not fail a write before a broker session could have expired.
+/// The minimum timeout of an append with acks=1 that waits because this leader has no lease (the voters' promise not to
+/// replace it early). Kafka ignores the request's timeout with acks=1. So a short timeout must not fail the write
+/// before this broker's session could have expired.
 const MIN_LEASE_WAIT: Duration = Duration::from_secs(15);
 
 /// An append that cannot be acknowledged yet.

@@ -1,5 +1,5 @@
-//! Deletes all records below an offset, and waits until all live replicas have stored that (`ReplicaManager.deleteRecords`,
-//! `DelayedDeleteRecords`).
+//! Deletes all records below an offset, and waits until all live replicas have stored that
+//! (`ReplicaManager.deleteRecords`, `DelayedDeleteRecords`).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -109,8 +109,8 @@ pub struct PartitionRead {
     pub last_stable_offset: Offset,
     /// The log start offset.
     pub log_start: Offset,
-    /// True if the follower's log ends in a gap that compaction has left in this log, and a later leader epoch follows
-    /// the gap.
+    /// True if the follower's last records cannot be compared with this log. Compaction has removed those offsets here,
+    /// and the next batch has a later leader epoch, so it is unknown where that epoch began.
     pub is_tail_compacted: bool,
     /// What the reader gets.
     pub found: Found,
@@ -127,7 +127,7 @@ pub enum Found {
     Pending(Pending),
     /// The consumer should read from this replica, which is closer to it (KIP-392).
     CloserReplica(NodeId),
-    /// The reader's log diverges from this one, in which this epoch ends at this offset (KIP-595).
+    /// The reader's log diverges from this log. The fields are a leader epoch and its end offset in this log (KIP-595).
     Diverging(LeaderEpoch, Offset),
 }
 

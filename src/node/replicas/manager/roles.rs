@@ -126,9 +126,10 @@ impl ReplicaManager {
     /// Leaves a replica offline until another broker leads its partition.
     fn await_leader(&self, it: &LogToOpen<'_>) {
         self.waiting.add((it.topic.id, it.index));
-        // If the replica is assigned to a missing directory, leave that assignment alone. The controller already counts
-        // such a replica as offline, and only the assignment tells the next start which directory has the log. If the
-        // replica seems online to the controller, report its directory as lost.
+        // If the metadata assigns the replica to a directory that is missing, leave that assignment alone. The
+        // controller already counts the replica as offline, and after a restart only the assignment tells this broker
+        // which directory has the log. But if the controller believes the replica to be online, report its directory as
+        // lost.
         let assigned = it.registered.directory(self.metadata.id());
         let seems_online =
             assigned.is_some_and(|id| id == DirectoryId::UNASSIGNED_DIR || self.logs.online_ids().contains(&id));
@@ -137,8 +138,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Handles a log that is still waiting for its disk. If the disk has stalled, a leader gives up its leadership,
-    /// which is safe because it has acknowledged nothing.
+    /// Handles a replica whose log has not been opened yet, because its disk is slow. If the disk has stalled and this
+    /// broker is the leader, it gives up the leadership. That is safe, because without a log it has acknowledged no
+    /// write.
     fn log_not_ready(&self, at: &TopicPartition, it: &LogToOpen<'_>, postponed: &Postponed) {
         let key = (it.topic.id, it.index);
         if !postponed.contains(&key) {
@@ -163,8 +165,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns true if a replica without a log was given up, and the metadata does not show that yet. Until then its
-    /// log must not be opened, or the replica would lead while its successor is being elected.
+    /// Returns true if this broker has given up the leadership of a replica whose log was not open, and the metadata
+    /// does not show that yet. The log must stay closed meanwhile. Otherwise the replica would start to lead while its
+    /// successor is being elected.
     fn is_leaving_unopened(&self, key: (TopicId, PartitionIndex), registered: &PartitionRegistration) -> bool {
         let mut given_up = self.given_up_unopened.lock();
         if registered.directory(self.metadata.id()) == Some(DirectoryId::LOST_DIR) {
@@ -193,8 +196,9 @@ impl ReplicaManager {
         }
         let is_damaged_and_replicated = matches!(error, CreateError::Corrupt(_)) && it.registered.replicas.len() > 1;
         if is_damaged_and_replicated || self.logs.get(at).is_none() && self.logs.future_log(at).is_some() {
-            // Either the log is damaged and other replicas exist, or this broker has only a future log. Report the
-            // replica's directory as lost, so that the controller lets another broker lead.
+            // Either the log is damaged and other replicas exist, or this broker has only the future log of an
+            // unfinished move between directories. Report the replica's directory as lost, so that the controller lets
+            // another broker lead.
             self.assignments.add(id, at.partition, DirectoryId::LOST_DIR);
         }
     }
@@ -211,16 +215,16 @@ impl ReplicaManager {
             partition.become_follower(epoch);
         }
         if partition.is_suspended() {
-            // The new role has to wait for the writes of the old role. Postpone this partition, so that the rest of the
-            // metadata does not wait too.
+            // The replica cannot take its new role until the disk has finished a write from its old role. Retry this
+            // partition later, so that the other changes of the metadata do not have to wait.
             self.partitions.postpone(partition.topic_id, partition.id.partition);
             return None;
         }
         self.note_if_in_sync(partition, registered);
         partition.was_last_leader.store(leader == me || registered.last_known_elr == [me], Relaxed);
         if partition.log().is_offline() {
-            // Stop fetching for an offline log. It can append nothing, but a leader on Apache Kafka would take its
-            // fetch as a request to join the ISR.
+            // Stop fetching for a log that is offline. The log cannot append anything, yet a leader on Apache Kafka
+            // could add the replica to the ISR because of its fetches.
             self.fetchers.remove_partition(partition.topic_id, partition.id.partition);
             return None;
         }
@@ -230,14 +234,15 @@ impl ReplicaManager {
             self.partitions.postpone(partition.topic_id, partition.id.partition);
             return None;
         }
-        // A replica that has handed over its leadership must not fetch: it would rejoin the ISR, and hold up the next
-        // write.
+        // A replica that has handed over its leadership, for example because its disk has stalled, must not fetch. It
+        // would rejoin the ISR, and the next write with acks=all would have to wait for it.
         let has_handed_over = matches!(partition.standing(), Standing::Leaving | Standing::Away);
         (leader != me && !has_handed_over).then(|| FollowerPartition { partition: partition.clone(), leader, epoch })
     }
 
-    /// Records that an in-sync replica may count as intact in a later election. The ISR counts only while the partition
-    /// has a leader, because otherwise it may still list a replica that has crashed.
+    /// Records that this replica is in sync, so that it can show in a later election that it has all committed records.
+    /// Being in the ISR proves that only while the partition has a leader: the ISR of a partition without a leader may
+    /// still list a replica that has crashed.
     pub(super) fn note_if_in_sync(&self, partition: &Partition, registered: &PartitionRegistration) {
         let is_in_sync = registered.leader != NodeId::NONE && registered.isr.contains(&self.metadata.id());
         if registered.replicas.len() == 1 {
@@ -264,15 +269,16 @@ impl ReplicaManager {
             [] => healing.add_internal_replicas && InternalTopic::named_or_schemas(&partition.id.topic).is_some(),
             ref removed => healing.broker_replace_after_ms > 0 && removed.iter().all(|id| !self.brokers.is_alive(*id)),
         };
-        // A log that has just been opened has no leader epoch yet. It does not count as having caught up, even if it is
-        // in the ISR.
+        // Detect that the replica has just caught up and joined the ISR. A log that has just been opened, and so has no
+        // leader epoch yet, does not count. It may be listed in the ISR without having fetched anything.
         let was_catching_up = partition.membership() != Membership::InSync && partition.leader_epoch().0 >= 0;
         if was_catching_up
             && registered.isr.contains(&self.metadata.id())
             && let Some(lost_end) = log.lost_end()
         {
-            // The replica has joined the ISR, so it has all records that its leader has committed. Any lost records
-            // beyond its end will not come back.
+            // The replica has joined the ISR, so it has all records that its leader has committed. If its log still
+            // ends below where it did before it lost records, then the leader lacks those records too. Record them as
+            // dropped.
             log.give_up(log.end_offset()..self.logs.committed_below(&partition.id, lost_end), host::clock::now());
         }
         let is_added = registered.adding_replicas.contains(&self.metadata.id());
@@ -343,9 +349,9 @@ impl ReplicaManager {
     /// Removes the partitions of deleted topics, and those whose replicas were reassigned to other brokers
     /// (`stopPartitions`).
     ///
-    /// A broker that is not registered keeps the logs of reassigned replicas. While the broker was paused, another
-    /// process may have taken its id and left again. The reassignment has then copied that process's replica, and not
-    /// the records on this broker.
+    /// If this broker is not registered, it keeps the logs of reassigned replicas, because they may be the only copy of
+    /// some records. While this broker was paused, another process may have taken its node id and left again. The
+    /// reassignment would then have copied that process's replica, and not the records on this broker.
     pub(super) fn remove_stopped_replicas(&self, before: &Image, image: &Image, delta: &Delta) {
         let is_registered = image.brokers.contains_key(&self.metadata.id());
         let mut deleted = Vec::new();

@@ -8,12 +8,13 @@ use replication::leader::{Eviction, IsrChange};
 
 use super::{Partition, Role};
 
-/// An append relies on `leased_until` for at most this long before it claims the topic again, which keeps the claim
-/// alive.
+/// How long appends may use the cached `leased_until` before one of them claims the topic again. A claim tells the
+/// voters that the topic gets acks=1 writes, and expires unless it is renewed.
 const RENEWAL_MS: i64 = 1_000;
 
 pub(super) struct Contact {
-    /// An uptime until which the lease is known to last. With this cached value, most appends need no broker-wide lock.
+    /// The uptime until which this broker is known to have the topic's lease, and so may acknowledge acks=1 writes
+    /// without its followers. With this cached value, most appends need no broker-wide lock.
     leased_until: AtomicI64,
     /// The end offset of the last records that this process has acknowledged *alone*, that is, without waiting for them
     /// to be committed.
@@ -52,8 +53,8 @@ impl Partition {
         self.contact.acknowledged_alone.fetch_max(end.0, Relaxed);
     }
 
-    /// Returns the offsets that a truncation has dropped, up to the last offset that was acknowledged alone. Call it
-    /// after the truncation.
+    /// Returns the offsets that a truncation has dropped although this broker may have acknowledged them with acks=1 or
+    /// acks=0. They run from the new log end offset to the end of the last such write. Call this after the truncation.
     pub(crate) fn take_lost_acknowledgements(&self) -> Range<Offset> {
         let end = self.log().end_offset();
         end..Offset(self.contact.acknowledged_alone.fetch_min(end.0, Relaxed))

@@ -44,8 +44,8 @@ impl Partition {
         self.while_following(epoch, || {
             let log = self.log();
             if !fetched.bytes.is_empty() {
-                // When space is short, raise the log start offset first. Otherwise the new records could go into a
-                // segment that could have been deleted as a whole.
+                // If the disk is low on space, raise the log start offset before appending. That may make the whole
+                // active segment deletable, which it would no longer be once it held the new records.
                 if log.disk().volume.is_low_on_space() {
                     log.follow(fetched.log_start, log.high_watermark())?;
                 }
@@ -71,8 +71,8 @@ impl Partition {
         self.while_following(epoch, || Ok(self.log().truncate_to(offset, now).map(drop)?))
     }
 
-    /// Deletes all records and starts the log over at `beginning`, because the leader's disk no longer has the records
-    /// that follow this log's end.
+    /// Deletes all records and starts the log over at `beginning`. A follower does this when the records that it needs
+    /// next are no longer on the leader's disk.
     ///
     /// # Errors
     /// The leader epoch has changed, or the disk failed.

@@ -125,9 +125,9 @@ impl Partition {
         }
         future.log.finish_copy(&current).map_err(ReplaceLogError::Future)?;
         let promoted = swap()?;
-        // Meanwhile, retention may have advanced the log start offset, and followers' fetches the high watermark. Copy
-        // both to the promoted log. If that fails, the promoted log goes offline, but it still replaces the current
-        // log.
+        // During the swap, retention may have advanced the log start offset of the old log, and followers' fetches may
+        // have advanced its high watermark. Copy both offsets to the promoted log. If that fails, the promoted log goes
+        // offline, but it still replaces the old one.
         let role = loop {
             let start = current.start_offset();
             let has_failed = promoted.follow(start, current.high_watermark()).is_err();

@@ -24,8 +24,8 @@ impl Partition {
         log.repair().has_suspects() || log.repair().holes().iter().any(|hole| hole.search == Search::New)
     }
 
-    /// Returns true if records that a read has found damaged may still be repaired, from another copy or by a later
-    /// read of this one.
+    /// Returns true if the damage that a read has found may still be repaired. The records may come from another
+    /// replica or from remote storage, or from this disk if its read error was temporary.
     pub(crate) fn expects_repair(&self) -> bool {
         let log = self.log();
         let holes = log.repair().holes();
@@ -34,8 +34,9 @@ impl Partition {
         (log.config().is_replicated || log.is_tiered() || log.repair().has_had_read_errors()) && !is_hopeless
     }
 
-    /// Returns true if a hole prevents this replica from working as the leader: it could commit no further records, or
-    /// accept no idempotent write.
+    /// Returns true if damaged records keep this replica from working as the leader. Damage above the high watermark
+    /// stops further commits, because the followers cannot fetch past it. Damage that keeps the producer state from
+    /// being rebuilt stops idempotent writes.
     pub(crate) fn is_blocked_by_damage(&self) -> bool {
         let log = self.log();
         let needed_from =

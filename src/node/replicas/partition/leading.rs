@@ -51,8 +51,8 @@ pub enum LeaderAppendError {
 }
 
 impl Partition {
-    /// Waits for a turn at the log's disk. A task holds the turn while it changes the log as the leader. Returns `None`
-    /// if the leadership ends first; the change must then be rejected.
+    /// Waits for a turn (a permit) to write to the log's disk. A task must hold the permit while it changes the log as
+    /// the leader. Returns `None` if the leadership ends first; the change must then be rejected.
     pub async fn write_turn(&self) -> Option<Turn> {
         if let Some(turn) = self.try_write_turn() {
             return Some(turn);
@@ -70,7 +70,7 @@ impl Partition {
         .await
     }
 
-    /// Takes a turn at the log's disk if one is free.
+    /// Takes a turn (a permit) to write to the log's disk, if one is free.
     pub fn try_write_turn(&self) -> Option<Turn> {
         self.log.load().disk().writes.try_take()
     }
@@ -110,8 +110,8 @@ impl Partition {
         let log = self.log();
         log.set_mirrored_tail(false).map_err(|error| LeaderAppendError::Log(error.into()))?;
         let appended = log.append_as_leader(validated, current, now).map_err(LeaderAppendError::Log)?;
-        // Use the end of this append, not the end of the log. Later records may need a sync, and must not be committed
-        // yet.
+        // Report the end of this append to the leader state, not the end of the log. Another thread may have appended
+        // records since, and if those need a sync, the high watermark must not pass them yet.
         let end = appended.last_offset.plus(1);
         let needs_sync = log.needs_sync(end);
         let mut acknowledged = None;
@@ -150,14 +150,16 @@ impl Partition {
             let leader = leader.lock();
             (leader.has_followers(), leader.is_replicated(end))
         };
-        // `has_lease` claims the topic, so call it even if the ISR already has the records. A follower may still join
-        // the ISR with only the committed records.
+        // Call `has_lease` even if the whole ISR already has the records, because the call also asks the voters not to
+        // replace this leader early. That protection is still needed: a follower that has only the committed records
+        // may yet join the ISR.
         let is_safe = !has_followers || self.has_lease() || is_replicated;
         // With acks=0 there is no response to hold back.
         let is_done = is_safe || acks == Acks::None;
         if is_done {
-            // Store the offset before checking for a handover. Then either the handover sees this offset, or the check
-            // below sees the handover.
+            // Store the offset before checking whether the leadership is being handed over. Then either the handover
+            // sees this offset and waits for the followers to reach it, or the check below sees the handover and
+            // refuses the write.
             acknowledged_early.fetch_max(end.0, Ordering::SeqCst);
         }
         if self.refuses_writes(acks) {
@@ -182,7 +184,8 @@ impl Partition {
     }
 
     /// Returns the outcome of an append with acks=1 or acks=0 that needs no further sync. Returns `None` while an
-    /// acks=1 append must wait, because this broker has no lease and a follower lacks the records.
+    /// acks=1 append must wait. It waits if a follower lacks the records and this broker has no lease (the voters'
+    /// promise not to replace it early).
     pub(crate) fn acknowledged_alone(
         &self,
         end_offset: Offset,
@@ -203,8 +206,9 @@ impl Partition {
         match &*self.role.read() {
             Role::Leader { leader, leader_term: current, .. } if *current == leader_term && !self.is_suspended() => {
                 let outcome = leader.lock().acknowledged(end_offset);
-                // The records are already in the log, so after an error a producer without idempotence stores them
-                // twice. That risk is worth taking only if this broker has probably been replaced as the leader.
+                // Failing a waiting append has a cost: the records are already in the log, so a producer without
+                // idempotence stores them twice when it retries. Fail the append only if this broker is so isolated
+                // that it has probably been replaced as the leader.
                 if outcome.is_none() && self.sends_clients_away() {
                     return Some(Err(ErrorCode::NotLeaderOrFollower));
                 }

@@ -1,7 +1,8 @@
-//! Changes to the log of a leader that copies another cluster.
+//! Changes to the log of a leader whose partition a mirror copies from another cluster, the *source*.
 //!
-//! The copied batches keep the source's leader epochs, which are all below this partition's leader epoch. So the first
-//! batch that this cluster writes itself begins an epoch that no replica has copied from the source.
+//! The copied batches keep the source's leader epochs, and this partition's own leader epoch is higher than all of
+//! those. So when this cluster writes its own first batch, that batch begins a new epoch, which cannot be confused with
+//! any copied one.
 
 use model::batch::{Batch, BatchError, EndTransactionMarker, LEADER_EPOCH_AT};
 use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
@@ -15,7 +16,8 @@ use super::{Acks, LeaderAppend, LeaderAppendError, Partition, Role};
 pub struct Copied<'a> {
     /// The end of this log when the fetch was sent.
     pub end: Offset,
-    /// The offset that was fetched. If it is above `end`, the source's log begins there, and this log starts over.
+    /// The offset that was fetched from the source cluster. If it is above `end`, the source's log begins at this
+    /// offset, so this log is emptied and starts over there.
     pub from: Offset,
     /// Record batches; the last one may be incomplete.
     pub bytes: &'a [u8],
@@ -49,10 +51,12 @@ impl Partition {
         })
     }
 
-    /// Ends the copy: aborts its open transactions, and makes all replicas forget its producers. Returns the append and
-    /// the number of aborted transactions. A log that never had a record stays empty.
+    /// Ends the mirroring of this partition: aborts the open transactions that were copied, and makes all replicas
+    /// forget the source cluster's producers. Returns the append and the number of aborted transactions. A log that
+    /// never had a record stays empty.
     ///
-    /// Some replica may have started over at `skipped_to`, and would never fetch a record below that offset. So if this
+    /// `skipped_to` is the offset to which the mirror has jumped because the source had deleted the records below it.
+    /// Some replica may have started its log over at that offset, and would never fetch a record below it. So if this
     /// log ends below `skipped_to`, it starts over there first.
     ///
     /// # Errors
@@ -90,14 +94,16 @@ impl Partition {
         log.repair().has_mirrored_tail() || self.is_compacted_copy(&log)
     }
 
-    /// Returns true if a mirror is copying this partition, and its batches may have the gaps of a compacted source.
-    /// Returns false once the mirror has stopped, because everything that it copied is committed by then.
+    /// Returns true if a mirror is copying this partition from a compacted topic, so that its batches may have offset
+    /// gaps from the source cluster. Returns false once the mirror has stopped, because everything that it copied is
+    /// committed by then.
     pub(super) fn is_compacted_copy(&self, log: &Log) -> bool {
         self.writers() != Writers::Clients && (log.repair().has_mirrored_tail() || log.config().compact)
     }
 
-    /// Returns the offset that all in-sync replicas have reached, or `None` if this broker does not lead. The log's own
-    /// high watermark can be higher: it is so while the followers have not yet moved to the source's log start offset.
+    /// Returns the offset that all in-sync replicas have reached, or `None` if this broker does not lead. This can be
+    /// lower than the log's own high watermark. When a mirror starts the log over at the source's log start offset, the
+    /// log's high watermark jumps there before the followers do.
     pub fn replicated_end(&self) -> Option<Offset> {
         match &*self.role.read() {
             Role::Leader { leader, .. } if !self.is_suspended() => Some(leader.lock().high_watermark()),
@@ -105,8 +111,9 @@ impl Partition {
         }
     }
 
-    /// Like [`Log::end_offset_for_epoch`], but also works for a mirror. A mirror's log has only the source's epochs.
-    /// The current leader epoch is missing from it, and counts as beginning at the end of the log.
+    /// Like [`Log::end_offset_for_epoch`], but also works for a partition that a mirror copies. Such a log contains
+    /// only the source cluster's leader epochs, and not the partition's current one. The current epoch is treated as if
+    /// it began at the end of the log.
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
         let log = self.log();
         let found = log.end_offset_for_epoch(epoch);
@@ -145,7 +152,8 @@ impl Partition {
         debug_assert!(log.end_offset() >= end, "a copy's end should not go back on its leader");
         let (end, mut leader) = (log.end_offset(), leader.lock());
         let mut effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
-        // A log that has started over has a lower one.
+        // Apply the high watermark, and so wake its waiters, even if the leader's has not advanced. The log's own high
+        // watermark has moved if the log has just started over.
         effects.high_watermark = Some(leader.high_watermark());
         let acknowledged = leader.check_min_isr().err().map(Err).or(leader.acknowledged(end));
         drop(leader);

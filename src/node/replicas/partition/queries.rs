@@ -40,8 +40,8 @@ impl Partition {
         }
     }
 
-    /// Returns the lowest stored log start offset of all live replicas. This includes a future replica, which exists while
-    /// this broker moves the partition to another log directory.
+    /// Returns the lowest stored log start offset of all live replicas. This includes a future replica, which exists
+    /// while this broker moves the partition to another log directory.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER.

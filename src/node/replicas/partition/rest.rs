@@ -11,9 +11,9 @@ use super::Partition;
 use crate::purgatory::Alarm;
 
 impl Partition {
-    /// Returns true if the partition may rest for a follower. That requires that the follower is in sync, has all
-    /// records, and knows that they are committed. The follower then counts as having fetched, and `alarm` rings at the
-    /// next append or change of the metadata.
+    /// Returns true if a follower's fetches may leave this partition out for now (let it *rest*). They may if the
+    /// follower is in sync, has all records, and knows that they are committed. This call then counts as a fetch by the
+    /// follower. `alarm` tells the fetch session of the next append or change of the metadata.
     pub fn begin_follower_rest(
         &self,
         follower: NodeId,
@@ -36,8 +36,8 @@ impl Partition {
             is_spared: false,
         };
         let repeated = self.decide(|leader, now| {
-            // Only repeat what the leader already knows. New progress must come from a real read, because a read
-            // compares the two logs first.
+            // This stands in for a fetch, so it may only repeat the follower's known position. A new position must come
+            // from a real fetch, because only a real fetch checks whether the two logs have diverged.
             let is_repetition = quiet.fetch.leader_epoch == Some(leader.leader_epoch())
                 && leader.end_of(follower) == Some(fetch_offset)
                 && leader.isr().contains(&follower);
@@ -49,9 +49,9 @@ impl Partition {
         matches!(repeated, Some(Ok(_)))
     }
 
-    /// Returns true if the partition may rest for a consumer. That requires that the consumer has all committed records
-    /// of this leader, and knows the high watermark. `alarm` then rings when more records are committed, or the
-    /// metadata changes.
+    /// Returns true if a consumer's fetches may leave this partition out for now (let it *rest*). They may if the
+    /// consumer has all committed records of this leader, and knows the high watermark. `alarm` then tells the fetch
+    /// session when more records are committed, or the metadata changes.
     pub fn begin_consumer_rest(&self, quiet: &Quiet, alarm: &Arc<Alarm>) -> bool {
         self.consumer_alarms.set(alarm);
         let log = self.log();

@@ -10,7 +10,8 @@ use host::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use super::Role;
 
 pub(super) struct RoleLock {
-    /// Locked before `role`. So a change waits for the writes here, and asks for `role` only when no write holds it.
+    /// Each write to the log holds this lock shared, and takes it before `role`. A change of the role waits for the
+    /// writes on this lock, so it does not block the readers of `role` while it waits.
     writes: RwLock<()>,
     role: RwLock<Role>,
 }

@@ -1,4 +1,5 @@
-//! The stages in which a replica on a stalled disk hands over its leadership. `handovers.rs` advances the stage.
+//! The stages in which a replica hands over its leadership, for example because its disk has stalled. `handovers.rs`
+//! moves a replica from one stage to the next.
 //!
 //! ```text
 //! Serving <--> Draining --> Leaving --> Away --> Serving
@@ -15,8 +16,8 @@ pub enum Standing {
     Serving,
     /// The leader waits for its followers to fetch all that it has acknowledged. The controller knows nothing yet.
     Draining,
-    /// The controller may have been told, and may elect a new leader at any moment. Only a change of the metadata ends
-    /// this stage.
+    /// The replica is being reported as offline. The controller may have received the report, and may elect a new
+    /// leader at any moment. This stage ends only when the metadata shows the report.
     Leaving,
     /// The metadata shows the replica as offline.
     Away,
@@ -41,22 +42,23 @@ impl Partition {
         }
     }
 
-    /// Returns true if consumers may read from this replica although it is not the leader. A consumer that stayed with
-    /// a replica that cannot write would wait in vain for new records.
+    /// Returns true if consumers may read from this replica as a follower. They may not while the replica cannot
+    /// append, for example because its disk is stalled or full. They would wait for new records that never arrive.
     pub(crate) fn keeps_up(&self) -> bool {
         let is_serving = !self.is_suspended() && self.standing() == Standing::Serving;
         is_serving && !self.log.load().disk().is_stalled() && !self.waits_for_room()
     }
 
-    /// Returns true if the leader refuses writes with these `acks`, even though `role` still says that it is the
-    /// leader.
+    /// Returns true if the leader must refuse writes with these `acks`, although it still has the leader's role. That
+    /// happens, for example, while it hands over its leadership or has lost contact with the other nodes.
     pub(super) fn refuses_writes(&self, acks: Acks) -> bool {
         // During a handover, the next leader would lack a record that is acknowledged before it is replicated.
         if self.is_handing_over() && acks != Acks::All {
             return true;
         }
-        // A cut-off leader still accepts acks=0. Refusing such a write closes the connection, which drops the records
-        // for other partitions too.
+        // A leader that has lost contact with the voters and a follower still accepts acks=0. Such a write has no
+        // response, so the only way to refuse it is to close the connection, which drops the records for other
+        // partitions too.
         if self.is_cut_off() && acks != Acks::None {
             return true;
         }

@@ -15,7 +15,8 @@ use super::{Partition, Role};
 /// The state of a partition's syncs.
 #[derive(Default)]
 pub(super) struct Syncs {
-    /// True while the sync task runs. The replica keeps the leader's role for that long, although it may be suspended.
+    /// True while the task that syncs the log is running. The replica cannot change to the follower's role during that
+    /// time. If the metadata demands that change, the replica is suspended until the task ends.
     are_pending: AtomicBool,
     /// The error for the appends that wait for a sync. It is never cleared, because a log whose sync has failed is
     /// offline or closed for good.
@@ -36,8 +37,9 @@ impl Syncs {
         !self.are_pending.swap(true, SeqCst)
     }
 
-    /// Marks the syncs as finished, so the next append starts a new task. After this call, the caller sees the records
-    /// of every earlier append, which has relied on the running task.
+    /// Marks the syncs as finished, so the next append starts a new sync task. Earlier appends have started no task,
+    /// because they relied on the running one. This atomic swap makes their records visible to the caller, which must
+    /// check whether they need another sync.
     fn end(&self) {
         self.are_pending.swap(false, SeqCst);
     }

@@ -1,4 +1,4 @@
-//! Tells a fetch session which of its resting partitions have changed.
+//! Tells a fetch session when one of the idle partitions that its fetches leave out has changed.
 
 use std::sync::{Arc, Weak};
 
@@ -32,8 +32,8 @@ impl Alarm {
 pub(crate) struct Alarms(Mutex<Vec<Weak<Alarm>>>);
 
 impl Alarms {
-    /// Makes the next change of the partition ring `alarm`. Check the partition after this call, so that no change is
-    /// missed.
+    /// Makes the next change of the partition notify the fetch session that owns `alarm`. Check the partition's state
+    /// after this call, not before, so that no change is missed.
     pub(crate) fn set(&self, alarm: &Arc<Alarm>) {
         let mut alarms = self.0.lock();
         alarms.retain(|other| other.strong_count() > 0 && other.as_ptr() != Arc::as_ptr(alarm));

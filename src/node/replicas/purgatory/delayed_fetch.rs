@@ -63,8 +63,8 @@ pub struct DelayedFetch {
 struct DelayedPartition {
     /// Records below this offset have already been counted towards `min_bytes`.
     counted: AtomicI64,
-    /// True if the read has reached the partition's end. New records do not help a read that has stopped earlier, for
-    /// example because of a throttle.
+    /// True if the fetch has read this partition up to its end, so that new records can add to the response. If the
+    /// read has stopped earlier, for example because of a throttle, new records add nothing.
     awaits_records: AtomicBool,
     /// Number of bytes that the partition may still add to the response.
     room: AtomicU32,

@@ -25,8 +25,8 @@ impl Batches {
         }
     }
 
-    /// Returns the batches in `bytes`, which must begin and end at batch boundaries. The part of a file range keeps the
-    /// offsets of the whole range.
+    /// Returns the batches within the byte range `bytes`, which must begin and end at batch boundaries. If the batches
+    /// are in a file, the result has a new position and length, but still names the record offsets of the whole slice.
     pub fn part(&self, bytes: Range<usize>) -> Self {
         match self {
             Self::File(slice) => Self::File(Slice {

@@ -8,8 +8,9 @@
 //! offset 0 gets only that record. When it then fetches offset 1, the response begins with the record at offset 9, even
 //! if that record is in another segment. To the client, this looks like any gap that compaction has left.
 //!
-//! If the log ends with empty batches, the consumer gets the last one alone. Without that batch, the consumer's position
-//! would never reach the end of the log, and an application that waits for the end, such as Kafka Streams, would hang.
+//! If the log ends with empty batches, the consumer gets the last one alone. Without that batch, the consumer's
+//! position would never reach the end of the log, and an application that waits for the end, such as Kafka Streams,
+//! would hang.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -21,8 +22,9 @@ use storage::log::{Boundary, Log, ReadSize};
 use super::{Batches, Pending, Purpose, Read, Reads, Records, Wanted, local};
 use crate::partition::Partition;
 
-/// The maximum number of reads in one search: enough for over 60,000 empty batches, or for 64 segments. At this limit
-/// the consumer gets the last empty batch alone, and its next fetch continues from there.
+/// The maximum number of reads in one search for the next batch that a consumer may see. It is enough to skip more than
+/// 60,000 empty batches, or 64 segments. At this limit the consumer gets the last empty batch alone, and its next fetch
+/// continues from there.
 const MAX_SEARCH_READS: usize = 64;
 /// Most searches end after a few batches, so the first read is small. Each further read is twice as large, up to the
 /// limit.
@@ -35,8 +37,8 @@ const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
 /// The batches that a consumer must not get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hidden {
-    /// The empty batches at the start of a response. Clients with Fetch v11 or later cope with empty batches that follow
-    /// a record, so their responses need no search through all headers.
+    /// Hides only the empty batches at the start of a response. Clients with Fetch v11 or later cope with empty batches
+    /// that follow a record, so the broker need not look at every batch header for them.
     LeadingEmpty,
     /// All empty batches, and the stop record of a mirror. The stop record is a control batch, which kafka-go and
     /// kafka-python 2.0 would deliver to the application as data.
@@ -77,8 +79,8 @@ enum AfterHidden {
 }
 
 impl Reads {
-    /// As [`Reads::read`], but begins after any `hidden` batches, and ends before the next hidden batch. Also returns
-    /// the offset at which the read has begun.
+    /// As [`Reads::read`], but leaves out the batches that `hidden` selects. The read skips any such batches at its
+    /// start, and ends before the next one. Also returns the offset at which the read has really begun.
     pub(crate) fn read_without(&self, hidden: Hidden, partition: &Arc<Partition>, wanted: &Wanted) -> (Offset, Read) {
         let from = wanted.offsets.start;
         let wanted_from = |start| Wanted { offsets: start..wanted.offsets.end, ..*wanted };
@@ -141,8 +143,8 @@ impl Reads {
         for _ in 0..MAX_SEARCH_READS {
             let records = match self.read(partition, &search) {
                 Read::Batches(records) => records,
-                // The log ends with a hidden stop record. Sending an earlier empty batch would not take the consumer to
-                // the end of the log, so send nothing.
+                // The log ends with a mirror's stop record, which this consumer must not see. An earlier empty batch
+                // would not move the consumer's position to the end of the log either, so send nothing.
                 Read::AtEnd if is_after_stop_record => return AfterHidden::Nothing(search.offsets.start),
                 Read::AtEnd => break,
                 other => return AfterHidden::Unknown(other),
@@ -171,8 +173,9 @@ impl Reads {
 /// Returns true if compaction has removed all of this batch's records at or after the offset `from`. Returns false if
 /// that cannot be found out quickly.
 ///
-/// Suppose that only record 10 is left of a batch with the offsets 10 to 12. After that record, rskafka fetches offset 11.
-/// If the response had only the same batch, rskafka would fetch offset 11 for ever.
+/// Such a batch must be skipped. Suppose that only record 10 is left of a batch with the offsets 10 to 12. After that
+/// record, the client rskafka fetches offset 11. If the response had only the same batch again, rskafka would fetch
+/// offset 11 for ever.
 fn is_used_up(log: &Log, one_batch: &Batches, from: Offset) -> bool {
     let bytes = match one_batch {
         Batches::File(slice) => local::in_turn(log, || slice.read_all()),

@@ -1,5 +1,5 @@
-//! Reads from the local disk. Only this file decides whether a read takes a turn at the disk, whether it is limited to
-//! the page cache, and whether its batches are checked for damage before they are sent.
+//! Reads records from the local disk. This file alone decides whether a read needs a permit for the disk, whether it is
+//! limited to the page cache, and whether its batches are checked for damage before they are sent.
 
 use model::Offset;
 use storage::log::{Boundary, Log, ReadError, Slice};
@@ -7,8 +7,9 @@ use storage::log::{Boundary, Log, ReadError, Slice};
 use super::{Batches, Purpose, Records, Wanted};
 use crate::throttles::ReadChecks;
 
-/// Calls `read` with a turn at the log's disk. If no turn is free, `read` runs anyway, but gets only what is in the
-/// page cache. So readers of the newest records never wait for readers of old ones.
+/// Calls `read` while holding a turn (a permit) to read from the log's disk. If no permit is free, `read` runs anyway,
+/// but gets only what is in the page cache. The newest records are usually cached, so their readers do not wait for
+/// readers of old records.
 pub fn in_turn<T>(log: &Log, read: impl FnOnce() -> T) -> T {
     match log.disk().reads.try_take() {
         Some(_turn) => read(),

@@ -65,8 +65,9 @@ pub struct RemoteFetch {
     pub max_bytes: usize,
     /// True if the aborted transactions are needed.
     pub with_aborted: bool,
-    /// True if the reader may come back for the records before `from`, so they must be kept. A read with
-    /// `Purpose::Search` does that after it has waited for the store.
+    /// True if the downloaded records below `from` must stay in memory, because the reader may ask for them again. A
+    /// search for hidden batches (`Purpose::Search`) does so: it starts over each time it has had to wait for remote
+    /// storage.
     pub may_read_again: bool,
 }
 

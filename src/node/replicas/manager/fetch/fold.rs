@@ -57,8 +57,9 @@ impl ReplicaManager {
                     {
                         result.throttled += batches.size();
                     }
-                    // Respond at once if the read stopped at the end of a segment and the next segment has more records. A
-                    // read never spans segments, so waiting would add no records (`DelayedFetch.tryComplete`, case F).
+                    // Respond at once if the read stopped at the end of a segment and the next segment has more
+                    // records. A read never spans segments, so waiting would add no records
+                    // (`DelayedFetch.tryComplete`, case F).
                     result.urgent |= next_offset.is_none();
                 }
                 // Let the fetch wait, or the client would ask again at once for as long as that lasts.
@@ -100,8 +101,9 @@ impl ReplicaManager {
             Reader::Repairer => partition.check_epoch(requested.leader_epoch)?,
         }
         let log = partition.log();
-        // Compare the epochs before reading the log start offset. The follower learns from that offset how much of its
-        // log could be compared.
+        // Check for divergence first, and read the log start offset afterwards. The follower takes that offset as the
+        // point from which the two logs were compared. If it were read first, retention could delete epochs before the
+        // check, and the follower would trust records that were never compared.
         let divergence = diverging(partition, requested);
         let high_watermark = log.high_watermark();
         let last_stable_offset = log.last_stable_offset();
@@ -168,8 +170,8 @@ impl ReplicaManager {
             Found::Nothing => from < wanted.offsets.end,
             _ => false,
         };
-        // Records that did not fit make the response urgent only if it already has some records. An empty response must
-        // wait, or its reader would ask again at once and get no further.
+        // If some records did not fit, send the response at once, but only if it has other records. An empty response
+        // must wait. Otherwise the client would repeat the same fetch in a tight loop, and get no further.
         if has_left_records && response.bytes > 0 {
             response.has_left_records = true;
             response.is_full |= bytes_left < own_max;
@@ -187,8 +189,9 @@ impl ReplicaManager {
                 log_start: requested.log_start,
                 is_spared: treatment.is_spared && from < end,
             };
-            // If all of a follower's records are below the log start offset, no leader epoch shows that they match this
-            // log. Such a follower may join the ISR only after it has dropped them.
+            // All of this follower's records may be below our log start offset. We have deleted the leader epochs for
+            // those offsets, so we cannot check that its records match ours. Such a follower may join the ISR only
+            // after it has deleted them too.
             let has_only_deleted = fetch.fetch_offset == log_start && (0..log_start.0).contains(&fetch.log_start.0);
             if !has_only_deleted || partition.is_in_sync(follower) {
                 self.isr.record_follower_fetch(partition, fetch, requested.leader_epoch)?;
@@ -209,12 +212,12 @@ impl ReplicaManager {
 struct ResponseSize {
     limit: usize,
     bytes: usize,
-    /// True if some records did not fit within this limit or their partition's limit. Whole batches may then never add
-    /// up to `min_bytes`, so the response is sent at once. Kafka needs no such rule, because it fills a response up to
-    /// the limit with a part of a batch.
+    /// True if some records did not fit within the size limit of the response or of their partition. The response is
+    /// then sent at once, because the batches that do fit may never add up to `min_bytes`. Kafka needs no such rule,
+    /// because it fills a response up to the limit with a part of a batch.
     has_left_records: bool,
-    /// True once this limit has cut a partition's records short. Later partitions then get no records. That matches
-    /// Kafka, which fills the remaining space with a part of a batch.
+    /// True once the size limit of the response has kept some of a partition's records out. Later partitions then get
+    /// no records. That matches Kafka, which fills the remaining space with a part of a batch.
     is_full: bool,
 }
 

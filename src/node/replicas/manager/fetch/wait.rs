@@ -12,16 +12,17 @@ use crate::read::{Pending, ReadFailure};
 
 /// The time after which a read is retried if its disk was busy.
 const DISK_RETRY: Duration = Duration::from_millis(10);
-/// The longest wait of a fetch for records that are unavailable. It is short, because a failure of remote storage is
-/// remembered for only a second, and the read can then be tried again.
+/// How long a fetch waits at most when its records are unavailable, for example because remote storage has failed. The
+/// wait is short, because such a failure is cached for only a second, and the next fetch can then try again.
 const UNAVAILABLE_WAIT_MS: u64 = 500;
 
 /// A fetch that has been parked on its partitions since before it read them, so any later change wakes it.
 pub struct Parked(Arc<DelayedFetch>);
 
 impl ReplicaManager {
-    /// Reads the partitions without waiting. A fetch that will probably have to wait is parked first, which saves
-    /// [`ReplicaManager::read_when_ready`] a second read.
+    /// Reads the partitions without waiting. If the fetch is at the end of all its partitions, it will probably have to
+    /// wait, so it is registered for wakeups (parked) before the read. [`ReplicaManager::read_when_ready`] then need
+    /// not read again to make sure that it has missed no append.
     pub fn read_or_park(&self, requested: &[FetchPartition], params: &FetchParams) -> (FetchResult, Option<Parked>) {
         let is_at_end = |requested: &FetchPartition| {
             let partition = self.partitions.get(requested.topic, requested.index);

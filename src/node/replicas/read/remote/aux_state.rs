@@ -26,9 +26,10 @@ pub async fn download(
     let checkpoint = reader.index(IndexKind::LeaderEpoch).await?;
     let epochs = EpochCache::from_checkpoint(&String::from_utf8_lossy(&checkpoint));
     let epochs = epochs.map_err(|error| reader.damaged(error))?;
-    // A producer snapshot describes the end of its segment. So a segment is usable only if its end is part of the
-    // leader's log, and if the leader's disk has the records after it. The first is not a given: after an unclean
-    // election, the store also has segments of a log that has diverged.
+    // A producer snapshot describes the state at the end of its segment, and the follower will fetch from there. So a
+    // segment is usable only if its last record is part of the leader's log, and the leader's disk has the records
+    // after it. Both must be checked: after an unclean election, remote storage also has segments of a log that has
+    // diverged.
     let usable = segments.all().filter(|it| {
         it.state == SegmentState::CopyFinished
             && (local_start.plus(-1)..=last_offset).contains(&it.end_offset)

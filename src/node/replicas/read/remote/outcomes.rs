@@ -9,7 +9,8 @@ use tokio::sync::oneshot;
 
 use super::RemoteRecords;
 
-/// Above this size the oldest records are dropped. Their fetch then reads them again, most likely from the store's cache.
+/// The memory limit for records that were read from remote storage and wait for their fetch. Above it, the oldest
+/// records are dropped. Their fetch then reads them again, most likely from the cache of remote segments.
 const MAX_BYTES: usize = 64 << 20;
 
 /// Identifies a read. The leader epoch and the number of truncations are part of the key, so that records which were

@@ -1,4 +1,5 @@
-//! Works out the producer state at an offset from the tier, for a replica that has lost its own snapshot.
+//! Rebuilds the producer state at a given offset from the segments in remote storage, for a replica that has lost its
+//! own producer snapshot.
 
 use model::Offset;
 use model::batch::Batches;
@@ -15,8 +16,9 @@ use crate::remote::RemoteLogManager;
 
 const READ_BYTES: usize = 4 << 20;
 
-/// Returns the producer state at `end`, by replaying the remote batches below that offset. The replay starts from the
-/// last intact snapshot in the tier, or else from `at_start`. Offsets that the tier lacks count as empty.
+/// Returns the producer state at `end`, by replaying the batches in remote storage below that offset. The replay starts
+/// from the last undamaged producer snapshot in remote storage. If there is none, it starts from `at_start`, the state
+/// at the log start offset. Offsets that remote storage lacks are skipped.
 pub async fn producers_in_tier(
     remote: &RemoteLogManager,
     partition: &Partition,
@@ -27,8 +29,8 @@ pub async fn producers_in_tier(
     let (start, lineage) = (log.start_offset(), Lineage::new(&log.leader_epochs(), log.end_offset()));
     let below = Vec::from_iter(segments.live_from(&lineage, start).take_while(|it| it.first_offset < end));
     let mut producers = at_start.below(start.min(end));
-    // A snapshot describes the end of its segment. Use it only if that end is part of this log, and not of a log that
-    // has diverged.
+    // A producer snapshot describes the state at the end of its segment. Use it only if the segment's last record is
+    // part of this log. The segment may come from a replica whose log has diverged before that record.
     for live in below.iter().rev().filter(|it| it.last_offset == it.metadata.end_offset && it.last_offset < end) {
         let snapshot = SegmentReader::new(&store, &live.metadata).index(IndexKind::ProducerSnapshot).await?;
         if let Ok(stored) = Producers::from_snapshot(&snapshot, live.last_offset.plus(1), host::clock::now(), i64::MAX)

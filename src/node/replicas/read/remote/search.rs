@@ -61,7 +61,7 @@ impl<'a> Search<'a> {
         self.segments.live_from(&self.lineage, from).take_while(|it| it.first_offset < self.local_start)
     }
 
-    /// Reads the local log in a turn at its disk.
+    /// Reads the local log while holding a permit for its disk.
     async fn local<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Log) -> Result<T, ReadError> + Send + 'static,
@@ -171,8 +171,8 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Returns batches from the tier, starting at `offsets.start`, even for offsets that should also be on the disk. The
-/// result is empty if no remote segment has that offset.
+/// Reads batches from remote storage, starting at `offsets.start`, even if the local disk should have these offsets
+/// too. The result is empty if no remote segment has that offset.
 pub async fn copy_of(
     remote: &RemoteLogManager,
     partition: &Partition,
