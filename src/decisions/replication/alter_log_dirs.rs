@@ -46,8 +46,8 @@ pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep
     if future_end < current_start || future.start() > current_start {
         return FutureLogStep::StartAt(current_start);
     }
-    // The future log ends exactly where the current log starts, and its last records may be uncommitted. The current
-    // log has deleted the leader epochs that could confirm those records, so start over.
+    // Start over if the future log ends exactly where the current log starts, and its last records may be uncommitted.
+    // They cannot be checked for divergence, because the current log has deleted the leader epochs of those offsets.
     if future_end == current_start
         && future.high_watermark() < future_end
         && future.latest_epoch() != current.latest_epoch()
@@ -133,7 +133,8 @@ impl Promotion {
     }
 
     /// Returns the directory that the controller should assign to the replica. This is `None` until the
-    /// [`PromotionStep::Assign`] step. From then on it is the target, even before the logs are swapped.
+    /// [`PromotionStep::Assign`] step. From then on it is the target directory of the move, even before the future log
+    /// replaces the current one.
     pub fn directory(&self) -> Option<DirectoryId> {
         self.assigned.then_some(self.target)
     }

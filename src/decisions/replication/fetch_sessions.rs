@@ -33,11 +33,13 @@ pub const INITIAL_EPOCH: i32 = 0;
 pub const FINAL_EPOCH: i32 = -1;
 /// The session id for "no session".
 pub const INVALID_SESSION_ID: i32 = 0;
-/// A fetch refreshes the time of its session's last use only if that time is at least this many milliseconds old, or
-/// the session has changed its size.
+/// How old the recorded time of a session's last use must be, in milliseconds, before a fetch updates it. The update
+/// takes the lock of the whole cache, so most fetches skip it. A fetch that changes the session's size always makes the
+/// update.
 const TOUCH_MS: i64 = 1_000;
-/// The largest session whose next fetch is estimated by its last one. All resting partitions may become active at once,
-/// so a larger session is always expected to read all its partitions.
+/// Up to this number of partitions in a session, the next fetch is expected to read as many partitions as the last one.
+/// A larger session is always expected to read all its partitions, because the idle ones, which fetches leave out, may
+/// all become active at once.
 const MAX_SURPRISE: usize = 2_000;
 
 /// A topic as the request identifies it: by id since Fetch v13, by name in older versions.

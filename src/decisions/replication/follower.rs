@@ -103,7 +103,8 @@ pub struct Follower {
     errors: u32,
     /// The fetch offset of the last failure that was reported.
     stuck_at: Option<Offset>,
-    /// The offset at which the logs last diverged, and how many times in a row they have diverged there again.
+    /// The offset at which this log last diverged from the leader's, and how many more times in a row it has diverged
+    /// at that same offset.
     truncated_at: (Offset, u32),
     /// The earliest time of the first fetch after a truncation.
     resume_at: Option<Timestamp>,
@@ -212,8 +213,9 @@ impl Follower {
         self.is_held
     }
 
-    /// Keeps the partition out of all fetches, or lets it back in. A fetch tells the leader that this replica has every
-    /// record below the fetch offset, so hold a partition while its last records still have to be checked.
+    /// Keeps the partition out of all fetches, or lets it back in. Use this while the last records of the log still
+    /// have to be compared with the leader's. A fetch would tell the leader that this replica has all of the leader's
+    /// records below the fetch offset.
     pub fn set_held(&mut self, is_held: bool) {
         self.is_held = is_held;
     }
@@ -229,9 +231,10 @@ impl Follower {
     /// Decides what to do with the leader's response.
     pub fn on_response(&mut self, response: PartitionResponse, log: &impl LogView, backoff: Backoff) -> FollowerStep {
         match response {
-            // This log ends with records that may be uncommitted, and the leader has deleted the epochs that could
-            // confirm them. The leader may have had a transaction marker at those offsets instead. So start over, which
-            // discards the producer state together with the records.
+            // This log ends at or below the leader's log start offset, with records that may be uncommitted. The leader
+            // has deleted its epochs for those offsets, so it cannot tell whether the logs diverge. For example, the
+            // leader may have had a transaction marker there instead. So start over, which discards these records and
+            // the producer state that they built.
             PartitionResponse::Records { log_start }
                 if !self.is_matched && log.end() <= log_start && log.high_watermark() < log.end() =>
             {
@@ -285,12 +288,13 @@ impl Follower {
         self.state = self.resume_at.take().map_or(FetchState::Fetching, FetchState::Delayed);
     }
 
-    /// Resumes fetching without a truncation. Use this when the leader's epochs agree with this log, but the leader has
-    /// compacted away the committed records at the end of this log. The leader would report the same divergence again,
-    /// so fetches omit the last fetched epoch until the next append.
+    /// Resumes fetching without truncating, although the leader has reported a divergence. Use this when the only cause
+    /// is that the leader has compacted away the committed records at the end of this log, and the epochs agree
+    /// otherwise. To keep the leader from reporting the same divergence again, fetches omit the last fetched epoch
+    /// until the next append.
     ///
-    /// Omitting the epoch cannot hide a real divergence: a leader does not truncate its log within its epoch, and a new
-    /// leader epoch gets a new `Follower`.
+    /// Omitting the epoch cannot hide a real divergence. A leader does not truncate its log within its epoch, so no new
+    /// divergence can arise. And a new leader epoch gets a new `Follower`, which sends the epoch again.
     pub fn keep_tail(&mut self) {
         self.truncated(self.fetch_offset, None);
     }
@@ -326,7 +330,7 @@ impl Follower {
             FollowerStep::StartAt(start)
         } else if log.latest_epoch() > Some(self.leader_epoch) {
             // This log has an epoch above the current leader epoch. No leader has had that epoch yet, so a batch or the
-            // epoch cache is damaged.
+            // epoch cache is damaged. Truncate the records with that epoch, and fetch them again.
             FollowerStep::Truncate(log.end_of_epoch(self.leader_epoch).1.max(log.start()))
         } else {
             self.truncated(log.end(), log.latest_epoch());

@@ -39,7 +39,8 @@ pub struct Head {
     pub origin: Origin,
     /// An offset that the log had committed or synced before it became shorter. See [`Head::lost_end`].
     pub had: Option<Offset>,
-    /// The ranges of committed records that the replica has given up, in the order in which it gave them up.
+    /// The ranges of committed records that were lost for good, in the order in which the partition went on without
+    /// them.
     pub dropped: Vec<Dropped>,
 }
 
@@ -58,15 +59,16 @@ impl Dropped {
     /// How long a loss is reported to operators, in milliseconds.
     const REPORTED_MS: u64 = 24 * 3_600_000;
 
-    /// Returns true while the loss should be reported. A time far in the future comes from a wrong clock, and does not
-    /// count as recent.
+    /// Returns true for 24 hours after the records were dropped, while the loss should be reported. If `at` is more
+    /// than 24 hours in the future, it comes from a wrong clock, and does not count as recent.
     pub fn is_recent(&self, now: Timestamp) -> bool {
         now.0.abs_diff(self.at.0) < Self::REPORTED_MS
     }
 }
 
 impl Head {
-    /// Returns the offset that a log ending at `end` must reach to regain its lost records, or `None` if it lacks none.
+    /// If the log has lost its newest records, returns the offset at which they ended. Returns `None` if the log, which
+    /// now ends at `end`, has lost none or has reached that offset again.
     pub fn lost_end(&self, end: Offset) -> Option<Offset> {
         self.had.filter(|had| end < *had)
     }
@@ -79,8 +81,9 @@ impl Head {
         }
     }
 
-    /// Notes that the records from `offset` on are removed. If committed records are among them, the log becomes short.
-    /// `uncommitted` runs from the high watermark to the log end offset before the removal.
+    /// Notes a truncation to `offset`. If that removes committed records, remembers how far they went, so that
+    /// [`Head::lost_end`] reports the loss. `uncommitted` runs from the high watermark to the log end offset before the
+    /// truncation.
     pub fn cut(&mut self, offset: Offset, uncommitted: Range<Offset>) {
         // Forget an earlier loss if the log has since regained those offsets, so that it does not count again.
         self.had = self.lost_end(uncommitted.end);
@@ -120,8 +123,8 @@ impl Head {
 /// The initial state of a log that starts over.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Beginning {
-    /// The log start offset. It is below the [base](Beginning::base) if the remote tier has the records in between. It
-    /// is above the base if the log starts inside `first_batch`.
+    /// The log start offset. It can differ from the [base offset](Beginning::base) of the first local segment. It is
+    /// lower if remote storage has the records in between, and higher if the log starts inside `first_batch`.
     pub start: Offset,
     /// Why the log starts there.
     pub origin: Origin,
@@ -183,8 +186,8 @@ impl Beginning {
         let mut epochs = EpochCache::from_checkpoint(&String::from_utf8_lossy(checkpoint))?;
         epochs.truncate_from_end(remote.end);
         epochs.truncate_from_start(remote.start);
-        // The broker that uploaded the segment may have had a higher log start offset than the current leader. Its
-        // checkpoint then begins later, and so does this log.
+        // The broker that uploaded the segment may have had a higher log start offset than the current leader. The
+        // segment's epoch checkpoint then begins above `remote.start`. Start this log where the checkpoint begins.
         let start = match epochs.earliest() {
             Some((_, first)) if first < remote.end => first,
             _ => return Err(TierStateError::NoEpoch(remote)),
@@ -194,8 +197,9 @@ impl Beginning {
         Ok(Self { start, epochs, ..Self::after(producers) })
     }
 
-    /// Marks this as the beginning of a mirror's copy, which has skipped the earlier offsets. Its start offset is then
-    /// no evidence that those offsets were committed.
+    /// Marks this as the beginning of a log that a mirror copies, and that has jumped over the earlier offsets.
+    /// Normally a log's start offset proves that all earlier offsets were committed, because only committed records are
+    /// deleted. For this log it does not.
     pub fn skipped(self) -> Self {
         Self { origin: Origin::Skipped, ..self }
     }

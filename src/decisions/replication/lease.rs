@@ -1,16 +1,18 @@
 //! Decides whether a leader may acknowledge records that its followers lack (acks=1 and acks=0).
 //!
-//! The voters can replace a silent broker long before its session expires. A record written with acks=1 may exist only
-//! on that broker, so an early failover could lose records that Apache Kafka would keep. Leases prevent this:
+//! The voters (the controllers) can replace a broker that has gone silent long before its session expires. A record
+//! written with acks=1 may exist only on that broker, so such an early failover could lose records that Apache Kafka
+//! would keep. Leases prevent this:
 //!
 //! - In its pings to the voters, a broker *claims* the topics that get such writes. The controller lets the broker lead
 //!   a claimed topic until its session expires, as Kafka's controller does.
-//! - A voter's answer to a ping is a short *grant*: for that time, the voter will not report the broker as silent.
-//! - The broker has the *lease* on a topic while the active controller's grant lasts, and the voters without a grant
-//!   for the claim are no majority. Only then does the broker acknowledge records on its own.
+//! - A voter's answer to a ping is a *grant*: a promise not to report the broker as silent for a short time.
+//! - The broker has the *lease* on a topic while two things hold. It has a current grant from the active controller.
+//!   And the voters from which it has no current grant for the claim are too few to form a majority. Only with the
+//!   lease does the broker acknowledge records without waiting for its followers.
 //!
-//! So a pause or a network partition that ends within the session loses no records. In a longer one, the grants run
-//! out, which limits the loss.
+//! So a pause or a network partition that ends before the broker's session expires loses no records. In a longer one,
+//! the grants run out and the broker stops acknowledging on its own, which limits the loss.
 //!
 //! For example, broker 4 leads `orders`, the voters are 1, 2 and 3, and the silence timeout is 1.25 s:
 //!
@@ -33,8 +35,8 @@ use model::{LeaderEpoch, NodeId, Offset, Timestamp, TopicId};
 const CLAIM_MS: i64 = 60_000;
 /// A broker with more claims than this claims all topics instead, so that its pings stay small.
 const MAX_CLAIMS: usize = 256;
-/// A grant is this much shorter than the silence timeout, because a voter counts silence in ticks and may start
-/// counting this much too early.
+/// A broker relies on a voter's answer for the silence timeout minus this margin. The voter measures silence in ticks,
+/// so it may start counting this much too early, and report the broker that much sooner.
 const MARGIN_MS: i64 = 250;
 const FOR_EVER: Timestamp = Timestamp(i64::MAX);
 const NEVER: Timestamp = Timestamp(i64::MIN);
@@ -46,7 +48,8 @@ pub enum Answer {
     ReportsNoSilence,
     /// The voter considers this broker fenced.
     Fenced,
-    /// The voter will not report this broker as silent before the timeout, and any such report will include the claims.
+    /// The voter promises not to report this broker as silent before the timeout. If it reports the broker later, the
+    /// report will list the topics that the broker has claimed for acks=1 writes.
     Grant {
         /// The voter's `ottla.broker.silence.timeout.ms`.
         timeout_ms: i64,
@@ -66,11 +69,11 @@ pub struct Lease {
     voters: BTreeMap<NodeId, Voter>,
     /// How many voters must report a silence before this broker can be replaced early.
     majority: usize,
-    /// The active controller, with its epoch. Its own grant is always needed, because it can let the session expire
-    /// without the other voters.
+    /// The active controller, with its epoch. A lease always needs a current answer from this voter, because the active
+    /// controller can expire the broker's session without a majority of the voters.
     controller: Option<(LeaderEpoch, NodeId)>,
-    /// True while this broker has asked to be fenced, and may not know the outcome yet. It has no lease during that
-    /// time.
+    /// True while this broker has asked the controller to fence it. It may have been fenced already without knowing, so
+    /// during that time it has no lease, and does not acknowledge writes on its own.
     is_given_up: bool,
 }
 
@@ -85,8 +88,9 @@ struct Claim {
 struct Voter {
     granted_until: Timestamp,
     version: i64,
-    /// The metadata offset that this broker must apply before it accepts the voter's next grant. The broker may have
-    /// been replaced while it had no grant, and the metadata up to this offset would show that.
+    /// Set when this voter answers again after its last grant had run out. Another leader may have been elected in
+    /// between, and the metadata up to this offset would show that. So this broker accepts no new grant from the voter
+    /// until it has applied the metadata up to this offset.
     awaited_offset: Option<Offset>,
 }
 
@@ -127,8 +131,9 @@ impl Lease {
         self.is_given_up = is_given_up;
     }
 
-    /// Ends the claims of topics that have had no such write for a minute, or for twice `replica.lag.time.max.ms` if
-    /// that is longer. By then, each follower either has the last record or has left the ISR.
+    /// Stops claiming the topics that have had no write with acks=1 or acks=0 for a minute, or for twice
+    /// `replica.lag.time.max.ms` if that is longer. By then, each follower either has the last such record or has left
+    /// the ISR, so an early failover cannot lose it.
     pub fn expire_claims(&mut self, now: Timestamp, lag_max_ms: i64) {
         let before = self.claims.len();
         self.claims.retain(|_, claim| now.ms_since(claim.used_at) < CLAIM_MS.max(lag_max_ms.saturating_mul(2)));
@@ -142,13 +147,15 @@ impl Lease {
         (topics, self.version)
     }
 
-    /// Returns true if enough voters have granted the claim of a topic, even if their grants have since run out. This
-    /// broker then stays the topic's leader until its session expires.
+    /// Returns true if this broker stays the topic's leader until its session expires, even if it goes silent. That
+    /// holds once enough voters have confirmed that the topic gets acks=1 writes, even if their grants have since run
+    /// out.
     pub fn keeps(&self, topic: TopicId) -> bool {
         self.claims.get(&topic).is_some_and(|claim| self.end_for(claim.version) > NEVER)
     }
 
-    /// Returns true if no topic has a lease: most voters, or the active controller, may have stopped hearing this broker.
+    /// Returns true if this broker has no lease for any topic. That means that a majority of the voters, or the active
+    /// controller, have not answered its pings lately, and so may consider it silent.
     pub fn has_lapsed(&self, now: Timestamp) -> bool {
         self.end_of_lease(0) <= now
     }

@@ -44,8 +44,8 @@ pub struct Producers {
     verifications: BTreeMap<ProducerId, Verification>,
     /// Unknown producers that were asked to send a batch again. Only the leader has them.
     newcomers: BTreeMap<ProducerId, newcomers::Newcomer>,
-    /// Samples of the log end offset over time, oldest first, to find idle producers. Empty unless the broker holds
-    /// many producers.
+    /// Samples of the log end offset over time, oldest first. They show how long ago a producer's last batch was
+    /// written, and so which producers are idle. Empty unless the broker holds many producers.
     ends: Vec<forgetting::EndAt>,
     /// The offset after the last batch in this state.
     end_offset: Offset,
@@ -154,13 +154,13 @@ impl Producers {
     }
 
     /// Returns the producer state for a replica that lacks all batches below `offset`, and will fetch the later ones.
-    /// The result has no open transactions. On that replica, a transaction begins with the first of its batches that
-    /// the replica fetches.
+    /// The result has no open transactions. If a transaction is still open at `offset`, that replica treats it as
+    /// beginning with the first of its batches that the replica fetches.
     pub fn below(&self, offset: Offset) -> Self {
         let producers = self.producers.iter().filter_map(|(id, entry)| {
             let batches = Vec::from_iter(entry.batches.iter().copied().filter(|batch| batch.last_offset < offset));
-            // Keep a producer only if it has a batch below `offset`, because only then is its epoch certain. An epoch
-            // that comes from a later marker may still be truncated away.
+            // Keep a producer only if it has a batch below `offset`, because only then is its producer epoch certain.
+            // Otherwise the epoch may come from a marker above `offset`, and that marker may still be truncated away.
             let entry = ProducerStateEntry { transaction: None, coordinator_epoch: -1, batches, ..*entry };
             (!entry.batches.is_empty()).then_some((*id, entry))
         });

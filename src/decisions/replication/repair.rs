@@ -37,8 +37,8 @@ pub struct Usable {
 }
 
 impl Wanted {
-    /// Returns the usable prefix of `bytes`, which were read from the first wanted offset on. Returns `None` if no
-    /// batch is usable.
+    /// Returns the leading batches of `bytes` that may replace the missing records, or `None` if no batch may. `bytes`
+    /// must have been read from the first missing offset on.
     pub fn usable(&self, bytes: &[u8]) -> Option<Usable> {
         let Range { start, end } = self.offsets;
         let mut usable = Usable { bytes: 0, offsets: start..start };
@@ -46,9 +46,9 @@ impl Wanted {
         while let Some(batch) = batches.next().filter(|batch| usable.offsets.end < end && is_intact(batch)) {
             let (base, next) = (batch.base_offset(), batch.next_offset());
             let is_first = usable.bytes == 0;
-            // The checksum does not cover the base offset, so a gap may really be a damaged base offset. Such a batch
-            // would overlap the next one. The last of several batches has no successor to compare with, so if it
-            // follows a gap, it is left for the next request.
+            // The checksum does not cover the base offset, so what looks like an offset gap may really be a damaged
+            // base offset. A batch with such damage would overlap the next batch, so compare the two. The last of
+            // several batches has no next one. If it follows a gap, leave it for the next request.
             let is_confirmed = batches.peek().map_or(is_first, |after| after.base_offset() >= next);
             let is_placed = match base.cmp(&usable.offsets.end) {
                 std::cmp::Ordering::Equal => true,

@@ -59,8 +59,8 @@ impl Throttle {
         self.bound = bytes_per_second;
     }
 
-    /// As [`Throttle::record`], for the bytes of one fetch response. Bytes in excess of the quota are [carried
-    /// over](debt) when their sample expires.
+    /// As [`Throttle::record`], for the bytes of one fetch response. Bytes in excess of the quota are not forgotten
+    /// when their sample window expires: they are [carried over](debt), and delay later responses.
     pub fn record_response(&mut self, fetcher: FetcherId, bytes: usize, now: Timestamp) {
         self.record(bytes, now);
         // A quota of 0 would never pay a debt off.

@@ -17,7 +17,8 @@ use model::{Offset, Timestamp};
 
 use super::{FetchContext, FetchSessions, Kind, PartitionKey, SessionPartition};
 
-/// A partition without news: the last response of its session left it out, and no request has named it since.
+/// A partition that had nothing new for the client: the last response of its fetch session left it out, and no request
+/// has named it since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quiet {
     /// The partition.
@@ -36,14 +37,16 @@ impl FetchSessions {
         self.get(context.session_id()).map_or(0, |session| session.lock().rests_over(now))
     }
 
-    /// Updates the list of partitions that an incremental fetch reads.
+    /// Updates the list of partitions that an incremental fetch reads, so that idle partitions are left out for a while
+    /// (they *rest*).
     ///
-    /// First, the partitions in `changed` and those whose rest is over at `now` are added to the list. Then
-    /// `rest_until` is called for each quiet partition. If it returns a time, fetches leave the partition out until
-    /// then. The caller must watch a resting partition, and pass it in `changed` when it changes.
+    /// First, the partitions in `changed`, and those whose rest is over at `now`, are put back on the list. Then
+    /// `rest_until` is called for each partition that had nothing new in the last fetch. If it returns a time, fetches
+    /// leave the partition out until then. The caller must watch a resting partition, and pass it in `changed` when it
+    /// changes.
     ///
-    /// A consumer's partition is always read once between two rests. That read detects what the caller does not watch,
-    /// for example that the consumer has lost its right to read the topic.
+    /// A consumer's partition is always read once between two rests. That read detects changes that the caller does not
+    /// watch for, for example that the consumer has lost its right to read the topic.
     pub fn rest(
         &self,
         context: &mut FetchContext,

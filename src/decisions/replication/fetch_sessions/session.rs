@@ -164,8 +164,9 @@ impl FetchSession {
         must
     }
 
-    /// Returns the partitions that could rest. The first partition in the read order never rests, because a fetch
-    /// without partitions would return at once instead of waiting.
+    /// Returns the partitions that had nothing new in the last fetch, and so could be left out of the next ones. The
+    /// first partition in the read order is never left out, because a fetch without partitions would return at once
+    /// instead of waiting.
     pub(super) fn quiet(&self) -> Vec<Quiet> {
         let quiet = self.by_position.values().skip(1).filter(|cached| cached.is_quiet);
         let describe = |cached: &CachedPartition| Quiet {
@@ -202,8 +203,9 @@ impl FetchSession {
         self.rest_ends.iter().take_while(|(until, _)| *until <= now).count()
     }
 
-    /// Ends the rests that are over at `now`. If all partitions would still rest, also ends the rest that runs out
-    /// next. With `must_read`, these partitions are read before they can rest again.
+    /// Puts idle partitions back into the fetches if their time of being left out (their *rest*) is over at `now`. A
+    /// fetch needs at least one partition, so if there would be none, also puts back the one whose rest ends next. With
+    /// `must_read`, these partitions are read once before they can rest again.
     pub(super) fn end_rests(&mut self, now: Timestamp, must_read: bool) {
         while let Some(&(until, position)) = self.rest_ends.first()
             && (until <= now || self.by_position.is_empty())

@@ -182,17 +182,18 @@ impl Fetcher {
         self.session.on_response(status)
     }
 
-    /// Returns true if so many partitions have changed that the fetch in flight should be abandoned. That requires a
-    /// new session, whose first request lists all partitions again. So if only a few of several thousand partitions
-    /// have changed, it is cheaper to wait for the response.
+    /// Returns true if so many partitions have changed that the fetch in flight should be abandoned. Abandoning it
+    /// requires a new session, whose first request lists all partitions again. So if only a few of several thousand
+    /// partitions have changed, it is cheaper to wait for the response.
     pub fn is_worth_a_new_session(&self) -> bool {
         const CHEAP: usize = 2_000;
         self.sent.len() <= CHEAP + 4 * self.changed.len()
     }
 
-    /// Returns how long to wait for the fetch in flight when only a few partitions have changed. With the default
-    /// `replica.fetch.wait.max.ms`, the leader responds within this time. The time grows with the number of partitions:
-    /// a busy leader needs longer to read them, and abandoning the fetch would only make it read them all again.
+    /// Returns how long to wait for the fetch in flight before abandoning it, when only a few partitions have changed.
+    /// With the default `replica.fetch.wait.max.ms`, the leader responds within this time. The time grows with the
+    /// number of partitions, because a busy leader needs longer to read them. Abandoning the fetch would only make it
+    /// read them all again.
     pub fn patience(&self) -> Duration {
         const PARTITIONS_PER_MS: u64 = 5;
         Duration::from_millis(700 + self.sent.len() as u64 / PARTITIONS_PER_MS)

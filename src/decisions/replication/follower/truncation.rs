@@ -27,10 +27,11 @@ pub struct Truncation {
 pub enum LogKind {
     /// An ordinary log. Replicas with the same records have the same leader epochs.
     Plain,
-    /// A compacted log. If the leader copied the log after a compaction, it lacks the epochs that had no record left.
+    /// A compacted log. The leader may lack some epochs without having lost records: if it replicated the log after a
+    /// compaction, it never saw the epochs whose records were all removed.
     Compacted,
-    /// A mirror's copy. The source cluster has the records and decides what the log contains, so a truncation loses
-    /// nothing.
+    /// A log that a mirror copies from another cluster. That cluster has the records and decides what the log contains,
+    /// so a truncation loses nothing.
     Mirrored,
 }
 
@@ -39,9 +40,11 @@ pub enum LogKind {
 pub enum Cost {
     /// Only uncommitted records, or records that the follower will fetch again.
     Nothing,
-    /// The committed records at these offsets, which the election of another leader can still save. The follower keeps
-    /// them and objects to the truncation, until the controller overrules it. The range is empty if the follower has
-    /// already deleted these records, in which case the leader would bring deleted offsets back.
+    /// The follower would lose the committed records at these offsets, but electing another leader can still save them.
+    /// So the follower refuses to truncate, unless the controller decides that it must.
+    ///
+    /// The range is empty if the follower has already deleted these records. The truncation is still harmful then,
+    /// because the leader would bring back offsets that were deleted.
     Avoidable(Range<Offset>),
     /// The committed records at these offsets. The leader has already committed other records in their place.
     Unavoidable(Range<Offset>),
@@ -51,7 +54,8 @@ impl Truncation {
     /// Returns what `log` would lose.
     pub fn cost(&self, log: &impl LogView, kind: LogKind) -> Cost {
         let committed = log.high_watermark();
-        // No leader has had an epoch above the current one. If this log has one, the fault is in this log.
+        // No leader has had an epoch above the current one. So if this follower's log has such an epoch, the damage is
+        // in this log, not in the leader's.
         let has_damaged_epoch = log.latest_epoch() > Some(self.leader_epoch);
         let may_have_all = match kind {
             LogKind::Plain => has_damaged_epoch && self.leader_end >= committed,

@@ -68,9 +68,12 @@ impl Leader {
 
     /// Returns `min.insync.replicas`, limited to the number of replicas.
     ///
-    /// Unlike in Kafka, a replica that a reassignment adds counts only once it has been in sync. Otherwise adding a
-    /// replica could raise the minimum and stop writes. This is also safe under Kafka's controller: an eligible leader
-    /// replica (ELR) always counts, so nothing is committed while the partition has one.
+    /// Unlike in Kafka, a replica that a reassignment adds is counted only once it has been in sync. Otherwise adding a
+    /// replica could raise the minimum and stop writes.
+    ///
+    /// This is also safe under Kafka's controller, which relies on nothing being committed while a partition has an
+    /// eligible leader replica (ELR). Such a replica is always counted, but is outside the ISR, so the ISR is below the
+    /// minimum as long as the partition has one.
     pub fn effective_min_isr(&self) -> usize {
         self.min_insync.min(self.followers.len().saturating_sub(self.newcomers.len()) + 1)
     }

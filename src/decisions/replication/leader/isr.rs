@@ -150,8 +150,9 @@ impl Leader {
         Some(self.propose(isr, None, brokers))
     }
 
-    /// Proposes an ISR without `followers`, which are known to be unable to fetch, provided that enough replicas stay.
-    /// It removes all of them or none, because the high watermark would still wait for any that stayed.
+    /// Proposes an ISR without `followers`, which are known to be unable to fetch. If too few replicas would stay,
+    /// proposes nothing. Removing only some of these followers would not help, because the high watermark would still
+    /// wait for the others.
     pub fn evict(&mut self, followers: &[NodeId], cause: Eviction, brokers: &impl BrokerView) -> LeaderEffects {
         let isr = Vec::from_iter(self.isr.iter().copied().filter(|id| !followers.contains(id)));
         let is_enough = match cause {
@@ -191,8 +192,9 @@ impl Leader {
         let epoch_of = |id: NodeId| match id == self.broker_id {
             true => brokers.registered(id),
             // Send broker epoch -1 for a follower that has not fetched from this leader yet. The controller then cannot
-            // check the follower's broker epoch, but this is safe. If the controller has already removed the follower
-            // from the ISR, this change carries a stale partition epoch and is rejected.
+            // check the follower's broker epoch. Even so, this cannot bring back a follower that the controller has
+            // removed from the ISR: the removal has raised the partition epoch, so this change would be rejected as
+            // stale.
             false => self.followers.get(&id).and_then(Progress::broker_epoch),
         };
         let isr = isr.into_iter().map(|id| (id, epoch_of(id).unwrap_or(BrokerEpoch(-1)))).collect();

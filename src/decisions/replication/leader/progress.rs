@@ -62,8 +62,8 @@ impl Progress {
         *self = Self { leader_end, fetched_at: since, caught_up_at: since, ..*self };
     }
 
-    /// Forgets that this follower was caught up. Outside the ISR, it then does not hold back the high watermark until
-    /// it catches up again.
+    /// Forgets that this follower was caught up. The high watermark waits for a caught-up follower even if it is
+    /// outside the ISR. After this call, it does not wait for this follower until the follower catches up again.
     pub(super) fn forget_catching_up(&mut self) {
         self.fetched_at = LONG_AGO;
         self.caught_up_at = LONG_AGO;

@@ -1,5 +1,6 @@
-//! The stop record: the batch that ends a mirror's copy. The producer ids before this batch come from the source
-//! cluster. This cluster hands out the same ids to other producers, so the batch clears the producer state.
+//! The stop record: the batch that a mirror appends to a partition when it stops copying it from the source cluster.
+//! The producer ids before this batch come from the source cluster. This cluster hands out the same ids to other
+//! producers, so the stop record clears the producer state, to keep the two from being confused.
 //!
 //! The stop record is a control batch without a producer id. Its base sequence field holds the distance from the
 //! leader's log start offset to the batch.
@@ -27,11 +28,12 @@ pub fn end_of_mirror(start: Offset, offset: Offset, timestamp: Timestamp) -> Res
 }
 
 impl Producers {
-    /// Applies a stop record: forgets all producers, except those with an open transaction that still has records in
-    /// the leader's log.
+    /// Applies the stop record that ends the mirroring of a partition. Forgets all producers, except those with an open
+    /// transaction that still has records in the leader's log.
     ///
-    /// The leader has aborted all transactions that it knew. It may not have known a transaction whose records were all
-    /// deleted, so such a transaction is dropped here. Any other must stay open, or its records would appear committed.
+    /// Before the stop record, the leader has aborted all open transactions that it knew of. But it may not have known
+    /// of a transaction whose records it had all deleted, so such a transaction is dropped here. A transaction that
+    /// still has records must stay open, or those records would appear committed.
     pub(super) fn end_mirror(&mut self, batch: &BatchInfo, offset: Offset) {
         let start = if batch.base_sequence.0 < 0 { Offset(0) } else { offset.plus(-i64::from(batch.base_sequence.0)) };
         self.producers.retain(|_, entry| {

@@ -1,16 +1,19 @@
-//! Forgets producers before `producer.id.expiration.ms`, for a broker that holds too many.
+//! Forgets idle producers sooner than `producer.id.expiration.ms`, to save memory on a broker that has too many.
 //!
 //! If a forgotten producer retries a batch, the batch is stored twice. So only producers that have been idle for a long
-//! time may be forgotten. Record timestamps do not show who is idle, because a backfill writes old timestamps. A
-//! running log therefore notes its end offset from time to time. Producers with an open transaction are never
-//! forgotten.
+//! time may be forgotten, and never one with an open transaction.
+//!
+//! Record timestamps do not show who is idle, because a backfill writes old timestamps. Instead, the log notes its end
+//! offset from time to time. If the log ended at offset 500 an hour ago, a producer whose last batch is below 500 has
+//! been idle for at least an hour.
 
 use model::{Offset, ProducerId, Timestamp};
 
 use super::Producers;
 
-/// In a state that was rebuilt from the log, a producer counts as idle only if this many producers that wrote after it
-/// look idle too.
+/// After the producer state was rebuilt from the log, only record timestamps show which producers are idle, and a
+/// single producer's timestamps may be wrong. So a producer counts as idle only if this many producers that wrote after
+/// it look idle too.
 const LATER_PRODUCERS: usize = 100;
 
 /// The end offset that a log had at a given time, by a monotonic clock.
@@ -31,8 +34,9 @@ impl Producers {
         self.producers.contains_key(&id)
     }
 
-    /// Notes that all batches so far were written before `uptime`. Of the notes that are at least `idle_ms` old, only
-    /// the newest is kept, because the older ones are no longer needed to find idle producers.
+    /// Takes a sample of the log end offset: all batches so far were written before `uptime`. Of the samples that are
+    /// at least `idle_ms` old, only the newest is kept, because it alone shows which producers have been idle for that
+    /// long.
     pub fn note_time(&mut self, uptime: Timestamp, idle_ms: i64) {
         if self.producers.is_empty() {
             self.ends = Vec::new();
@@ -52,16 +56,16 @@ impl Producers {
         let Some(note) = self.ends.iter().rfind(|note| uptime.ms_since(note.uptime) >= idle_ms) else { return };
         self.producers.retain(|_, entry| {
             let has_recent_batch = entry.last().is_some_and(|last| last.last_offset >= note.end);
-            // The offset of a marker is not stored, so use its timestamp. That is reliable, because it comes from a
-            // broker's clock.
+            // The state does not store the offset of a producer's last marker, so judge the marker's age by its
+            // timestamp. Unlike a record's timestamp, that is reliable, because it comes from a broker's clock.
             let has_recent_marker = entry.coordinator_epoch >= 0 && now.ms_since(entry.last_timestamp) < idle_ms;
             entry.transaction.is_some() || has_recent_batch || has_recent_marker
         });
     }
 
     /// Drops all but the latest `max` producers, once their number exceeds `max` by a quarter. Producers with an open
-    /// transaction stay, and do not count. A replay of the log needs this limit, because it finds all the producers
-    /// that the running log had forgotten.
+    /// transaction stay, and do not count. This bounds the memory while the state is rebuilt from the log, because the
+    /// log still has the batches of all the producers that were forgotten earlier.
     pub fn keep_latest(&mut self, max: usize) {
         let without_transaction = self.producers.len().saturating_sub(self.ongoing.len());
         if without_transaction <= max.saturating_add(max / 4) {
@@ -75,10 +79,11 @@ impl Producers {
     }
 
     /// Forgets idle producers as [`Producers::forget_idle`] does, but by record timestamps. This is for a state that
-    /// was rebuilt from the log, and so has no notes.
+    /// was rebuilt from the log, and so has no samples from [`Producers::note_time`].
     ///
     /// One producer's old timestamp proves nothing, because the producer may be writing a backfill. So a producer is
-    /// forgotten only if all producers that wrote before it look idle too, and so do the next [`LATER_PRODUCERS`] after it.
+    /// forgotten only if other producers look idle too: all that wrote before it, and the first [`LATER_PRODUCERS`]
+    /// that wrote after it.
     pub fn forget_by_timestamps(&mut self, now: Timestamp, idle_ms: i64) {
         let Some(newest) = self.producers.values().map(|entry| entry.last_timestamp).max() else { return };
         let end = newest.min(now);

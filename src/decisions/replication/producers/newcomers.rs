@@ -19,7 +19,8 @@ pub(super) struct Newcomer {
 }
 
 impl Producers {
-    /// Refuses the batches of an unknown producer until it sends sequence number 0, or its oldest batch a second time.
+    /// Refuses the batches of an unknown producer until it is clear that no earlier batch is still on its way. That is
+    /// clear if the batch has sequence number 0, or if the producer sends its oldest refused batch a second time.
     pub fn admit(&mut self, batch: &BatchInfo, leader_epoch: LeaderEpoch, now: Timestamp) -> Result<(), ProducerError> {
         let (id, sequence) = (batch.producer_id, batch.base_sequence);
         if !batch.has_producer() || self.producers.contains_key(&id) {

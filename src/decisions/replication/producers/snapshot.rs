@@ -97,10 +97,12 @@ impl Producers {
         Ok(state)
     }
 
-    /// Checks whether `batch` could be a retry of a batch that is missing from this state, because Apache Kafka's
-    /// snapshots hold only each producer's last batch. If so, returns the offset below which to search the log for the
-    /// original. The search is needed, because the producer's first append may also have come after this sequence
-    /// number.
+    /// Checks whether `batch` could be a retry of a batch that this state does not know. That can happen after loading
+    /// a snapshot of Apache Kafka, which holds only each producer's last batch. If so, returns the offset below which
+    /// to search the log for the original.
+    ///
+    /// An old sequence number alone does not prove that the batch is a duplicate. The producer's first batch in this
+    /// log may have had a later sequence number, in which case `batch` was never appended.
     pub fn omitted_below(&self, batch: &BatchInfo) -> Option<Offset> {
         let entry = self.producers.get(&batch.producer_id)?;
         let oldest = entry.batches.first()?;

@@ -1,8 +1,9 @@
 //! The *debt* of a throttle: the bytes in excess of the quota, which are carried over from one window to the next.
 //!
-//! When a throttle becomes free, all fetchers get a response at once. For example, with a quota of 1 MiB/s and a window
-//! of 11 seconds, four responses of 6 MiB are 13 MiB more than the window allows. If that excess were forgotten when
-//! its sample expires, the rate would stay at 2.2 MiB/s. So the fetchers also wait until the excess is paid off.
+//! As soon as the rate is within the quota again, all fetchers get a response at once, and together they can overshoot
+//! it by far. For example, a quota of 1 MiB/s allows 11 MiB in a window of 11 seconds, so four responses of 6 MiB are
+//! 13 MiB too much. If that excess were forgotten after 11 seconds, the same burst would repeat, and the rate would
+//! stay at 2.2 MiB/s. So the fetchers also wait until the excess is paid off.
 //!
 //! In-sync replicas count against a throttle, but the throttle never stops them. Their excess could therefore grow
 //! without bound, and would block a lagging replica long after their traffic has ended. So the excess is capped at one
