@@ -194,8 +194,9 @@ impl<M: CoordinatorShard> Coordinator<M> {
     pub(crate) fn send(self: &Arc<Self>, request: M::Request) -> Result<PendingReply<M>, ErrorCode> {
         let token = self.last_token.fetch_add(1, Ordering::Relaxed) + 1;
         let event = M::request_event(token, request);
-        // A write to a stalled disk would block this task, and with it the client's connection. If another replica can
-        // take over, the client must be able to learn of that, so queue the event for a separate task.
+        // If the partition has other in-sync replicas, queue the event for a separate task. Handling it here could
+        // block this task on a stalled disk, and with it the client's connection. The client then could not learn that
+        // another replica has taken over.
         let is_replicated = self.partition.isr_size() > 1;
         let locked = if is_replicated { None } else { self.lock_if_idle(&event)? };
         let Some((mut core, turn)) = locked else {
@@ -219,9 +220,11 @@ impl<M: CoordinatorShard> Coordinator<M> {
         Ok(PendingReply::Later(receiver))
     }
 
-    /// Sends an event that has no reply. If the coordinator is still loading, the event is dropped. This is safe,
-    /// because the `initial_events` of [`Coordinator::load`] bring the state machine up to date afterwards. The event
-    /// is always queued, because the caller serves all coordinators and must not wait for the disk of any one of them.
+    /// Sends an event that has no reply. The event is always queued instead of being processed at once, because the
+    /// caller serves all coordinators and must not wait for the disk of any one of them.
+    ///
+    /// If the coordinator is still loading, the event is dropped. This is safe, because the `initial_events` of
+    /// [`Coordinator::load`] bring the state machine up to date afterwards.
     pub fn notify(self: &Arc<Self>, event: M::Event) {
         if !self.has_resigned() {
             self.enqueue(Job::Event(event, None));
@@ -296,8 +299,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Processes the queued events. They run in this task as long as they are cheap. From the first one that is not,
-    /// the rest run on a blocking thread. Returns false if that thread has panicked.
+    /// Processes the queued events. Cheap events run in this task. As soon as an event is expensive, that event and all
+    /// later ones run on a blocking thread. Returns false if that thread has panicked.
     async fn drain_backlog(self: &Arc<Self>) -> bool {
         while self.run_cheap_job() {
             host::task::consume_budget().await;
