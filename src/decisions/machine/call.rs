@@ -1,8 +1,9 @@
 //! Pairs each request of a state machine with the type of its reply.
 //!
 //! A machine takes one enum of requests and returns one enum of responses, so that a single runtime can drive it.
-//! [`calls!`](crate::calls) declares both enums from one table. The code on either side of the runtime holds a
-//! [`ForCall`] for each request, so the compiler rejects a reply of the wrong type.
+//! [`calls!`](crate::calls) declares both enums from one table. The enums alone would allow any response to any
+//! request. So both the sender of a request and the machine hold a [`ForCall`], which remembers the request's type, and
+//! the compiler rejects a reply of the wrong type.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -20,7 +21,7 @@ pub trait Call<Request, Response>: Into<Request> + 'static {
     /// Unwraps a reply. Returns `None` for the response to another kind of request.
     fn try_reply(response: Response) -> Option<Self::Reply>;
 
-    /// Unwraps the response that came back with this request's token.
+    /// Unwraps the response to this request. The runtime matches responses to requests by a token.
     ///
     /// # Errors
     /// UNKNOWN_SERVER_ERROR if the runtime has mixed up its tokens.
@@ -31,7 +32,8 @@ pub trait Call<Request, Response>: Into<Request> + 'static {
     }
 }
 
-/// A value that belongs to a request of type `C`, such as its token or its pending reply. It has the size of the value.
+/// A value that belongs to a request of type `C`, such as the request's token or its pending reply. `C` exists only at
+/// compile time, so the wrapper takes no extra space.
 pub struct ForCall<C, T>(T, PhantomData<fn() -> C>);
 
 impl<C, T> ForCall<C, T> {

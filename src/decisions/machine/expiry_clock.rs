@@ -10,8 +10,9 @@ const PROBATION_MS: i64 = 66 * 60_000;
 
 /// Follows the wall clock, but accepts a forward jump only after it has lasted for an hour.
 ///
-/// So if the system time is set too far ahead and then corrected, nothing expires. Using only the steady clock would
-/// not work: it catches up slowly, so after a machine has slept for a week, the steady clock is behind for ten weeks.
+/// So if the system time is set too far ahead and then corrected, nothing expires too early. The steady clock, which
+/// never jumps, would not do on its own. It catches up with the wall clock by running only 10 % fast, so after a
+/// machine has slept for a week, it is behind for ten weeks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ExpiryClock {
     /// How far the wall clock is believed to be ahead of the steady clock.
@@ -20,8 +21,8 @@ pub struct ExpiryClock {
     now: Option<Timestamp>,
 }
 
-/// A lead of the wall clock over the steady clock that is not believed yet. `ms` is the smallest lead that was seen
-/// since the steady time `since`.
+/// A forward jump of the wall clock that has not lasted long enough to be accepted. Ever since the steady clock showed
+/// `since`, the wall clock has been at least `ms` milliseconds ahead of it.
 #[derive(Clone, Copy, Debug)]
 struct Lead {
     ms: i64,
