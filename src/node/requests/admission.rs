@@ -74,15 +74,16 @@ impl Admission {
     }
 }
 
-/// Returns true if a request asks for a listing that may be abandoned once its client has disconnected. `request`
-/// includes the header. Metadata is never abandoned, because it may create topics.
+/// Returns true if a request only lists things and may have a long response, so that the work may be abandoned once its
+/// client has disconnected. `request` includes the header. Metadata is never abandoned, because it may create topics.
 pub fn may_abandon(request: &[u8]) -> bool {
     let api = request.first_chunk().and_then(|key| ApiKey::try_from(i16::from_be_bytes(*key)).ok());
     api.is_some_and(|api| is_listing(api) || api == ApiKey::OffsetFetch)
 }
 
-/// Returns true if any request of this API may have a long response. For Metadata, OffsetFetch and DescribeCluster, the
-/// handler decides for each request instead ([`wire::Handle::has_long_response`]).
+/// Returns true if all requests of this API are treated as listings, that is, as requests that may have a long
+/// response. For Metadata, OffsetFetch and DescribeCluster, the handler decides for each request instead
+/// ([`wire::Handle::has_long_response`]).
 fn is_listing(api: ApiKey) -> bool {
     matches!(
         api,

@@ -23,13 +23,15 @@ pub use self::recent::recent;
 
 /// The name of the logger.
 pub const LOGGER: &str = "audit";
-/// The maximum sizes of a name, of the old or the new values of a change, and of the list of groups.
+/// The size limits for the parts of an audit line: a name, the old or the new values of a change, and the list of the
+/// caller's groups. Longer texts are cut.
 const MAX_NAME_BYTES: usize = 300;
 const MAX_VALUES_BYTES: usize = 8 << 10;
 const MAX_GROUPS_BYTES: usize = 1 << 10;
 /// The approximate size of a line without its values: the timestamp and the names of the fields.
 const LINE_BYTES: usize = 150;
-/// The interval at which a summary is logged for the changes that did not get a line of their own.
+/// How often the audit log gets a summary that counts the changes that were not logged individually, because they were
+/// routine or their client had logged too much.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(300);
 
 static BUDGETS: PerProcess<Mutex<Budgets>> = PerProcess::new(Mutex::default);
@@ -76,8 +78,9 @@ impl Caller {
         }
     }
 
-    /// Returns the same caller, for changes that may be part of its routine work. These have a separate budget, so that
-    /// they cannot use up the budget for the caller's other changes.
+    /// Returns the same caller, for logging changes that an application may make in its normal work, such as committing
+    /// offsets. These changes count against a separate limit on the caller's audit lines, so that they cannot crowd out
+    /// its other changes.
     #[must_use]
     pub fn perhaps_routine(self) -> Self {
         Self { kind: Kind::PerhapsRoutine, ..self }

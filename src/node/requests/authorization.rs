@@ -207,9 +207,9 @@ impl Authorization {
         is_allowed
     }
 
-    /// Returns true if the client may create a delegation token or a password for itself. Logins with those credentials
-    /// have no groups. So if a DENY applies to one of the client's groups, the client could use them to escape that
-    /// DENY.
+    /// Returns true if the client may create a delegation token or a password for itself. It may not if a DENY ACL
+    /// applies to one of its user groups. A login with a token or a password belongs to no group, so the client could
+    /// use that login to escape the DENY.
     pub fn may_shed_groups(&self) -> bool {
         let Some(rights) = &self.0 else { return true };
         let Some(acl) = rights.authorizer.denial_by_group(&rights.acls, &rights.client) else { return true };

@@ -3,8 +3,8 @@
 use model::NodeId;
 
 /// Returns true if a frame starts with a plausible API key and version. Any other frame may hold credentials that a
-/// client sent without a SASL handshake, so no part of it may be shown. Credentials do not pass this check: they are
-/// either text whose parts are separated by single zero bytes, or a Kerberos ticket.
+/// client sent without a SASL handshake, so no part of it may be shown. Credentials never look like a key and a
+/// version: they are either a Kerberos ticket, or text whose parts are separated by single zero bytes.
 pub(crate) fn is_request(frame: &[u8]) -> bool {
     matches!(frame, [_, _, 0, 0..b' ', ..] | [0, 0..b' ', 0, _, ..])
 }

@@ -24,8 +24,8 @@ pub struct Connection {
     session: Arc<Session>,
     /// Address and listener of the client.
     pub peer: PeerInfo,
-    /// Identifies the type of the most recent request in the latency metrics. The value is usually the API key; `None`
-    /// if that request is not measured.
+    /// The index under which the most recent request is counted in the latency metrics. It is usually the request's API
+    /// key; `None` if that request is not measured.
     pub metrics_slot: Option<usize>,
     /// The writes that later requests must wait for.
     pub writes: WriteOrder,

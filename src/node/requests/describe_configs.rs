@@ -54,8 +54,9 @@ pub async fn describe(
                 Ok(configs) => {
                     let keys = resource.configuration_keys.iter().flatten();
                     let keys: BTreeSet<&str> = keys.map(|key| key.as_str()).collect_set();
-                    // List the state of `ottla apply` only if it is requested by name. It is long and unreadable, and
-                    // other tools that saw it would delete it as an unwanted config.
+                    // `ottla apply` stores its own state in configs with this prefix. List those only if they are
+                    // requested by name. They are long and unreadable, and other tools that saw them would delete them
+                    // as unwanted configs.
                     let is_listed = |name: &str| keys.is_empty() && !name.starts_with(config::APPLIED_PREFIX);
                     let is_requested =
                         |config: &DescribedConfig| is_listed(&config.name) || keys.contains(&*config.name);
@@ -72,8 +73,8 @@ pub async fn describe(
 
 fn check_rights(rights: &Authorization, resource: &DescribeConfigsResource) -> Result<(), ConfigError> {
     let kind = ResourceType(resource.resource_type);
-    // Do not log this denial as a missing right. Every `ottla apply` asks for its stored state, and also works without
-    // it.
+    // If the request asks only for the configs in which `ottla apply` stores its state, do not log a denial as a
+    // missing right. Every run of `ottla apply` asks for them, and the command also works without them.
     let keys = resource.configuration_keys.as_deref().unwrap_or_default();
     let is_apply_state = !keys.is_empty() && keys.iter().all(|key| key.starts_with(config::APPLIED_PREFIX));
     if kind == ResourceType::BROKER && is_apply_state && !rights.cluster_or_resource(AclOperation::DescribeConfigs) {

@@ -1,8 +1,8 @@
 //! Queues for *listings*: responses whose size grows with the cluster, however small their requests are.
 //!
-//! A listing needs a *turn*, which is one of a few permits. Even with a turn, it does not start while clients have too
-//! many responses left to read. So a thousand such requests need no more memory than ten, and other long requests do
-//! not queue behind them.
+//! Building such a response takes a *turn*, which is one of a few permits. Even with a turn, the work does not start
+//! while too much memory is held by responses that clients have not read yet. So a thousand such requests need no more
+//! memory than ten. Other long requests take no turn, so they do not queue behind listings.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -14,11 +14,12 @@ use wire::{EncodedResponse, ServeResult, Work};
 
 use crate::FileSlice;
 
-/// The longest time that a listing keeps its turn. A listing that takes longer is probably waiting for a coordinator or
-/// a peer, so it gives the turn to the next one and continues.
+/// How long a request may keep its turn (its permit to build a long response). A request that takes longer is probably
+/// waiting for a coordinator or another node. So it releases the permit for the next request, and continues without it.
 const MAX_TURN: Duration = Duration::from_secs(1);
-/// The longest wait for response memory. Clients that do not read at all are disconnected well within this time, and
-/// clients that read slowly must not block listings for ever.
+/// How long a request waits at most for unread responses to free memory, before it builds its own long response anyway.
+/// Clients that do not read at all are disconnected well within this time, and clients that read slowly must not block
+/// other requests for ever.
 const MAX_MEMORY_WAIT_MS: u64 = 10_000;
 const MEMORY_CHECK: Duration = Duration::from_millis(5);
 

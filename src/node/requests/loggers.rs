@@ -1,7 +1,7 @@
 //! The log levels of this process, as the configuration resource BROKER_LOGGER (KIP-412, `RuntimeLoggerManager`).
 //!
-//! A logger is `root`, a crate, the audit log, the authorizer's log, or whatever else RUST_LOG names. A change applies at once, and lasts
-//! until the process ends.
+//! A logger is `root`, a crate, the audit log, the authorizer's log, or whatever else RUST_LOG names. A change applies
+//! at once, and lasts until the process ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,8 +6,8 @@ use wire::own_fields::{self, NodeTrouble, NodeTroubles, TaggedFields};
 /// The maximum number of failures of one kind that are reported. One cause often affects all partitions.
 const OF_A_KIND: usize = 3;
 
-/// Adds the failures to the tagged fields of a response, if the request's tagged fields ask for them. The caller must
-/// have checked that the client may describe the cluster.
+/// Adds this node's lasting failures and warnings to the tagged fields of a response, if the request's tagged fields
+/// ask for them. The caller must have checked that the client may describe the cluster.
 pub fn answer(request: &TaggedFields, response: &mut TaggedFields) {
     if !own_fields::is_requested::<NodeTroubles>(request) {
         return;

@@ -48,8 +48,8 @@ impl WriteOrder {
     }
 }
 
-/// Returns true for requests that read no records and no offsets. They never wait, so that a group member stays alive
-/// while its commits time out.
+/// Returns true for requests that read no records and no offsets. They never wait for earlier writes on their
+/// connection. So a group member's heartbeats get through even while its offset commits are timing out.
 fn ignores_writes(key: ApiKey) -> bool {
     use ApiKey as K;
     matches!(

@@ -8,8 +8,8 @@ use std::net::IpAddr;
 
 use model::Timestamp;
 
-/// The maximum number of sources that are tracked separately. Further clients share one budget and one count for each
-/// action and kind.
+/// The maximum number of budgets (limits on audit lines) that are tracked, one for each client, action and kind of
+/// line. Beyond this number, further clients share one budget and one count for each action and kind.
 const MAX_SOURCES: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +32,8 @@ impl Kind {
     }
 }
 
-/// The owner of a budget. The client id is not part of it, because a client can change its id at will.
+/// Identifies whose lines count against one budget of the audit log. The client id is not part of this key, because a
+/// client could change its id to get a fresh budget.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Source {
     pub(super) action: String,
