@@ -128,8 +128,8 @@ impl ApplyArgs {
             steps.retain(|(step, _)| !outcomes.iter().any(|done| done.step == *step));
             let done = outcomes.len();
             outcomes.extend(steps.into_iter().map(|(step, place)| Outcome::new(step, place)));
-            // Make the preview only while no step is done. Once a step has removed something, that can no longer be
-            // counted.
+            // Compute the preview only before the first step is done. The preview counts the records that the steps
+            // remove, and records that are already gone cannot be counted.
             if done == 0 {
                 summary.preview = Preview::of(cluster, file, &outcomes).await;
             }
@@ -149,8 +149,8 @@ impl ApplyArgs {
         }
     }
 
-    /// Waits until each broker shows the changes, so that the next command can rely on them. Skips a broker that cannot
-    /// be asked: the changes are committed, and it will learn them.
+    /// Waits until each broker shows the changes, so that the next command can rely on them. A broker that cannot be
+    /// asked is skipped: the changes are committed, so that broker will learn of them anyway.
     async fn settle(&self, cluster: &mut Cluster, file: &File) {
         self.wait_for(cluster, file).await;
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));

@@ -7,10 +7,11 @@ use clap::{Args as _, Subcommand as _};
 use crate::Tool;
 use crate::options::Options;
 
-/// Returns the arguments of the program, with the common options moved behind the last word of the command.
+/// Returns the program's arguments with the common options moved after the subcommand. For example,
+/// `ottla -b HOST:PORT topic list` becomes `ottla topic list -b HOST:PORT`.
 ///
-/// These options cannot be declared on the program itself, because `ottla -b HOST:PORT` alone would then start a
-/// broker. Also, if an option stood both before and after a subcommand, clap would keep only the later values.
+/// The common options cannot be declared on the top-level command, because `ottla -b HOST:PORT` alone would then start
+/// a broker. Also, if an option stood both before and after a subcommand, clap would keep only the later values.
 pub fn with_options_after_tool(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = arguments.into_iter().collect();
     let log_format = clap::Arg::new("log_format").long("log-format");

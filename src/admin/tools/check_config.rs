@@ -61,7 +61,7 @@ impl CheckConfigArgs {
     }
 }
 
-/// Checks each line of the file. If none is invalid, checks the whole as a starting node does.
+/// Checks each line of the file. If none is invalid, also checks the settings together, as a node does when it starts.
 ///
 /// # Errors
 /// The file cannot be read.

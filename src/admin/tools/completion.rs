@@ -87,8 +87,9 @@ fn names(list: impl AsyncFnOnce(&mut Cluster) -> Result<Vec<String>, ToolError>)
     names.into_iter().flatten().flatten().filter(|name| is_plain_word(name)).map(CompletionCandidate::new).collect()
 }
 
-/// Returns true if a name is neither an option nor special to a shell. Any client can choose a group's name, and Bash
-/// and PowerShell put candidates on the command line without quotes.
+/// Returns true if a name does not look like an option, and has no characters that are special to a shell. Other names
+/// are unsafe to offer: any client can choose a group's name, and Bash and PowerShell insert a completion into the
+/// command line without quotes.
 fn is_plain_word(name: &str) -> bool {
     name.starts_with(|c: char| c.is_alphanumeric() || "._".contains(c))
         && name.chars().all(|c| c.is_alphanumeric() || "._-:/@+=".contains(c))

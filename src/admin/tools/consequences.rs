@@ -1,8 +1,8 @@
 //! Finds out which records a change removes, and which groups have not read them.
 //!
-//! A [`Forecast`] is made before the change, both in a dry run and in a real run. It never fails: what it cannot find
-//! out within half of the timeout is reported as unknown. So a topic can still be deleted in a cluster that is in
-//! trouble.
+//! A [`Forecast`] is made before the change, both in a dry run and in a real run. A forecast never fails: what it
+//! cannot find out within half of the timeout is reported as unknown. So it cannot prevent the deletion of a topic in
+//! an unhealthy cluster.
 
 mod extent;
 mod removal;
@@ -38,8 +38,8 @@ pub struct Forecast {
 #[derive(Debug)]
 struct TopicForecast {
     cause: Cause,
-    /// The value is `None` for a partition whose leader does not give enough information. The map is empty if not even
-    /// the partitions are known.
+    /// What is removed from each partition; `None` if the partition's leader has not reported enough. The map is empty
+    /// if the topic's partitions could not be listed.
     partitions: BTreeMap<TopicPartition, Option<Removed>>,
 }
 
@@ -69,8 +69,8 @@ impl Forecast {
         forecast
     }
 
-    /// Returns what these changes to the configurations of topics and brokers remove, if all of them are made. Lists
-    /// each topic that will keep less than before, even if it has no such records yet.
+    /// Returns the records that these config changes of topics and brokers would remove, if all the changes are made.
+    /// Lists each topic whose retention becomes stricter, even if none of its records would be removed yet.
     pub async fn of_configs(cluster: &Cluster, changes: &ConfigChanges) -> Self {
         let mut forecast = Self::default();
         let changes = retention::relevant(changes);
@@ -166,7 +166,8 @@ fn unread_records(groups: &unread::Positions, topic: &TopicForecast) -> Vec<Unre
     unread
 }
 
-/// Opens a second connection, so that what is missing in a forecast does not count as a failure of the command.
+/// Opens a second connection for the forecast. Each connection collects the results that it could not get, and a result
+/// that only the forecast lacks must not make the command fail.
 async fn connect(cluster: &Cluster) -> Result<Cluster, ToolError> {
     let timeout = cluster.patience.timeout() / 2;
     let mut second = Cluster::start(cluster.addresses().to_vec(), cluster.dialer().clone(), timeout).await?;

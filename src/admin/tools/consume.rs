@@ -123,8 +123,8 @@ impl Run for ConsumeArgs {
                 "hint: reading starts at the end, so --until leaves nothing to print: add --from-beginning or --from -10",
             );
         }
-        // Accept missing partitions only with `--until`. Without it the command runs on for ever, and would never read
-        // a partition that was missing at the start.
+        // Tolerate unavailable partitions only with `--until`. Without `--until`, the command runs forever, and would
+        // never read a partition that was unavailable at the start.
         if self.until.is_some() {
             cluster.accept_partial_results();
         }

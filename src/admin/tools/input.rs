@@ -91,9 +91,11 @@ pub fn properties(path: &Path) -> Result<Vec<(String, String)>, ToolError> {
     config::parse_properties(&text).map_err(|error| ToolError::file(path, error))
 }
 
-/// Decodes the `server.properties` of a node. As in Apache Kafka, a byte-order mark makes the setting right after it
-/// unrecognizable. The mark is kept, because that setting may never have been in force. It causes only a warning,
-/// because such a file has always been good enough to start a node.
+/// Decodes the `server.properties` of a node.
+///
+/// If the file starts with a byte-order mark, Apache Kafka takes the mark for part of the first key, and so ignores
+/// that setting. Ottla does the same, because removing the mark would turn on a setting that may never have been in
+/// force. It warns instead of failing, because Kafka starts with such a file too.
 ///
 /// # Errors
 /// The file is in UTF-16.

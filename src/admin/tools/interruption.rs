@@ -20,8 +20,7 @@ static STATE: OnceLock<Mutex<State>> = OnceLock::new();
 #[derive(Default)]
 struct State {
     progress: Progress,
-    /// Passes signals to a command that has taken over their handling. The channel closes when the command is done with
-    /// that.
+    /// Passes signals to a command that handles them itself. The channel closes when the command stops handling them.
     handler: Option<mpsc::UnboundedSender<&'static str>>,
     /// The last signal that was passed to that command.
     passed_on: Option<&'static str>,
@@ -156,8 +155,8 @@ pub fn end_if_signalled() {
 /// Kills the process with `signal`. An exit code is not enough: after Ctrl-C, a shell leaves a loop only if the command
 /// was killed by the signal.
 fn end_by(signal: &str) -> ! {
-    // The signal needs its default action back, and only `exec` restores that without unsafe code. `exec` returns only
-    // if the shell cannot be run.
+    // This process catches the signal, so it must restore the default action before it can die of it. Without unsafe
+    // code, only `exec` does that: become a shell that kills itself. `exec` returns only if the shell cannot be run.
     let _ = std::process::Command::new("/bin/sh").args(["-c", &format!("kill -{} $$", number(signal))]).exec();
     std::process::exit(128 + number(signal))
 }
@@ -166,7 +165,7 @@ fn number(signal: &str) -> i32 {
     if signal == "SIGINT" { Kind::INT.as_raw() } else { Kind::TERM.as_raw() }
 }
 
-/// Returns a bit for each signal that the process was told to ignore. For example, the background jobs of a script
+/// Returns a bit mask of the signals that this process inherited as ignored. For example, a script's background jobs
 /// ignore Ctrl-C. Only Linux reports this; elsewhere the result is 0.
 fn ignored_signals() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

@@ -147,10 +147,11 @@ pub async fn topic_outline(cluster: &mut Cluster, name: &str) -> Result<TopicOut
     Ok(TopicOutline { topic, is_internal, rights: Rights(found.topic_authorized_operations) })
 }
 
-/// Returns the extent of each partition, in their order. Sizes need Describe on the cluster.
+/// Returns the start offset, end offset and size of each partition, in the order of `partitions`. Sizes need Describe
+/// on the cluster. A value that a leader does not report is `None`.
 ///
 /// # Errors
-/// The metadata cannot be read. What a leader does not report is `None` instead.
+/// The metadata cannot be read.
 #[compiled_once]
 pub async fn extents(
     cluster: &mut Cluster,

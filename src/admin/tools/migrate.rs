@@ -77,8 +77,8 @@ impl ClusterCommand for Migrate {
         findings.extend(of_mirrors(cluster).await);
         findings.extend(of_topic_rules(cluster).await);
         findings.extend(of_roles(cluster, &brokers, &levels).await);
-        // Do this last, so that an authorization server that does not respond cannot use up the time for the other
-        // checks.
+        // Check the OAuth keys last. Otherwise an authorization server that does not respond would use up the time for
+        // the other checks.
         if let Some(file) = &args.config {
             findings.extend(of_oauth_keys(file, read_config).await);
         }

@@ -110,8 +110,8 @@ async fn refill(cluster: &mut Cluster, RefillArgs { name, topics, dry_run }: Ref
 
 async fn delete(cluster: &mut Cluster, name: String) -> Result<Report, ToolError> {
     let target = Target { name, topics: Vec::new() };
-    // Read the mirror first: after the deletion, nothing records where the copies ended. Ignore a failure, because it
-    // must also be possible to delete a mirror that cannot be read.
+    // Read the mirror's status first, because the offsets at which the copying ended are deleted with the mirror.
+    // Ignore a failure, because it must also be possible to delete a mirror that cannot be read.
     let last = orders::matching(cluster, &target, true).await;
     let report = change(cluster, target, |mirror, _| Order::Delete { mirror }, "deleted").await?;
     if let Ok((mirror, _)) = last {

@@ -64,8 +64,8 @@ pub trait ClusterCommand {
     /// Runs the command and returns its output.
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError>;
 
-    /// Returns the arguments that may have topic patterns. Only the command line expands them: the text of a form in
-    /// the console is always one name.
+    /// Returns the arguments that may contain topic patterns, such as `orders-*`. Patterns are expanded only on the
+    /// command line. In the console, the text of a form is always taken as one literal name.
     fn topics(&mut self) -> Option<TopicArguments<'_>> {
         None
     }

@@ -1,4 +1,5 @@
-//! Patterns for topics, such as `orders-*`. No topic has `*` or `?` in its name, so a pattern is never a name.
+//! Patterns for topics, such as `orders-*`. Topic names cannot contain `*` or `?`, so a pattern cannot be mistaken for
+//! a name.
 
 use client::cluster::Cluster;
 use client::leaders;

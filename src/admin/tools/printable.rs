@@ -1,4 +1,4 @@
-//! Escapes text that clients choose, such as group ids, so that it cannot control a terminal or start a line.
+//! Escapes text that clients choose, such as group ids, so that it cannot control a terminal or forge a line of output.
 
 use std::fmt::Write as _;
 

@@ -1,6 +1,6 @@
 //! The cluster queries behind the command-line tools, exported for the web console and other programs that display the
-//! results themselves. Connect with [`Cluster::open`] or [`connect`]. To get what can be known while nodes
-//! are in trouble, call [`Cluster::accept_partial_results`], and show what [`Cluster::missing`] has afterwards.
+//! results themselves. Connect with [`Cluster::open`] or [`connect`]. To get partial results while some nodes are down,
+//! call [`Cluster::accept_partial_results`] first. [`Cluster::missing`] then lists what could not be read.
 
 pub use crate::acl::{ListedAcl, acls};
 pub use crate::audit::{Audit, AuditedChange, read as audit};

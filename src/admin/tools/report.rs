@@ -13,8 +13,8 @@ use crate::printable::{printable, printable_lines};
 /// The line that ends a dry run whose output would otherwise look like that of the real change.
 pub const DRY_RUN: &str = "nothing was changed (dry run)\n";
 
-/// A type that the JSON schemas of the commands can describe. A test generates those schemas, so the bound applies only
-/// in test builds; elsewhere every type has this trait.
+/// A type of command output, which must implement `JsonSchema` so that it can be documented. The schemas are generated
+/// by a test, so that bound applies only in test builds. In other builds, every type has this trait.
 pub trait HasSchema {}
 
 #[cfg(test)]
@@ -87,8 +87,8 @@ impl Report {
         self
     }
 
-    /// Records the error, if any, that ended the command after it had done what the report says. The JSON object gets
-    /// an `error` field, like that of a failed command.
+    /// Records the error, if any, that ended the command midway. The report still shows what was done before the error.
+    /// The JSON object gets an `error` field, like that of a failed command.
     pub fn ended_by(mut self, error: Option<ToolError>) -> Self {
         if let (Some(error), Some(object)) = (&error, self.json.as_object_mut()) {
             object.insert("error".to_owned(), serde_json::to_value(ErrorReport::from(error)).unwrap_or_default());
@@ -149,7 +149,8 @@ impl Report {
         &self.json
     }
 
-    /// Prints the output to stdout. Warnings and what is missing go to stderr, unless they are part of a JSON object.
+    /// Prints the output to stdout. For text output, the warnings and the list of missing results go to stderr. For
+    /// JSON output, only the object is printed.
     ///
     /// # Errors
     /// As for [`write_stdout`].

@@ -22,7 +22,7 @@ pub async fn alter_cluster(cluster: &mut Cluster) -> Result<(), ToolError> {
 /// Checks that the client may perform an operation on the cluster.
 ///
 /// # Errors
-/// It may not, or the broker does not respond.
+/// The client lacks the right, or the broker does not respond.
 pub async fn on_cluster(cluster: &mut Cluster, operation: AclOperation) -> Result<(), ToolError> {
     let request = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
     let operations = cluster.call(&request).await?.cluster_authorized_operations;
@@ -32,7 +32,7 @@ pub async fn on_cluster(cluster: &mut Cluster, operation: AclOperation) -> Resul
 /// Checks that a topic exists, and that the client may perform an operation on it.
 ///
 /// # Errors
-/// One of the two is not the case, or the broker does not respond.
+/// The topic does not exist, the client lacks the right, or the broker does not respond.
 pub async fn on_topic(cluster: &mut Cluster, topic: &str, operation: AclOperation) -> Result<(), ToolError> {
     let request = MetadataRequest::default()
         .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic_name(topic)))]))
@@ -44,10 +44,11 @@ pub async fn on_topic(cluster: &mut Cluster, topic: &str, operation: AclOperatio
     require(found.topic_authorized_operations, operation, ErrorCode::TopicAuthorizationFailed, &subject)
 }
 
-/// Checks that the client may perform an operation on a group. Brokers tell this only for classic groups that exist.
+/// Checks that the client may perform an operation on a group. Brokers report a client's rights only for classic groups
+/// that exist.
 ///
 /// # Errors
-/// It may not, or the coordinator does not respond.
+/// The client lacks the right, or the coordinator does not respond.
 pub async fn on_group(cluster: &mut Cluster, group: &str, operation: AclOperation) -> Result<(), ToolError> {
     if !cluster.has_coordinators(CoordinatorType::Group).await? {
         return Ok(());

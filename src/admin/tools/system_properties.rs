@@ -77,7 +77,7 @@ impl SystemProperties {
         Ok(Some((path.to_owned(), String::from_utf8_lossy(bytes).into_owned())))
     }
 
-    /// Rejects properties that would restrict the peers of this node in Apache Kafka.
+    /// Rejects a Java system property with which Apache Kafka would refuse peers that Ottla accepts.
     ///
     /// # Errors
     /// The node uses TLS, and is told to check for revoked certificates.

@@ -58,8 +58,7 @@ pub struct PartitionTraffic {
     pub on_leader: Rates,
     /// The bytes per second that consumers read from followers in their racks.
     pub on_followers: i64,
-    /// The bytes per second that other consumers read from each follower, because they still take that follower for the
-    /// leader.
+    /// The bytes per second that consumers read from each follower because they still take it for the leader.
     pub on_former_leaders: BTreeMap<i32, i64>,
     /// The bytes per second from producers in the last 15 seconds.
     pub recent_bytes_in: i64,

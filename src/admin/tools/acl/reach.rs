@@ -62,8 +62,8 @@ fn of_group(acl: &Acl) -> Option<String> {
     (is_denial && acl.principal.starts_with("Group:")).then(|| reason.to_owned())
 }
 
-/// Brokers compare the host of an ACL, as text, with the client's address in the form that Java prints. A subnet needs
-/// no check here, because the brokers validate it.
+/// Returns a warning if the host of an ACL can match no client. Brokers compare the host, as text, with the client's
+/// address in the form that Java prints. A subnet needs no check here, because the brokers validate it.
 fn of_host(host: &str) -> Option<String> {
     if host == WILDCARD || host.contains('/') {
         return None;

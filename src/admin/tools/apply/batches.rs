@@ -11,12 +11,13 @@ use crate::error::ToolError;
 use crate::partition::progress::bar;
 use crate::report;
 
-/// The limit for one batch. It stays well below the 10,000 records that a controller writes at most for a request.
+/// The most metadata records that one batch of steps may write. A controller refuses a request that writes more than
+/// 10,000 records, and this limit stays well below that.
 const RECORDS_PER_REQUEST: usize = 1_000;
 
-/// Sends the steps from `first` on, and stops after the first batch that has a failure. A dry run goes on in order to
-/// find all mistakes, unless the failure is a transient one. `on_progress` is called with all outcomes whenever they
-/// change.
+/// Sends the steps from index `first` on, in batches. A real run stops after the first batch that has a failure. A dry
+/// run continues in order to find all mistakes, and stops only at a transient failure. `on_progress` is called with all
+/// outcomes whenever they change.
 pub async fn send(
     cluster: &mut Cluster,
     outcomes: &mut [Outcome],
@@ -54,8 +55,9 @@ pub async fn send(
 
 async fn send_batch(cluster: &mut Cluster, steps: &[&Step], is_dry_run: bool) -> Vec<Result<(), ToolError>> {
     let results = step::send(cluster, steps, is_dry_run).await;
-    // The controller refuses a whole request if it creates too many partitions. That cannot always be foreseen here,
-    // because the cluster's default number of partitions is not known. So send the steps of such a request one by one.
+    // The controller refuses a whole request if it creates too many partitions. This tool cannot always foresee that,
+    // because it does not know the cluster's default number of partitions. So if all steps were refused, send them
+    // again one by one.
     let is_refused =
         |result: &Result<(), ToolError>| result.as_ref().is_err_and(|it| it.is(ErrorCode::PolicyViolation));
     if steps.len() == 1 || !results.iter().all(is_refused) {

@@ -26,7 +26,8 @@ pub type OwnConfigs = BTreeMap<String, Option<String>>;
 /// Returns the topics that the client may describe, without the internal ones.
 pub async fn topics(cluster: &mut Cluster) -> Result<BTreeMap<String, Topic>, ToolError> {
     let mut partitions = state::read_metadata(cluster, None).await?;
-    // A move ends when its new replicas are in sync, so look for moves only if some replica is not in sync.
+    // A reassignment ends as soon as its new replicas are in sync. So if all replicas are in sync, there is no need to
+    // ask for reassignments.
     if partitions.iter().any(|partition| !partition.lagging().is_empty()) {
         match state::add_known_reassignments(cluster, &mut partitions).await {
             // The owner of a few topics need not have rights on the cluster.

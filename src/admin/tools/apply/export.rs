@@ -150,7 +150,8 @@ impl ClusterCommand for ExportArgs {
         if wants(Section::Rules) {
             file.rules = rules::export(cluster).await.map_err(failed("rules"))?;
         }
-        // Print what is missing as a note, because the output is a file to apply and has no place for it.
+        // Report the parts that could not be read on stderr. Stdout is a file for `ottla apply`, whose format has no
+        // place for such a report.
         crate::report::note_missing(&cluster.missing().take());
         let mut text = block(&serde_json::to_value(&file).unwrap_or_default());
         if text.is_empty() {
@@ -174,9 +175,9 @@ async fn configs(cluster: &mut Cluster, resources: Vec<Resource>) -> Result<BTre
     Ok(all)
 }
 
-/// Returns the defaults of all brokers. The controller stores `min.insync.replicas` among them by itself, taking the
-/// value from its own settings (KIP-966). Such a value is left out, because an export from a laptop would otherwise
-/// weaken every topic of the cluster that it is applied to.
+/// Returns the cluster-wide broker defaults. Leaves out `min.insync.replicas` if the controller seems to have stored it
+/// by itself, from its static settings (KIP-966). Otherwise an export from a laptop would set it to 1 for every cluster
+/// that the file is applied to.
 async fn broker_defaults(cluster: &mut Cluster) -> Result<Configs, ToolError> {
     const MIN_ISR: &str = "min.insync.replicas";
     /// `STATIC_BROKER_CONFIG` and `DEFAULT_CONFIG`.

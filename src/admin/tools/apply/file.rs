@@ -66,8 +66,8 @@ pub struct File {
     pub count: usize,
     /// The file that is being read.
     path: Rc<PathBuf>,
-    /// The first file that lacks proof of being complete (a single `...`, on its last line), with advice on how to fix
-    /// it.
+    /// The first file that may be truncated, with advice on how to fix it. A file proves that it is complete by ending
+    /// with the line `...`, which must occur only once.
     unmarked: Option<(Rc<PathBuf>, &'static str)>,
     /// The last line of each file that may have been cut off in the middle of a value.
     unfinished_lines: BTreeSet<Place>,
@@ -306,8 +306,8 @@ fn require_true(node: &Node) -> Result<(), Invalid> {
     }
 }
 
-/// Returns the one of `choices` whose key is in the entry, and the value of that key. Fails unless there is exactly
-/// one.
+/// Finds which of the keys in `choices` the entry has. Returns the `T` that belongs to that key, and the key's value.
+/// Fails if the entry has none of the keys, or several.
 fn one_of<'a, T: Copy>(entry: &'a Node, choices: &[(&str, T)]) -> Result<(T, &'a Node), Invalid> {
     let mut found = choices.iter().filter_map(|(key, choice)| Some((*choice, entry.get(key)?)));
     if let (Some(only), None) = (found.next(), found.next()) {

@@ -11,8 +11,9 @@ use crate::schema::client::has_registry;
 const TIERED_STORAGE: &str = "remote.log.storage.system.enable";
 const TIERED: &str = "remote.storage.enable";
 
-/// Removes from the file what the cluster cannot do. Returns a warning for each feature that is left out.
-/// `min.insync.replicas` needs no change, because brokers cap it at the number of replicas.
+/// Adapts the file to a small cluster: lowers replication factors, and removes what needs a feature that the cluster
+/// lacks. Returns a warning for each such feature. `min.insync.replicas` needs no change, because brokers cap it at the
+/// number of replicas.
 pub async fn fit(cluster: &mut Cluster, file: &mut File) -> Result<Vec<String>, ToolError> {
     file.cluster_id = None;
     let brokers = cluster.broker_ids().await?;

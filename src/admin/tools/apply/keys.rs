@@ -18,8 +18,9 @@ pub fn decides_retention(name: &str) -> bool {
     RETENTION.contains(&name) || retention_with_default(name).is_some() || name == "remote.storage.enable"
 }
 
-/// Returns true if a new value may lower a limit of [`RETENTION`]. The forecast of what a change deletes is not enough
-/// for this: it misses the limits of compaction, and limits that apply to no topic yet.
+/// Returns true if a new value may lower one of the limits in [`RETENTION`]. Callers also have a forecast of the
+/// records that a change deletes, but that is not enough. The forecast ignores the compaction settings, and limits that
+/// apply to no topic yet.
 pub fn may_lower_limit(name: &str, old: Option<&str>, new: &str) -> bool {
     // A negative number means that there is no limit.
     let Ok(new) = new.trim().parse::<u64>() else { return false };
@@ -68,8 +69,9 @@ pub fn is_throttle(name: &str) -> bool {
     name.contains(".replication.throttled.")
 }
 
-/// Returns true if `--prune` may remove a key. It keeps the throttles of moves. It also keeps the brokers'
-/// `min.insync.replicas`, which the controller sets by itself and refuses to remove (KIP-966).
+/// Returns true if `--prune` may remove a key. Replication throttles are never pruned, because a reassignment may be
+/// using them. Nor is the brokers' `min.insync.replicas`, which the controller sets by itself and refuses to remove
+/// (KIP-966).
 pub fn is_prunable(resource: &Resource, name: &str) -> bool {
     !(is_throttle(name) || resource.kind == ResourceType::Broker && name == "min.insync.replicas")
 }

@@ -38,22 +38,25 @@ pub async fn plan(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<V
         Step::CreateTopic { .. } => 1,
         Step::AddPartitions { .. } => 2,
         Step::Configure(..) => 3,
-        // Topics may be older than a rule that they break, and the export of their cluster must apply to an empty one.
+        // Set rules after topics. A cluster may have topics that break a rule which was added later, and it must be
+        // possible to apply that cluster's export to an empty cluster.
         Step::SetQuotas(..) | Step::SetRule { .. } => 4,
-        // ACLs may take this client's rights away. No state in between allows what both ends deny.
+        // Change ACLs late, because they may take away this client's rights. In this order, no intermediate state
+        // allows what both the old and the new ACLs deny.
         Step::AddAcl(acl) if acl.permission_type == AclPermissionType::Deny => 5,
         Step::AddAcl(_) => 6,
         Step::RemoveAcl(acl) if acl.permission_type == AclPermissionType::Allow => 7,
         Step::RemoveAcl(_) => 8,
-        // Only this cannot be undone.
+        // Delete topics last, because only that cannot be undone.
         Step::DeleteTopic(_) => 9,
     });
     Ok(steps)
 }
 
-/// Returns the topics whose retention must change before the brokers' defaults do. In the other order, the state in
-/// between could delete records that both the old and the new settings keep. Refuses the plan if a topic would have a
-/// mix of old and new settings for a while in either order.
+/// Returns the topics whose retention must be changed before the brokers' default retention is. If the defaults changed
+/// first, these topics would briefly run with a mix of old and new settings, which could delete records that both the
+/// old and the new settings keep. Fails if neither order avoids such a mix, because a topic inherits one of the changed
+/// defaults.
 fn before_defaults(file: &File, steps: &[Planned]) -> Result<BTreeSet<Resource>, ToolError> {
     let (mut defaults, mut topics) = (Vec::new(), BTreeSet::new());
     for (step, _) in steps {
@@ -230,8 +233,8 @@ async fn acls(cluster: &mut Cluster, file: &File, prune: &Prune) -> Result<Vec<P
     Ok(steps)
 }
 
-/// Checks a subnet before anything is sent. CreateAcls has no dry run, so the cluster could refuse an ACL that denies
-/// and still add the ACLs that allow.
+/// Validates an ACL's subnet before anything is sent. CreateAcls has no dry run. So without this check, the cluster
+/// could refuse a deny ACL for its invalid subnet, and still add the allow ACLs of the same request.
 async fn check_subnet(cluster: &mut Cluster, host: &str, place: &Place) -> Result<(), ToolError> {
     if !host.contains('/') {
         return Ok(());

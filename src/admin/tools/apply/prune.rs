@@ -39,8 +39,8 @@ impl Prune {
         self.prune.contains(&kind)
     }
 
-    /// Returns true if `--prune` may delete what has this kind and name. `name` is `None` for something that everybody
-    /// shares, such as the broker defaults; no `--scope` includes that.
+    /// Returns true if `--prune` may delete a resource of this kind and name. `name` is `None` for a resource that the
+    /// whole cluster shares, such as the broker defaults. Such a resource is never pruned if `--scope` is given.
     fn covers(&self, kind: Kind, name: Option<&str>) -> bool {
         let is_in_scope = name.is_some_and(|name| self.scope.iter().any(|pattern| pattern.is_match(name)));
         self.has(kind) && (self.scope.is_empty() || is_in_scope)
@@ -61,8 +61,8 @@ impl Prune {
         if acl.resource_type == ResourceType::Cluster {
             return self.covers(Kind::Acls, None);
         }
-        // A prefix or a wildcard also applies to longer names. Test that with a very long name, which only a pattern
-        // that ends in `*` can match: no pattern has that many `?`.
+        // A prefixed or wildcard ACL also applies to longer names, so the scope must cover those too. To test that,
+        // append 256 characters to the name. In practice, only a scope that ends in `*` matches the result.
         let longer = format!("{}{}", acl.resource_name, "\0".repeat(256));
         let has_longer_names = acl.pattern_type == PatternType::Prefixed || acl.resource_name == model::acl::WILDCARD;
         self.covers(Kind::Acls, Some(&acl.resource_name))
@@ -75,7 +75,8 @@ impl Prune {
         self.covers(Kind::Rules, Some(name)) && topics.iter().all(|topic| self.covers(Kind::Rules, Some(topic)))
     }
 
-    /// A quota is in the scope if its user is. If it has no user, its client id or address decides.
+    /// Returns true if `--prune` may delete the quotas of `entity`. `--scope` is matched against the entity's user or,
+    /// if it has no user, against its client id or IP address.
     pub fn covers_quota(&self, entity: &Entity) -> bool {
         self.covers(Kind::Quotas, entity.first().and_then(|part| part.name.as_deref()))
     }

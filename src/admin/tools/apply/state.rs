@@ -1,10 +1,10 @@
-//! `ottla apply --state`: applies the edits of a file, and leaves alone what was changed by other means.
+//! `ottla apply --state`: applies only what was edited in a file, and keeps changes that were made by other means.
 //!
-//! A node's [`State`] records its last file, and the [`history`] records the values that the files of all nodes have
-//! contained. From both, [`start`] decides which values are applied, and [`filter`] takes the other values out of the
-//! file. A missing topic is always created.
+//! A node's [`State`] records the file that the node applied last, and the [`history`] records the values that the
+//! files of all nodes have contained. From both, [`start`] decides which values are applied, and [`filter`] takes the
+//! other values out of the file. A missing topic is always created.
 //!
-//! The head of `state/start.rs` has the rules, and a worked example with three nodes.
+//! The module comment of `state/start.rs` has the rules, and a worked example with three nodes.
 
 pub mod commands;
 mod filter;
@@ -80,7 +80,8 @@ impl State {
         Ok(())
     }
 
-    /// Fills in the topic ids that were not recorded, by assuming that each such topic is the topic that exists now.
+    /// Fills in the topic ids that this state lacks, from the ids in `present`. This assumes that those topics have not
+    /// been deleted and created again since the state was written.
     fn add_missing_topic_ids(&mut self, present: &Self) {
         for (entry, id) in &present.topic_ids {
             self.topic_ids.entry(entry.clone()).or_insert_with(|| id.clone());
@@ -114,7 +115,8 @@ impl State {
         }
     }
 
-    /// Returns each entry, key and value. An entry without values, such as an ACL, has an empty key and value.
+    /// Returns an `[entry, key, value]` triple for each value in the file. An entry without values, such as an ACL,
+    /// yields one triple with an empty key and value.
     fn triples(&self) -> impl Iterator<Item = [&str; 3]> {
         self.entries.iter().flat_map(|(entry, values)| {
             let pairs = values.iter().map(|(key, value)| [entry.as_str(), key, value]);

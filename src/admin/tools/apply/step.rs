@@ -37,8 +37,8 @@ pub enum Step {
 }
 
 impl Step {
-    /// Returns true if two steps can be sent in one request. ACLs must be sent together, because the first one alone
-    /// may lock the client out.
+    /// Returns true if two steps can be sent in one request. ACLs must be sent together, because the first ACL on a
+    /// resource denies access to everyone else, which could lock this client out.
     pub fn goes_with(&self, other: &Self) -> bool {
         match (self, other) {
             // Names that differ only in `.` and `_` collide, but a controller checks that only against existing topics.
@@ -66,8 +66,8 @@ impl Step {
         }
     }
 
-    /// Returns true if a new plan may get past `error`: another client may just have made this change, or a quota
-    /// delays it.
+    /// Returns true if it is worth planning again after this step has failed with `error`. That is the case if another
+    /// client may just have made the same change, or if a quota has throttled the request.
     pub fn may_pass(&self, error: &ToolError) -> bool {
         match self {
             _ if error.is(ErrorCode::ThrottlingQuotaExceeded) => true,

@@ -197,8 +197,8 @@ fn scalar(text: String, style: ScalarStyle, line: usize) -> Result<Value, Invali
     if style != ScalarStyle::Plain {
         return Ok(Value::Text(text));
     }
-    // These characters come from text that was pasted from a web page. They would become part of a name, and an ACL
-    // with that name would apply to nobody.
+    // Refuse invisible spaces and typographic quotes, which come from text that was pasted from a web page. They would
+    // become part of a name, and an ACL with that name would apply to nobody.
     let is_invisible = |c: &char| matches!(c, '\u{a0}' | '\u{202f}' | '\u{200b}' | '\u{feff}');
     let quote = text.chars().next().filter(|c| ('\u{2018}'..='\u{201f}').contains(c));
     if let Some(c) = quote.or(text.chars().find(is_invisible)) {

@@ -80,8 +80,8 @@ pub async fn run(cluster: &mut Cluster, args: &CanStopArgs) -> Result<Report, To
         return Err(ToolError::Usage(format!("there is no node {id}")));
     }
     obstacles.extend(partitions::obstacles(cluster, &states, &brokers, &stopping, &args.ignore_topic).await?);
-    // Discard the list of missing results. Anything that is missing either is already an obstacle, or only leaves out
-    // the names of groups.
+    // Do not report the results that could not be read. Each has either been listed as an obstacle already, or only
+    // means that the names of some affected groups are missing.
     cluster.missing().take();
 
     let can_stop = obstacles.is_empty();

@@ -6,7 +6,8 @@ use model::InternalTopic;
 /// A key, and what its setting costs.
 pub type Note = (&'static str, String);
 
-/// Finds the timeouts that turn off the early detection of a failure merely by being set, even to their defaults.
+/// Finds the timeout settings that turn off Ottla's early detection of failures. Their mere presence in the file does
+/// that, even if they are set to their default values.
 pub fn of_timeouts(settings: &Settings) -> Vec<Note> {
     const SESSION: &str = "broker.session.timeout.ms";
     const SILENCE: &str = "ottla.broker.silence.timeout.ms";
@@ -27,8 +28,8 @@ pub fn of_timeouts(settings: &Settings) -> Vec<Note> {
     notes
 }
 
-/// Finds replication factors of 1 in a cluster with at least three voters, which is meant to survive the loss of a
-/// node.
+/// Finds replication factors of 1 in a cluster with at least three voters. Such a cluster is meant to survive the loss
+/// of a node, but a topic with one replica would not.
 pub fn of_replication_factors(config: &NodeConfig) -> Vec<Note> {
     const DEFAULT: &str = "default.replication.factor";
     let voters = config.voters.len().max(config.bootstrap_servers.len());
@@ -37,8 +38,8 @@ pub fn of_replication_factors(config: &NodeConfig) -> Vec<Note> {
     }
     let is_one = |key: &str| config.settings().get(key).is_some_and(|value| value.trim() == "1");
     let mut keys = Vec::from_iter(InternalTopic::REPLICATION_FACTOR_KEYS.into_iter().filter(|key| is_one(key)));
-    // This key defaults to 1. The default counts only on a controller, because a broker that does not set the key
-    // leaves the choice to the controller.
+    // `default.replication.factor` is also 1 if it is not set. That matters only on a controller, because a broker that
+    // does not set the key leaves the choice to the controller.
     if is_one(DEFAULT) || (config.is_controller && config.topics.default_replication_factor == 1) {
         keys.push(DEFAULT);
     }

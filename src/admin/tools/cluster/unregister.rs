@@ -52,8 +52,8 @@ async fn try_unregister(cluster: &mut Cluster, args: &UnregisterArgs) -> Result<
     }
 }
 
-/// Waits until the broker is fenced, and fails if it responds. A failure to connect is not enough, because a broker
-/// that this client cannot reach may still serve other clients.
+/// Waits until the controller has fenced the broker. Fails if the broker accepts a connection. A failed connection does
+/// not prove that the broker has stopped, because it may still serve clients on another network.
 async fn ensure_stopped(cluster: &mut Cluster, id: i32) -> Result<(), ToolError> {
     let retries = cluster.patience.start_retries();
     while cluster.broker_ids().await?.contains(&id) {

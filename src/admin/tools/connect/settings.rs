@@ -27,8 +27,8 @@ type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 #[derive(Debug)]
 pub struct Target {
     pub addresses: Vec<Address>,
-    /// The dialer's `origin` has the options that give another command the same login, such as `--profile prod`.
-    /// Secrets are left out of them.
+    /// Opens the connections. Its `origin` field holds the command-line options that select this login, such as
+    /// `--profile prod`, so that suggested commands can repeat them. Secret values are masked.
     pub dialer: Dialer,
 }
 
@@ -62,8 +62,8 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
         )));
     }
     let mut from_file = file.as_deref().map(input::properties).transpose()?.unwrap_or_default();
-    // Under `ottla run`, the variable with the addresses wins over the file, because a test may point the variable at a
-    // single node, or at a proxy.
+    // Under `ottla run`, KAFKA_BOOTSTRAP_SERVERS takes precedence over `bootstrap.servers` in the generated client
+    // file, because a test may point the variable at a single node, or at a proxy.
     if run_file.is_some() && variable(SERVERS_VARIABLE).is_some() {
         from_file.retain(|(key, _)| key != BOOTSTRAP_SERVERS);
     }
@@ -74,8 +74,8 @@ pub fn read(options: &Options, variables: Variables<'_>) -> Result<Target, ToolE
     // Kafka's `ConfigDef` trims every value.
     let mut settings: Settings = all.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect_map();
     let has_controllers = settings.contains_key("bootstrap.controllers");
-    // The other settings of a client's file are for producers and consumers. Drop them first, so that the `${...}`
-    // variables in them need not be resolvable.
+    // A client's file may also have settings for producers and consumers, which the tools do not use. Drop those before
+    // resolving `${...}` variables, so that a variable in an unused setting cannot cause an error.
     settings.retain(|key, _| is_used(key));
 
     let sources = file.iter().map(|file| file.display().to_string());
@@ -138,8 +138,8 @@ fn is_used(key: &str) -> bool {
         || ["config.providers", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// Returns true if a key has an effect. Security keys are looked up among the brokers' keys, which include all those of
-/// clients except `sasl.mechanism`.
+/// Returns true if the tools act on this client property. An `ssl.*` or `sasl.*` key is looked up in the table of
+/// broker keys, which has all of the clients' security keys except `sasl.mechanism`.
 fn is_supported(key: &str) -> bool {
     let is_security = key.starts_with("ssl.") || key.starts_with("sasl.");
     is_used(key) && (!is_security || key == "sasl.mechanism" || config::key(Scope::Broker, key).is_some())

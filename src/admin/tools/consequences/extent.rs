@@ -79,8 +79,8 @@ pub async fn measure(cluster: &mut Cluster, cuts: &BTreeMap<TopicPartition, Cut>
     all
 }
 
-/// Returns what `cut` removes from a partition, or `None` if too little is known. `first_kept` is the first offset
-/// within the new `retention.ms`, or -1 if there is none.
+/// Returns what the change `cut` removes from a partition, or `None` if too little is known. `first_kept` is the offset
+/// of the first record that the new `retention.ms` keeps, or -1 if it keeps none.
 fn removed(cut: Cut, extent: &Extent, first_kept: Option<i64>) -> Option<Removed> {
     let start = extent.start?;
     let end = extent.end?.max(start);

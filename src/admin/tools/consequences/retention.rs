@@ -105,8 +105,8 @@ impl Defaults {
         let described = configs::describe_all(cluster, &[broker], Some(&Vec::from_iter(default_keys()))).await?;
         let mut defaults = Self::default();
         for synonym in described.iter().flatten().flat_map(|config| &config.synonyms) {
-            // A value that is set on one broker does not hold for the others, so it counts only if that broker is
-            // changed.
+            // A value that is set on one particular broker does not apply to the other brokers. So use it only if the
+            // change is to that broker.
             let applies = synonym.source != OF_BROKER || named.is_some();
             if applies && let Some(value) = &synonym.value {
                 defaults.values.entry(synonym.name.to_string()).or_default().insert(synonym.source, value.to_string());
@@ -115,8 +115,8 @@ impl Defaults {
         Ok(defaults)
     }
 
-    /// Applies the changes of brokers. A change of one broker counts for all topics, because that broker may become the
-    /// leader of any of their partitions.
+    /// Applies the changes of broker configs to these defaults. A change to a single broker counts for all topics,
+    /// because that broker may become the leader of any partition.
     fn change(&mut self, changes: &Changes<'_>) {
         for (resource, values) in changes.iter().filter(|(resource, _)| resource.kind == ResourceType::Broker) {
             let source = if resource.name.is_empty() { OF_ALL_BROKERS } else { OF_BROKER };

@@ -12,12 +12,13 @@ use crate::schema::client::RegistryClient;
 
 /// The maximum number of notes about what could not be decoded.
 const MAX_NOTES: usize = 20;
-/// Binary data can look like an endless series of new schema ids. After this many unknown ids in a row in the keys or
-/// the values of a topic, the cluster's built-in registry is not asked for further ids.
+/// Binary data without a schema can look as if each record had a new schema id, which would cost a lookup per record.
+/// After this many unknown ids in a row, in the keys or in the values of a topic, the cluster's built-in registry is
+/// not asked about further ids.
 const MAX_UNKNOWN: usize = 1_000;
 
-/// Decodes records. What it cannot decode is left as stored, and reported on stderr once for each cause. It blocks
-/// while it downloads a new schema.
+/// Decodes records. A key or value that cannot be decoded is left as stored, and each cause of that is reported once on
+/// stderr. Decoding blocks the thread while a new schema is downloaded.
 #[derive(Debug)]
 pub struct RecordDecoder {
     pub decoders: Decoders,

@@ -1,4 +1,5 @@
-//! The conditions by which `ottla consume` and the console select records. They apply to a record as it is shown.
+//! The conditions by which `ottla consume` and the console select records. Keys and values are compared in their
+//! decoded form, as the user sees them.
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -29,8 +30,8 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Returns true if a record meets the conditions. `decode` is called only for the sides that the conditions need.
-    /// It returns `None` for a side that is to be compared as it is stored.
+    /// Returns true if a record meets the conditions. `decode` is called for the key or the value only if a condition
+    /// needs it. If `decode` returns `None`, the stored bytes are compared.
     pub(super) fn matches(
         &self,
         record: &Record<'_>,
@@ -92,8 +93,8 @@ pub struct Term {
     /// The bytes that the text stands for, if it is hexadecimal like `00 ff`. The console shows binary data in that
     /// form.
     binary: Option<Vec<u8>>,
-    /// The text without white space, if it is a part of a JSON object. It may have been copied from the console's page
-    /// for a record, which indents JSON.
+    /// The search text without white space, if the text looks like part of a JSON object. The user may have copied it
+    /// from the console, which indents JSON.
     json: Option<String>,
 }
 

@@ -37,8 +37,8 @@ impl Consumer {
         }
     }
 
-    /// Explains UNSUPPORTED_VERSION. It must come from the group's heartbeat, because a broker that supports the
-    /// heartbeat supports all other requests of a consumer.
+    /// Adds an explanation to an UNSUPPORTED_VERSION error. The unsupported request can only be the group's heartbeat,
+    /// because a broker that supports the heartbeat also supports all other requests of a consumer.
     fn explain(&self, error: ToolError) -> ToolError {
         if !error.is(ErrorCode::UnsupportedVersion) {
             return error;

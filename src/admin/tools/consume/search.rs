@@ -1,7 +1,8 @@
 //! Searches a topic for records, one page at a time, towards older or newer records.
 //!
-//! Pages are cut by offsets, because timestamps may be in any order. A page has a run of consecutive matches from each
-//! partition, and a [`Cursor`] says where each run ends. Timestamps only decide how the partitions are interleaved.
+//! The boundaries between pages are offsets, because timestamps may be in any order. A page has all matches in one
+//! range of offsets from each partition, and a [`Cursor`] says where each range ends. Timestamps only decide how the
+//! partitions are interleaved.
 
 mod cursor;
 mod matches;
@@ -37,8 +38,8 @@ pub use sieve::Tally;
 const OUTCOMES_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum length of a decoded key or value.
 const MAX_DECODED_BYTES: usize = 4 << 20;
-/// A search reads in rounds, each of which covers a *window* of offsets in each partition. This is the largest size of
-/// the first window.
+/// A search reads in rounds. Each round covers a range of offsets in each partition, called a *window*. The first
+/// window has at most this many offsets.
 const FIRST_WINDOW: usize = 50;
 
 /// An offset for each partition.
@@ -146,9 +147,11 @@ struct Bounds {
     ends: Offsets,
 }
 
-/// Searches a topic in windows of offsets that double in size, until enough records match. `turn` is awaited before any
-/// records are fetched, and its result is held until the end. With a permit of a semaphore there, the caller can limit
-/// how much memory concurrent searches use.
+/// Searches a topic until enough records match. Each round reads a range of offsets that is twice as large as the one
+/// before.
+///
+/// `turn` lets the caller limit the number of concurrent searches, and so their memory: pass a future that acquires a
+/// semaphore's permit. It is awaited before any records are fetched, and its result is held until the search ends.
 ///
 /// # Errors
 /// The topic does not exist, or the client is not authorized to read it.
@@ -165,7 +168,8 @@ pub async fn search<T>(
     cluster.require_complete_results();
     let limits = if search.is_forward { &ends } else { &starts };
     let mut sieve = Sieve::new(search);
-    // Start with a small window. Even a slow search must finish some windows, or the next page would repeat this one.
+    // Start with a small range of offsets (the window). Only ranges that were read completely count as progress. If a
+    // slow search timed out within its first range, the next page would start at the same offsets again.
     let mut window = search.limit.min(FIRST_WINDOW) as i64;
     let deadline = monotonic().plus(search.timeout);
     let mut matches = Matches::new(search.limit, search.is_forward);
@@ -195,13 +199,14 @@ pub async fn search<T>(
             unread = fetcher.positions();
         }
         cluster = fetcher.into_cluster();
-        // Some records could not be decided without a schema that was not loaded yet. So the window is read again: at
-        // once if there is time left, or else for the next page.
+        // If the filter needed schemas that were not loaded yet, load them and read the same offsets again. If the time
+        // is up, the next page reads them.
         if sieve.load_schemas(deadline).await {
             (sieve.tally, found.is_timed_out) = (tally_before, monotonic() >= deadline);
             continue;
         }
-        // In a partition whose window was read only in part, the window does not count, because it would leave a gap.
+        // If a partition's range of offsets was read only in part, do not advance that partition's position. Otherwise
+        // the next page would miss the unread records.
         cut_short.extend(unread.keys().map(|unread| unread.partition.0));
         found.is_timed_out = !cut_short.is_empty();
         next.extend(reached.into_iter().filter(|(read, _)| cut_short.contains(&read.partition.0)));
@@ -224,13 +229,14 @@ pub async fn search<T>(
 
     let (lower, upper) = if search.is_forward { (&origins, &reached) } else { (&reached, &origins) };
     found.unavailable = selected.iter().filter(|it| !ends.contains_key(it)).map(|it| it.partition.0).collect();
-    // An unavailable partition keeps its offset in the cursors, so that a later page shows its records once it is back.
+    // The cursors keep the starting offset of a partition that is unavailable, so that a later page shows its records
+    // once the partition is back.
     let cursor = |offsets: &Offsets, if_unknown: i64| {
         let kept = found.unavailable.iter().map(|partition| (*partition, search.place_of(*partition, if_unknown)));
         offsets.iter().map(|(it, offset)| (it.partition.0, *offset)).chain(kept).collect()
     };
-    // If that offset is unknown, the pages in both directions cover the whole partition. A repeated record is better
-    // than a missed one.
+    // If an unavailable partition's starting offset is unknown, let both the older and the newer page cover the whole
+    // partition. A repeated record is better than a missed one.
     let (older, newer) = ((*lower != starts).then(|| cursor(lower, i64::MAX)), cursor(upper, 0));
     (found.older, found.newer) = (older, newer);
     found.has_newer = *upper != ends;

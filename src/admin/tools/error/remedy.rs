@@ -2,8 +2,8 @@
 
 use model::ErrorCode as E;
 
-/// Returns the advice for a code. `is_bare` is true if the error has no message. Some advice is given only then,
-/// because a message would be more exact.
+/// Returns the advice for an error code. `is_bare` is true if the error came without a message. Some advice is given
+/// only for such errors, because the broker's message would be more precise than the advice.
 pub fn of(code: E, is_bare: bool) -> Option<&'static str> {
     Some(match code {
         E::MessageTooLarge => "shorten or compress the record, or raise the topic's max.message.bytes",

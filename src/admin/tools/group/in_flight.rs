@@ -1,4 +1,5 @@
-//! The records that were delivered to a share group, and that it has not finished. Only Ottla's leaders report them.
+//! The records that were delivered to a share group, and that the group has not finished yet. Apache Kafka's brokers do
+//! not report them.
 
 use std::collections::BTreeSet;
 
@@ -75,7 +76,8 @@ impl From<InFlightRange> for RecordsInFlight {
     }
 }
 
-/// Asks the leaders of a group's topics. Returns `None` unless it is a share group.
+/// Asks the partition leaders for the records that a share group has in flight. Returns `None` for other types of
+/// group.
 ///
 /// # Errors
 /// The leaders cannot be looked up.
@@ -107,8 +109,8 @@ pub async fn in_flight(cluster: &mut Cluster, group: &DescribedGroup) -> Result<
         cluster.missing().add_entries(format!("the records in flight on broker {id}"), &reason);
         is_complete = false;
     }
-    // A leader loads the records that wait for another delivery only when a member fetches from it. So the result is
-    // incomplete if a partition with lag was not reported.
+    // A leader loads a share partition's state, including the records that await redelivery, only when a member fetches
+    // from it. So if no leader has reported a partition that has lag, the result may be incomplete.
     let covered = all.partitions.collect_set();
     for offset in group.offsets.iter().filter(|offset| offset.lag != Some(0)) {
         is_complete &= covered.contains(&TopicPartition::new(offset.topic.as_str(), offset.partition).to_string());

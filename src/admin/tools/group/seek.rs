@@ -114,7 +114,8 @@ pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, Tool
     Ok(Report::new(text, &NewOffsets { group: args.group.clone(), is_dry_run, offsets }).failed_if(has_failures))
 }
 
-/// Returns the committed offsets of a group, or its start offsets if it was `found` to be a share group.
+/// Returns the committed offsets of a group, or the start offsets of a share group. `found` is the group's entry in the
+/// list of groups, if the group exists.
 async fn current_offsets(
     cluster: &mut Cluster,
     name: &str,
@@ -178,7 +179,7 @@ fn parse_lines(text: &str, group: &str) -> Result<BTreeMap<TopicPartition, i64>,
             continue;
         }
         // All lines must have the same number of fields. Otherwise `orders,0,1,500`, whose offset has a thousands
-        // separator, would be skipped as the line of another group.
+        // separator, would be read as GROUP,TOPIC,PARTITION,OFFSET, and skipped as belonging to another group.
         if *width.get_or_insert(fields.len()) != fields.len() {
             return Err(format!("line {number}: {line:?} has another number of fields than the lines before"));
         }

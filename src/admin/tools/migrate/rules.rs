@@ -90,8 +90,8 @@ fn check_setting(name: &str, value: &str, startup_check: StartupCheck) -> Result
     } else if ["authorizer.class.name", "replica.selector.class"].contains(&name)
         || config::keys(Scope::Broker).any(is_refused)
     {
-        // The broker's key stores and passwords are not available here, so try the setting alone on a single node that
-        // needs neither.
+        // Validate the setting by itself, on top of the single-node defaults. The broker's full configuration cannot be
+        // checked here, because its key stores and passwords are not available.
         startup_check(preset::single_node().into_iter().chain([(name.to_owned(), value.to_owned())]).collect_map())
             .map(drop)
     } else {

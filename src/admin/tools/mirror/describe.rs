@@ -16,8 +16,9 @@ use crate::escapes::shell_word;
 use crate::partition::progress::bar;
 use crate::report::{Report, Table, lines};
 
-/// If a response of the source arrives within this time after the command's start, it may have been sent before the
-/// start. The end offset in it may then be too old to wait for.
+/// The time that a response from the source cluster may take to arrive. A response that arrives sooner than this after
+/// the command's start may have been sent before the start. Its end offset may lack records that `--wait` must wait
+/// for, so it is not used.
 const IN_FLIGHT_MS: u64 = 500;
 
 /// The options of `ottla mirror describe`.
@@ -64,8 +65,8 @@ pub async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
 pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Report, ToolError> {
     if !args.wait {
         let mut mirror = orders::status(cluster, &args.target).await?;
-        // Ask the source only if a topic is stopped. A source that is in trouble must not delay the description of a
-        // running mirror.
+        // Contact the source cluster only if a topic has stopped, to find the records that were not copied. An
+        // unhealthy source must not delay the description of a running mirror.
         if mirror.topics.iter().any(|topic| topic.state == State::Stopped) {
             mirror = orders::matching(cluster, &args.target, true).await?.0;
         }
@@ -79,8 +80,8 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
         let (mirror, unmatched) = orders::matching(cluster, &args.target, asks_source).await?;
         let error = match goals.unreached(&mirror, waited_ms) {
             Ok(reasons) if reasons.is_empty() && unmatched.is_empty() && asks_source => None,
-            // The topics that exist here have caught up. Now ask the source, which alone knows whether there are more
-            // topics.
+            // The topics that exist in this cluster have caught up. Now ask the source cluster, because it may have
+            // further topics that the mirror has not created here yet.
             Ok(reasons) if reasons.is_empty() && unmatched.is_empty() => {
                 asks_source = true;
                 continue;
@@ -99,8 +100,8 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
 }
 
 /// The offsets that `--wait` waits for: for each partition, the first end offset that the source reports after the
-/// command's start. Waiting for no lag would not work, because under load the partitions may never all be without lag
-/// at the same moment.
+/// command's start. Waiting for a lag of zero would not work, because under load there may be no moment at which all
+/// partitions have caught up.
 #[derive(Default)]
 pub(super) struct Goals(BTreeMap<(String, usize), i64>);
 

@@ -86,8 +86,8 @@ pub async fn matching(
     Ok((mirror, unmatched))
 }
 
-/// Returns a mirror with only the selected topics. Fails if a pattern matches nothing, because an empty list of topics
-/// in an order would stand for all topics.
+/// Returns a mirror's status, with only the selected topics. Fails if a pattern matches no topic. Otherwise the caller
+/// could send the broker an empty list of topics, which means all topics.
 pub async fn status(cluster: &mut Cluster, target: &Target) -> Result<MirrorStatus, ToolError> {
     let (mirror, unmatched) = matching(cluster, target, false).await?;
     let Some(topic) = unmatched.first() else { return Ok(mirror) };

@@ -215,8 +215,9 @@ fn open_lines(topics: &[String]) -> String {
 }
 
 impl PossibleLoss {
-    /// `earlier` is the topic's status from before the stop. It fills in what is missing, because a leader that was
-    /// elected during the stop knows nothing about the source.
+    /// Works out what a partition may lack after a failover. `earlier` is the topic's status from before the failover.
+    /// It supplies the values that `topic` lacks, because a leader that was elected during the failover knows nothing
+    /// about the source cluster.
     fn new(topic: &TopicStatus, partition: usize, earlier: Option<&TopicStatus>) -> Self {
         let (mut end_offset, mut source_end, mut lag_ms, mut aborted_transactions) = (None, None, None, None);
         for seen in earlier.into_iter().chain([topic]) {

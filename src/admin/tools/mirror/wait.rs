@@ -50,8 +50,8 @@ impl Wait {
     }
 }
 
-/// Catches Ctrl-C and SIGTERM. The command must not simply exit, because a broker carries out an order even if its
-/// sender is gone.
+/// Catches Ctrl-C and SIGTERM. The command must not simply exit, because the broker completes a promotion or failover
+/// even if the client is gone, and the user needs to learn the outcome.
 pub struct Interrupt {
     stop: Signals,
     has_come: bool,
@@ -62,8 +62,8 @@ impl Interrupt {
         Self { stop: interruption::take_over(), has_come: false }
     }
 
-    /// Waits for the answer to an order, even after a first signal. A second signal ends the wait. `risk` tells the
-    /// user what may still happen then.
+    /// Waits for the broker's answer to the request `order`, even after a first signal. A second signal ends the wait.
+    /// `risk` tells the user what the broker may still do after the interruption.
     pub async fn finish<T>(
         &mut self,
         order: impl Future<Output = Result<T, ToolError>>,

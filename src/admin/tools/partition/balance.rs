@@ -56,8 +56,8 @@ struct BalancePlan {
     moves: Vec<Move>,
     /// The number of bytes that the new replicas have to copy.
     bytes_to_copy: i64,
-    /// The partitions that are not led by their planned preferred leader, each with that preferred leader. They need an
-    /// election.
+    /// The partitions that need an election, because their current leader is not the planned preferred leader. The
+    /// value is the planned leader.
     elections: BTreeMap<Key, i32>,
     /// The entries of `elections` whose partition gets no new replica, so that the election need not wait for a copy.
     early_elections: BTreeMap<Key, i32>,

@@ -72,8 +72,8 @@ pub async fn elect(cluster: &mut Cluster, args: &ElectArgs) -> Result<Report, To
     Ok(changes.report("leader elected"))
 }
 
-/// Returns false if a result is left out of the output: the partition needs no election, or the user has not named its
-/// topic and that topic has been deleted since it was listed.
+/// Returns true if a partition's result belongs in the output. Two results are left out: that no election was needed,
+/// and that the topic has just been deleted, if the user did not name any topics.
 fn is_reported(code: i16, selection: &Selection) -> bool {
     let is_gone = selection.topic.is_empty() && code == ErrorCode::UnknownTopicOrPartition.code();
     !is_gone && code != ErrorCode::ElectionNotNeeded.code()

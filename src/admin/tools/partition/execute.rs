@@ -135,8 +135,8 @@ pub async fn execute_with(
     }
     match failure {
         Some(error) if state == MoveState::Planned => Err(error),
-        // Return the report despite the failure. The moves continue, and only the report has the assignment to which
-        // they can be rolled back.
+        // Return the report despite the failure. The moves continue, and the user needs the report's previous
+        // assignment to roll them back.
         failure => Ok(report(&plan, &dir_moves, state, &errors, false).ended_by(failure)),
     }
 }

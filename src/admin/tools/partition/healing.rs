@@ -30,8 +30,8 @@ struct Healing {
 }
 
 impl Healing {
-    /// Asks the controller which replicas it adds. Apache Kafka and earlier releases do not answer that question, and
-    /// no move is then held back.
+    /// Asks the controller to how many replicas it grows the internal topics, and on which brokers. Apache Kafka and
+    /// earlier releases of Ottla do not report that, so with them no move is refused.
     async fn read(cluster: &mut Cluster, hosts: &Hosts) -> Self {
         let request = ListPartitionReassignmentsRequest::default()
             .with_timeout_ms(cluster.timeout_ms())
@@ -51,8 +51,8 @@ impl Healing {
     }
 
     /// Returns the number of replicas to which the controller would grow a partition after a move to `replicas`, or
-    /// `None` if the controller would leave the move alone. The controller adds replicas only if it finds brokers for
-    /// all that are missing.
+    /// `None` if the controller would leave the move alone. The controller adds replicas only if there are enough
+    /// brokers to reach the full replication factor.
     fn grows_to(&self, topic: InternalTopic, replicas: &[i32]) -> Option<usize> {
         let wanted = *self.wanted.get(&topic)?;
         let spare = self.brokers.iter().filter(|id| !replicas.contains(id)).count();
@@ -120,8 +120,9 @@ pub async fn advice_for_drain(
     Some(format!("to give the internal topics fewer replicas, {ways_out}; then run `{lower}`"))
 }
 
-/// Names the two ways to keep `topics` at `count` replicas. `leaving` is empty if the plan does not show which brokers
-/// leave.
+/// Returns advice on the two ways to keep the controller from growing `topics` beyond `count` replicas: cordon the
+/// `leaving` brokers, or lower the replication factor settings. `leaving` is empty if the plan does not show which
+/// brokers leave.
 fn ways_out(cluster: &Cluster, topics: &BTreeSet<InternalTopic>, count: usize, leaving: &BTreeSet<i32>) -> String {
     let mut brokers = String::from_iter(leaving.iter().map(|id| format!("--broker {id} ")));
     if brokers.is_empty() {

@@ -47,8 +47,8 @@ impl Obstacle {
             return Some(Self::Unregistered(*id));
         }
         let down = to.iter().find(|id| hosts.is_down(**id) && !partition.isr.contains(id))?;
-        // A move that adds no further replica continues an earlier move, so compare it with the replicas from before
-        // that.
+        // Find out whether the move reduces the number of replicas. If it adds no new replica, it continues an earlier
+        // move, so compare it with the replicas from before that earlier move.
         let adds = to.iter().any(|id| !partition.replicas.contains(id));
         let before = if adds { partition.replicas.len() } else { partition.original().len() };
         (to.len() < before).then_some(Self::WaitsFor(*down))
@@ -112,8 +112,8 @@ pub fn relocate(
             let closed: String = hosts.closed.iter().map(|(id, why)| format!("; broker {id} {why}")).collect();
             return Err(format!("{name} needs {count} brokers for its replicas, but there are {usable}{closed}"));
         }
-        // Remove excess replicas, the least useful first. Remove from the end of the list, so that the preferred leader
-        // stays.
+        // Remove excess replicas, the least useful first. Among equally useful replicas, remove the last, so that the
+        // preferred leader stays.
         while to.len() > count {
             let uselessness = |at: &usize| {
                 let (id, rack) = (&to[*at], hosts.racks.get(&to[*at]));
@@ -157,8 +157,8 @@ pub fn spread(
     even_out(&mut plan, brokers);
     let mut leaders: BTreeMap<i32, usize> = BTreeMap::new();
     for planned in &mut plan {
-        // Report no obstacle. The operator has named the brokers, and may mean to give up the records of a partition
-        // that has no leader.
+        // Do not refuse any of these moves. The operator has named the brokers explicitly, and may intend to give up
+        // the records of a partition that has no leader.
         planned.obstacle = None;
         let first = planned.to.iter().enumerate().min_by_key(|(at, id)| (leaders.get(id).copied().unwrap_or(0), *at));
         if let Some((at, id)) = first.map(|(at, id)| (at, *id)) {

@@ -23,7 +23,8 @@ const LINE_INTERVAL_MS: u64 = 10_000;
 const WINDOW_MS: u64 = 35_000;
 /// The shortest time that gives a rate.
 const MIN_WINDOW_MS: u64 = 2_000;
-/// A move counts as stalled only after this long without gaining. Before that, it may just be between two bursts.
+/// A move counts as stalled only if the bytes left to copy have not decreased for this long. A throttled replica copies
+/// in bursts, so a shorter pause is normal.
 const MIN_STALL_MS: u64 = 12_000;
 
 /// The progress of a plan.
@@ -96,8 +97,8 @@ pub struct Pace(VecDeque<(Instant, Copied)>);
 impl Pace {
     /// Adds a measurement. Once there are enough measurements, returns the rate and the remaining time as text.
     pub fn forecast(&mut self, now: Instant, copied: Copied) -> Option<String> {
-        // Drop old measurements, and those that were larger. A replica shrinks through retention, and seems to shrink
-        // if its broker does not respond.
+        // Drop the measurements that are too old, and those with more copied bytes than now, which would give a
+        // negative rate. A replica shrinks through retention, and seems to shrink if its broker does not respond.
         self.0.retain(|(at, earlier)| now.ms_since(*at) <= WINDOW_MS && earlier.bytes <= copied.bytes);
         self.0.push_back((now, copied));
         let (since, first) = self.0[0];
@@ -110,8 +111,8 @@ impl Pace {
         if left == 0 {
             return Some(rate);
         }
-        // Producers add to what is left, so the end is estimated from how fast the rest shrinks, not from the copy
-        // rate.
+        // Producers keep adding to the bytes that are left to copy. So estimate the remaining time from how fast that
+        // number falls, not from the copy rate.
         let gained = first.total - first.bytes - left;
         if gained <= 0 && now.ms_since(since) < MIN_STALL_MS {
             return None;

@@ -26,7 +26,8 @@ use crate::report::note;
 
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
-/// The partition number of a mark. Also the broker id of the last mark, which stands for no broker's rate.
+/// The impossible partition number that identifies a mark in a list of throttled replicas (see the module's comment).
+/// It is also the broker id of the last mark, which only separates the entries and names no broker.
 const MARK: i32 = i32::MAX;
 /// `DescribeConfigsResponse.ConfigSource.DYNAMIC_BROKER_CONFIG`.
 const SET_ON_BROKER: i8 = 2;
@@ -36,8 +37,8 @@ const SET_ON_BROKER: i8 = 2;
 pub struct PreviousRates(BTreeMap<i32, Configs>);
 
 impl PreviousRates {
-    /// Tells the user how to restore the rates that the move has replaced. `is_left` is true if this command will not
-    /// restore them itself.
+    /// Tells the user how to restore the brokers' own throttle rates, which the move has replaced. `is_left` is true if
+    /// this command ends before it can restore them.
     pub fn note(&self, cluster: &Cluster, is_left: bool) {
         let when = if is_left { "after the move" } else { "if this command is interrupted" };
         for (id, rates) in self.0.iter().filter(|(_, rates)| !rates.is_empty()) {
@@ -48,8 +49,8 @@ impl PreviousRates {
     }
 }
 
-/// Returns the moves that need a throttle: those of `plan` and those in progress, if they copy something. Throttling a
-/// move that copies nothing would only use up the throttle.
+/// Returns the moves that need a throttle: those of `plan` and those in progress, if they add a replica. A move that
+/// adds no replica copies nothing. Throttling it would only count the partition's normal replication against the rate.
 pub fn copies(plan: &[Move], partitions: &[PartitionState]) -> Vec<Move> {
     let planned = plan.iter().map(key).collect_set();
     let in_progress = partitions.iter().filter(|it| it.is_reassigning()).map(|it| Move::new(it, it.target()));
@@ -60,7 +61,7 @@ pub fn copies(plan: &[Move], partitions: &[PartitionState]) -> Vec<Move> {
 }
 
 /// Throttles the moves in `plan` to `rate` bytes per second on each broker. Also throttles the moves that are already
-/// in progress. Adds the rates that it replaces to `previous`, even if it fails later.
+/// in progress. The brokers' earlier rates are saved in `previous`, even if a later step fails.
 ///
 /// # Errors
 /// The client is not authorized to alter configurations, or a broker does not respond.
@@ -162,7 +163,8 @@ async fn rewrite_marked(
 }
 
 /// Returns the partitions that are throttled on their leaders, whichever tool has throttled them. A partition that has
-/// finished its move stays in the lists, and goes on using up the throttle.
+/// finished its move stays in `leader.replication.throttled.replicas`, and its traffic still counts against the
+/// throttle.
 pub async fn throttled(cluster: &mut Cluster, partitions: &[PartitionState]) -> Result<Vec<Move>, ToolError> {
     Ok(listed_on_leaders(&lists(cluster).await?, partitions))
 }
@@ -190,7 +192,7 @@ pub async fn limits(cluster: &mut Cluster, ids: &[i32]) -> Result<BTreeMap<i32, 
     Ok(rates(cluster, ids).await?.iter().map(|(id, rates)| (*id, parsed(rates))).collect_map())
 }
 
-/// Tells the user about the brokers that have a rate.
+/// Tells the user which brokers still have a replication throttle rate, and how to remove it.
 ///
 /// # Errors
 /// A broker does not respond, or the client may not describe it.

@@ -91,8 +91,8 @@ pub async fn verify(cluster: &mut Cluster, selection: &Selection) -> Result<Repo
     rights::alter_cluster(cluster).await?;
     let partitions = selection.read_metadata(cluster).await?;
     let first = Round::run(cluster, &Vec::from_iter(&partitions)).await?;
-    // Check repaired partitions a second time: the hashes of a damaged replica mean nothing, and the repair itself
-    // should be verified.
+    // Check the repaired partitions a second time. Replicas are compared by hashes, and the first round's hashes of a
+    // damaged replica mean nothing. The second round also verifies the repair.
     let was_damaged =
         |it: &PartitionState| it.replicas.iter().any(|id| first.replica(it, *id).state == ReplicaState::Repaired);
     let second = Round::run(cluster, &Vec::from_iter(partitions.iter().filter(|it| was_damaged(it)))).await?;

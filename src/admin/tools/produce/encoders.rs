@@ -14,8 +14,8 @@ use crate::report::note;
 use crate::schema::client::{RegistryClient, url};
 use crate::schema::version;
 
-/// How long to wait for the registry to say whether a topic has a subject. The answer only decides on a warning, so
-/// records do not wait longer for it.
+/// How long to wait for the registry to say whether a topic has a subject. The answer only decides whether a warning is
+/// printed, so it is not worth delaying the records any longer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The options that choose schemas.
@@ -86,8 +86,8 @@ impl Encoders {
         self.sides.iter().any(|(side, ..)| *side == Side::Value)
     }
 
-    /// Calls `visit` with the encoded record. If the record comes from a line of `json` that has a decoded key or
-    /// value, that decoded form is encoded instead of the stored bytes.
+    /// Encodes a record with the chosen schemas, and calls `visit` with the result. `json` is the input line, with
+    /// `--from-json`. If that line has a `decoded_key` or `decoded_value`, it is encoded instead of the original bytes.
     pub fn encode(
         &self,
         mut record: NewRecord<'_>,

@@ -13,7 +13,8 @@ use serde::de::IgnoredAny;
 
 use crate::consume::sides::Side;
 
-/// A record as a line of JSON. Only `value` is required, so that a misspelled field cannot make a tombstone.
+/// A record as a line of JSON. The field `value` is required, even if it is null, so that a line that omits it by
+/// mistake does not become a tombstone. All other fields are optional.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct JsonLine {
@@ -87,8 +88,8 @@ impl JsonLine {
         serde_json::from_slice(line).map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))
     }
 
-    /// Returns the decoded key or value, if the line has one. It is cut from `line`, the text that was parsed, so that
-    /// numbers keep their exact digits.
+    /// Returns the decoded key or value, if the line has one. It is taken verbatim from `line`, the original text,
+    /// because parsing and printing it again could change the digits of numbers.
     pub fn decoded(&self, line: &[u8], side: Side) -> Option<Decoded> {
         let text = decoding::member(str::from_utf8(line).ok()?, &format!("decoded_{}", side.name()))?;
         let (name, branches) = match side {

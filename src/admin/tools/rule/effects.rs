@@ -18,7 +18,8 @@ pub(super) async fn on_topics(cluster: &mut Cluster, rule: &TopicRule) -> Result
     topics.retain(|topic| rule.covers(leaders::name(topic).as_ref()));
     let resources = Vec::from_iter(topics.iter().map(|topic| Resource::topic(leaders::name(topic).as_ref())));
     let described = configs::describe_visible(cluster, &resources, None).await?;
-    // The described values are the effective ones, so no default of the node is used, and any node will do.
+    // `TopicState` needs a node's configuration for the defaults. The described configs already include every default,
+    // so any node's configuration will do.
     let node = NodeConfig::from_settings(preset::single_node()).map_err(|error| ToolError::Usage(error.plain()))?;
     let mut warnings = Vec::new();
     for ((topic, resource), entries) in topics.iter().zip(&resources).zip(described) {
@@ -42,8 +43,8 @@ pub(super) async fn on_topics(cluster: &mut Cluster, rule: &TopicRule) -> Result
     Ok((topics.len(), warnings))
 }
 
-/// Warns of the running brokers that do not know rules. They are recognized by reporting the stored rule as sensitive,
-/// because they take an unknown key for the secret of some plug-in.
+/// Warns of the running brokers whose release does not support rules. Such a broker is recognized by how it describes
+/// the rule's config key: it marks any unknown key as sensitive, since it might be a plug-in's secret.
 pub(super) async fn on_brokers(cluster: &mut Cluster, name: &str) -> Vec<String> {
     let request = MetadataRequest::default().with_topics(Some(Vec::new()));
     let Ok(metadata) = cluster.metadata(&request).await else { return Vec::new() };

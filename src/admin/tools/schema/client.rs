@@ -99,7 +99,8 @@ impl RegistryClient {
         }
         let client = self.clone();
         SchemaRegistry::for_topic(topic, move |path| {
-            // The caller does not run on a worker thread of the runtime, so it may block until a task is done.
+            // Blocking here until the spawned task is done is safe, because the caller does not run on one of the
+            // runtime's worker threads.
             let (client, path, (sender, answer)) = (client.clone(), path.to_owned(), std::sync::mpsc::channel());
             host::task::spawn(async move { sender.send(client.send("GET", &path, None).await) });
             match if_exists(answer.recv().map_err(|_| SchemaError::Unavailable("it was cancelled".to_owned()))?) {

@@ -57,7 +57,8 @@ pub async fn run(registry: &RegistryClient, args: &ConfigArgs) -> Result<Report,
         changes.push(("config", json!({"compatibility": level.to_ascii_uppercase()})));
     }
     if let Some(mode) = args.mode.as_deref().map(str::to_ascii_uppercase) {
-        // A read-only scope accepts no change of its config. So set a read-only mode last, and any other mode first.
+        // The config of a read-only subject or context cannot be changed. So set a read-only mode after the config, and
+        // any other mode before it.
         let at = if mode.starts_with("READONLY") { changes.len() } else { 0 };
         changes.insert(at, ("mode", json!({"mode": mode})));
     }

@@ -1,4 +1,5 @@
-//! `ottla schema import`. Only the subjects that change are put into the mode IMPORT, so the others stay in use.
+//! `ottla schema import`. Only the subjects that change are switched to the mode IMPORT, so clients can keep using the
+//! other subjects.
 
 mod plan;
 

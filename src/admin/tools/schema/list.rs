@@ -72,8 +72,9 @@ impl RegistryClient {
     }
 }
 
-/// Keeps the subjects that the built-in registry would show to the user of `cluster`: `T-key`, `T-value` and `T` need
-/// Describe on the topic `T`, which need not exist.
+/// Returns those of `subjects` that the built-in registry would show to the user of `cluster`. For example, the
+/// subjects `orders-key`, `orders-value` and `orders` need Describe on the topic `orders`, even if that topic does not
+/// exist.
 ///
 /// # Errors
 /// The broker does not respond.

@@ -55,8 +55,8 @@ pub struct DeleteArgs {
 /// The result for each topic.
 pub type Outcomes = BTreeMap<String, Result<(), ToolError>>;
 
-/// Changes configurations, then adds partitions. No request does both, so the partitions are validated first: a topic
-/// gets both changes or neither.
+/// Changes configurations, then adds partitions. No single request does both. So the new partition count is validated
+/// first, to avoid changing the configuration of a topic whose partitions then cannot be added.
 pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, ToolError> {
     let mut outcomes: Outcomes = args.topics.iter().map(|topic| (topic.clone(), Ok(()))).collect_map();
     let has_configs = !args.config.is_empty() || !args.delete_config.is_empty();

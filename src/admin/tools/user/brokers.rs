@@ -13,9 +13,9 @@ use crate::report::first_few;
 /// A broker that cannot be reached must not hold up the change for long.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns a warning for each of `credentials` (a user and the id of a mechanism) that a broker logs in with. Apache
-/// Kafka does not report its login. Call this before the change, because the change may invalidate this client's own
-/// login.
+/// Returns a warning for each of `credentials` (a user and the id of a SCRAM mechanism) that brokers use to log in to
+/// each other. Apache Kafka's brokers do not report their login. Call this before changing the credentials, because the
+/// change may invalidate this client's own login.
 pub async fn warnings(cluster: &Cluster, credentials: &[(String, i8)]) -> Vec<String> {
     let mut warnings = Vec::new();
     for (credential, brokers) in logins(cluster).await.unwrap_or_default() {

@@ -1,7 +1,8 @@
 //! Records the values that commands other than `apply` replace, on a cluster whose nodes start with `OTTLA_APPLY`.
 //!
-//! `ottla export` copies the cluster's values into the nodes' file. If a command replaces one of them afterwards, the next
-//! start would take the old value for a new edit of the file, and undo the command.
+//! Suppose that `ottla export` copies a retention of 1 day into the file that the nodes apply when they start, and an
+//! operator then sets 7 days with `ottla config set`. Unless the replaced value is recorded, the next start would take
+//! the 1 day for a new edit of the file, and undo the operator's change.
 
 use client::cluster::Cluster;
 use model::acl::Acl;

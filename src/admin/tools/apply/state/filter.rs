@@ -12,8 +12,8 @@ use crate::consequences::{Forecast, Removal};
 use crate::error::ToolError;
 use crate::{acl, quota, rule};
 
-/// Removes from the file what must not be applied. Returns a warning for each place where the cluster therefore goes on
-/// differing from the file.
+/// Removes the values that must not be applied from `file`. Returns a warning for each removed value in which the
+/// cluster differs from the file.
 pub async fn keep_only_edits(
     cluster: &mut Cluster,
     file: &mut File,

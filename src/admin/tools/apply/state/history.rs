@@ -1,5 +1,6 @@
-//! The history of a cluster: the values that files have *said* (contained) and *set* (also given to the cluster),
-//! whichever node or person has applied them.
+//! The history of the files that nodes or operators have applied to a cluster.
+//!
+//! A file has *said* a value if it contained the value. It has *set* the value if the cluster also received it.
 //!
 //! The history holds only hashes. Release 0.4.0 reads and writes `versions` and `values`, so their meaning must not
 //! change.
@@ -22,8 +23,8 @@ const NEVER: u64 = u64::MAX;
 
 #[derive(Clone, Debug, Default, PartialEq, Hash, Serialize, Deserialize)]
 pub struct History {
-    /// The hashes of the files that nodes have started with, oldest first. This must stay the first field: see
-    /// [`config::APPLIED_ONLY_BY_HAND`].
+    /// The hashes of the files that nodes have applied at their start, oldest first. This must stay the first field,
+    /// because brokers compare the start of the JSON text with [`config::APPLIED_ONLY_BY_HAND`].
     versions: Vec<u64>,
     /// For each key, the value that a file has said last.
     values: BTreeMap<u64, u64>,
@@ -37,15 +38,16 @@ pub struct History {
 
 #[derive(Clone, Debug, Default, PartialEq, Hash, Serialize, Deserialize)]
 struct Past {
-    /// The value that a file has set last, if it differs from the value that a file has said last.
+    /// The last value that a file has actually set in the cluster. Present only if the newest file's value differs from
+    /// it, because that value was not applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     set: Option<u64>,
-    /// The value that a manual run of `ottla apply` has replaced. It is remembered while the nodes' files may still
-    /// have it.
+    /// The value that a manual run of `ottla apply` has replaced. It is remembered for as long as the files that nodes
+    /// apply at their start may still contain it.
     #[serde(skip_serializing_if = "Option::is_none")]
     before_hand: Option<u64>,
-    /// The values that commands such as `ottla config set` have replaced. A file may have received any of these values
-    /// through an export.
+    /// The values that commands such as `ottla config set` have replaced. `ottla export` may have copied any of these
+    /// values into a file, where it must not count as a new edit.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     before_commands: BTreeSet<u64>,
     /// The earlier values, each with the revision in which it was replaced.
@@ -78,7 +80,7 @@ impl History {
         self.revision
     }
 
-    /// Returns the hash of the file that a node has started with last; `None` until a node has recorded a start.
+    /// Returns the hash of the newest file that a node has applied at its start; `None` if no node has recorded one.
     pub fn newest_version(&self) -> Option<u64> {
         self.versions.last().copied()
     }
@@ -163,10 +165,11 @@ impl History {
         self.past.entry(key).or_default().set = Some(UNSET);
     }
 
-    /// Records that a command has replaced or removed a value. The record of what files have said and set stays
-    /// unchanged, so that the command's new value still counts as an operator's choice.
+    /// Records that a command such as `ottla config set` has replaced or removed the value `old`. The command's new
+    /// value is not recorded as coming from a file, so later starts still recognize it as an operator's choice.
     pub fn replace_by_command(&mut self, key: u64, old: u64) {
-        // If the files have said this value last, a file that has it is already known to contain no edit.
+        // If `old` is the newest value from a file, there is nothing to record: a file with that value already counts
+        // as unedited.
         if self.last_said(key) == Some(old) {
             return;
         }

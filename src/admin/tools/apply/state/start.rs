@@ -9,11 +9,11 @@
 //! 2. The cluster has the value that a file has set last, or no value if no file has set one. Otherwise an operator has
 //!    chosen the present value, perhaps after the edit was written.
 //!
-//! An ACL that allows is added only the first time that a file has it. If it is missing later, it was revoked.
+//! An allow ACL is added only the first time that a file has it. If the cluster lacks it later, someone has revoked it.
 //!
-//! Two records tell an edit from an old value. Each node keeps its own last file in a `State`, and the `History` has
-//! what the files of all nodes contained. A file has *said* a value if it contained the value, and has *set* it if the
-//! cluster also received it.
+//! To tell an edit from an old value, each node keeps its own last file in a `State`, and the `History` has what the
+//! files of all nodes contained. A file has *said* a value if it contained the value, and has *set* it if the cluster
+//! also received it.
 //!
 //! # Example
 //!
@@ -46,12 +46,14 @@ use crate::configs::{Configs, Resource};
 /// Whether a value of the file is an edit, and whether the cluster has seen it before.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Edit {
-    /// No edit: this node's last file had the value, or a file has said it last, or the file is known to be outdated.
+    /// The value is not an edit. It was already in the file that this node applied last, or it is the newest value from
+    /// any file, or the whole file is known to be outdated.
     None,
     /// A file has said the value before. This node may only be late in getting that file.
     Repeated,
-    /// A deliberate return to an earlier value: this node's last file had the newest value, and no file has said the
-    /// earlier one since this node's last start.
+    /// A deliberate return to an earlier value, as when a file goes from 7 days to 1 day and back to 7. It is
+    /// recognized by two facts: this node's previous file had the newest value, and no file has had the earlier value
+    /// since this node last started.
     Rollback,
     /// No file has said the value before.
     First,
@@ -100,11 +102,12 @@ pub struct Start {
     history: History,
     /// The cluster's history, if `history` is this node's own. Otherwise empty.
     by_others: History,
-    /// False if this node has no record of its last start, so that the file may be of any age, or if other nodes may
-    /// have applied files without recording them.
+    /// True if all earlier starts are on record. False if this node has no record of its own last start, so that its
+    /// file may be of any age. Also false if other nodes may have applied files without recording them.
     knows_all_starts: bool,
     is_older_version: bool,
-    /// True if the file is known and is not the newest, unless this node is rolling back from the newest file.
+    /// True if this file has been applied before, and a newer file has been applied since. False if this node itself
+    /// applied that newest file last, because going back from it is a deliberate rollback.
     is_outdated: bool,
     /// The keys whose values are not applied.
     held: BTreeSet<u64>,
@@ -148,8 +151,8 @@ impl Start {
         }
     }
 
-    /// Returns a value of this node's last file. Returns `None` for a topic that has been created again since, because
-    /// that file was never applied to the new topic.
+    /// Returns a value from the file that this node applied last. Returns `None` if the topic has since been deleted
+    /// and created again, because that file was never applied to the new topic.
     fn own_value(&self, entry: &str, key: &str) -> Option<&str> {
         let own = self.own.as_ref()?;
         if own.topic_ids.get(entry) != self.file.topic_ids.get(entry) {
@@ -176,8 +179,9 @@ impl Start {
             return Edit::None;
         }
         let was_up_to_date = self.was_up_to_date(entry, key);
-        // Nodes may apply different files, so the newest version may belong to another file. This file then seems
-        // outdated, but a rollback of it must still be recognized.
+        // Nodes may apply different files, each with its own topics. Another node's file may then be the newest, which
+        // makes this file look outdated. So if this node had the key's newest value, still treat a change of that value
+        // as an edit.
         let leaves_newest_value = own.is_some() && was_up_to_date;
         if self.is_outdated && !leaves_newest_value {
             return Edit::None;
@@ -230,8 +234,9 @@ impl Start {
         wanted
     }
 
-    /// Returns the edits for which the caller must find out the [`Loss`] before it calls [`Start::hold_configs`].
-    /// Returns none if the edits are allowed whatever they delete.
+    /// Returns the edits of retention settings whose approval depends on what they would delete. The caller must find
+    /// out their [`Loss`] before it calls [`Start::hold_configs`]. Returns none if the edits are allowed no matter what
+    /// they delete.
     pub fn edits_to_forecast(&self, resource: &Resource, present: &OwnConfigs) -> Configs {
         let edits = self.edits_of_retention(resource, present);
         let is_safe = edits.iter().all(|(key, new)| self.may_change_retention(resource, key, new, present, Loss::Now));
@@ -261,8 +266,9 @@ impl Start {
         if !is_new || !is_untouched {
             return false;
         }
-        // Without a record of all starts, the edit may only seem new. Allow it anyway if the key has no value yet and
-        // no record is deleted now. That is the case for a topic that a client has created just before the first start.
+        // If some starts are not on record, the edit may look new although it was applied before and then reverted.
+        // Allow it anyway if the key has no value yet, and no records would be deleted now. That is the case for a
+        // topic that a client has created just before the node's first start.
         self.knows_all_starts || (old.is_none() && loss != Loss::Now)
     }
 
@@ -274,8 +280,8 @@ impl Start {
     pub fn hold_configs(&mut self, resource: &Resource, present: &OwnConfigs, loss: Loss) -> BTreeMap<String, Reason> {
         let entry = resource.to_string();
         let retention = self.edits_of_retention(resource, present);
-        // Apply all edits of the retention, or none. Some of them alone may delete records that all together would
-        // keep.
+        // Apply all edits of the retention settings, or none. Applying only some could delete records that the complete
+        // new settings would keep.
         let is_safe = retention.iter().all(|(key, new)| self.may_change_retention(resource, key, new, present, loss));
         let mut held = BTreeMap::new();
         for (key, new) in self.differences(resource, present) {
@@ -300,8 +306,8 @@ impl Start {
         held
     }
 
-    /// Returns why an ACL that the cluster lacks is not added, or `None` if it is added. An ACL that denies may come
-    /// back after it was removed, because that exposes nothing.
+    /// Decides whether to add an ACL that is in the file but not in the cluster. Returns the reason to leave it out, or
+    /// `None` to add it. An edit may bring back a deny ACL that was removed, because that exposes nothing.
     pub fn hold_acl(&self, entry: &str, denies: bool) -> Option<Reason> {
         match self.edit(entry, "") {
             Edit::None => Some(Reason::NotEdited),
@@ -310,7 +316,8 @@ impl Start {
         }
     }
 
-    /// Returns why a rule keeps the text `stored` although the file has another, or `None` if the rule is changed.
+    /// Decides whether to replace the cluster's rule, `stored`, with the different rule in the file. Returns the reason
+    /// to keep `stored`, or `None` to replace it.
     pub fn hold_rule(&mut self, entry: &str, stored: Option<&str>) -> Option<Reason> {
         if !self.is_edited(entry, RULE) {
             return Some(Reason::NotEdited);
@@ -355,8 +362,9 @@ impl Start {
         } else {
             history.set(id, value);
         }
-        // This node may be late. Its next file then has the value that was said last until now, which the operator has
-        // overridden. The return to that value must not count as a rollback.
+        // This node may have received its file late. Its next file would then go back to the value that was the newest
+        // before this start, which an operator has overridden since. That must not count as a deliberate rollback, or
+        // it could undo the operator's change.
         if self.overridden.contains(&id)
             && !(self.was_up_to_date(entry, key) && self.edit(entry, key).is_new())
             && let Some(overridden) = self.history.last_said(id)

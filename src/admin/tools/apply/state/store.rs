@@ -74,7 +74,8 @@ pub async fn record(cluster: &mut Cluster, store: Option<Store<'_>>, file: &File
         return;
     }
     let mut applied = State::of(file);
-    // Ignore a failure. Even without the ids of new topics, a later start sees that no file has set their values.
+    // Ignore a failure. If the ids of new topics are missing, a later start merely concludes that no file has set those
+    // topics' values.
     let _ = applied.read_topic_ids(cluster).await;
     for undone in outcomes.iter().filter(|outcome| !outcome.is_done()) {
         applied.entries.remove(&outcome::describe(&undone.step).1);
@@ -98,8 +99,8 @@ pub async fn record(cluster: &mut Cluster, store: Option<Store<'_>>, file: &File
     }
 }
 
-/// Adds values to the cluster's history. Adds no file version, because this file need not be the file that the nodes
-/// start with.
+/// Adds the applied values to the cluster's history. The file is not recorded as the newest version, because it may be
+/// a different file from the one that the nodes apply at their start.
 async fn record_values(cluster: &mut Cluster, applied: &State, outcomes: &[Outcome]) -> Result<(), ToolError> {
     let before = shared::read(cluster).await?;
     let mut history = before.clone();
@@ -136,8 +137,8 @@ pub(super) async fn may_write(cluster: &mut Cluster) -> Result<bool, ToolError> 
     Ok(!rights.allow(AclOperation::Describe) || rights.allow(AclOperation::AlterConfigs))
 }
 
-/// Warns that the history cannot be kept in the cluster. This is no error, because a login that could apply a file
-/// without rights on the cluster must keep working.
+/// Warns that the history cannot be stored in the cluster. This is not an error: storing it needs rights on the cluster
+/// resource, and a login without those rights must still be able to apply a file.
 fn warn_unshared(error: &ToolError) {
     note(format!("warning: the cluster cannot keep the state, so another node may repeat these edits: {error}"));
 }

@@ -32,7 +32,8 @@ enum Harm {
     /// Too few of the partition's replicas would run, even if all were in sync.
     TooFewReplicas(usize),
     BelowMinIsr(usize),
-    /// The partition would depend on this broker, which is in sync but takes no records because its disk is full.
+    /// The partition would depend on this broker, which is in the ISR but cannot append records because its disk is
+    /// full.
     FullDisk(i32),
     UnknownMinIsr,
 }
@@ -40,8 +41,8 @@ enum Harm {
 /// The brokers, as the check sees them.
 struct Brokers<'a> {
     stopping: &'a BTreeSet<i32>,
-    /// The brokers that have just responded. The ISR is not enough, because it still lists a broker for some seconds
-    /// after its death.
+    /// The brokers that have just responded. Being in the ISR does not prove that a broker is alive, because a dead
+    /// broker stays in the ISR for some seconds.
     responding: BTreeSet<i32>,
     /// The replicas without room for records: broker, topic and partition.
     full: BTreeSet<(i32, String, i32)>,

@@ -18,9 +18,9 @@ pub fn obstacles(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32
     obstacles
 }
 
-/// Halts a rolling restart at the first broker that has come back without OAuth keys, because the next broker would
-/// probably lose its keys too. A broker without keys may itself stop, because a restart may be needed to correct its
-/// settings.
+/// Halts a rolling restart once a broker has restarted and failed to load the keys that verify OAuth tokens. The next
+/// broker would probably fail in the same way. A broker that already lacks the keys may stop, because correcting its
+/// settings may need a restart.
 fn missing_keys(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
     let stops_broker_with_keys = troubles.iter().any(|(id, it)| stopping.contains(id) && !it.lacks_oauth_keys);
     if !stops_broker_with_keys {
@@ -31,8 +31,8 @@ fn missing_keys(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>
     Some(Obstacle::new(format!("broker {id}"), message))
 }
 
-/// If the only copies of the schemas are in the memory of some brokers, requires at least one of these brokers to keep
-/// running.
+/// Returns an obstacle if the stop would lose the registry's schemas. If the topic `_schemas` was emptied, the schemas
+/// survive only in the memory of some brokers, and at least one of those brokers must keep running.
 fn lost_schemas(troubles: &BTreeMap<i32, NodeTroubles>, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
     let keepers = Vec::from_iter(troubles.iter().filter(|(_, it)| keeps_lost_schemas(it)).map(|(id, _)| *id));
     if keepers.is_empty() || keepers.iter().any(|id| !stopping.contains(id)) {

@@ -13,7 +13,8 @@ use super::Obstacle;
 use crate::cluster::quorum::{self, Role};
 use crate::error::ToolError;
 
-/// How long to wait for a voter to show that it follows the leader. An idle voter does so about twice a second.
+/// How long to wait for a voter to show that it has caught up with the leader. Even an idle voter shows that about
+/// twice a second.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(3);
 
 /// The nodes of the quorum.
@@ -21,8 +22,8 @@ pub struct Voters {
     /// The voters and the observers.
     pub nodes: Vec<i32>,
     voters: BTreeSet<i32>,
-    /// The voters that have been caught up at some time since the check began. A small lag is not enough, because a
-    /// voter that died a moment ago has hardly any lag yet.
+    /// The voters that have caught up with the leader at least once since the check began. A small lag would not prove
+    /// that a voter is alive, because a voter that died a moment ago has hardly any lag yet.
     following: BTreeSet<i32>,
     /// The voters of a static quorum that run without `controller.quorum.voters`.
     unelectable: BTreeSet<i32>,
@@ -61,8 +62,9 @@ impl Voters {
         self.lost_majority(stopping).or_else(|| self.lost_candidate(stopping))
     }
 
-    /// Keeps a rolling restart from leaving only voters that cannot be elected. The unelectable voters themselves may
-    /// stop, so that they can be corrected.
+    /// Keeps a rolling restart from leaving only voters that cannot be elected, because they run without
+    /// `controller.quorum.voters`. While such a voter exists, no other voter may stop. The misconfigured voters
+    /// themselves may stop, so that they can be corrected.
     fn lost_candidate(&self, stopping: &BTreeSet<i32>) -> Option<Obstacle> {
         let stops_candidate = stopping.iter().any(|id| self.voters.contains(id) && !self.unelectable.contains(id));
         if self.unelectable.is_empty() || !stops_candidate {

@@ -36,7 +36,8 @@ pub struct GroupWarning {
     pub advice: String,
 }
 
-/// What the clients with one principal and similar client ids have created on a broker in the last ten minutes.
+/// How many producer ids, groups or the like a set of clients has created on a broker in the last ten minutes. The
+/// clients in a set have the same principal and similar client ids.
 #[derive(Debug)]
 pub struct BusyClient {
     /// The broker.
@@ -131,8 +132,8 @@ pub async fn group_warnings(cluster: &mut Cluster, brokers: &[i32]) -> Vec<Group
     warnings
 }
 
-/// Returns the clients that have created the most on `brokers`: first those that a broker warns of, then the rest, each
-/// by falling count.
+/// Returns the clients that have created the most producer ids, groups or the like on `brokers`. The clients that a
+/// broker warns of come first. Otherwise the highest count comes first.
 pub async fn busiest_clients(cluster: &mut Cluster, brokers: &[i32]) -> Vec<BusyClient> {
     let mut clients = Vec::new();
     for (broker, told) in ask::<BusiestClients>(cluster, brokers, "the busiest clients").await {

@@ -35,9 +35,9 @@ pub async fn leaders(
     Ok((served.collect(), problems.collect()))
 }
 
-/// Returns a problem if the offsets topic cannot be created, so that the first consumer group would fail. Asking for a
-/// group's coordinator would create the topic. So this instead compares the replication factor in the settings of the
-/// `reachable` brokers with the number of `running` brokers.
+/// Returns a problem if `__consumer_offsets` does not exist and cannot be created, so that the first consumer group
+/// would fail. The check must not ask for a group's coordinator, because that would create the topic. Instead it
+/// compares the replication factor that the `reachable` brokers are configured with to the number of `running` brokers.
 pub async fn offsets_topic(
     cluster: &mut Cluster,
     reachable: &[i32],
@@ -51,7 +51,8 @@ pub async fn offsets_topic(
         return Ok(None);
     }
     let brokers = Vec::from_iter(reachable.iter().copied().map(Resource::broker));
-    // If the user may not read the settings, report nothing. The brokers report the problem once a consumer has tried.
+    // If the user may not read the settings, report nothing here. The brokers report the problem themselves once a
+    // consumer has tried to use a group.
     let settings = configs::describe_each(cluster, &brokers, Some(&[OFFSETS_REPLICAS])).await?.into_iter().flatten();
     let needed = settings.filter_map(|entries| configs::values(entries).get(OFFSETS_REPLICAS)?.parse::<usize>().ok());
     let Some(needed) = needed.min().filter(|needed| *needed > running) else { return Ok(None) };

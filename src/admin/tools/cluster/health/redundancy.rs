@@ -1,5 +1,5 @@
-//! Finds topics that would lose records with a single disk: those with too few replicas, and those that require too few
-//! replicas to be in sync.
+//! Finds topics that would lose records if a single disk failed: those with too few replicas, and those whose
+//! `min.insync.replicas` is too low.
 
 use client::cluster::Cluster;
 use model::InternalTopic;
@@ -87,9 +87,9 @@ fn too_few_replicas(
     problem(Risk, format!("topic {name}"), message, advice)
 }
 
-/// Returns true for an internal topic that has gained replicas, but still has the `min.insync.replicas` of 1 that it
-/// got with a single replica. The offsets topic gets no value of its own: like the users' topics, it follows the
-/// cluster's default.
+/// Returns true for an internal topic that still has `min.insync.replicas=1` from when it had a single replica,
+/// although it has gained replicas since. `__consumer_offsets` is exempt: it has no value of its own, and follows the
+/// cluster's default like the users' topics.
 fn has_low_min_isr(topic: InternalTopic, partitions: &[PartitionState], configs: &Configs) -> bool {
     let is_replicated = |it: &PartitionState| it.replicas.len() >= InternalTopic::REPLICAS && !it.is_reassigning();
     topic != InternalTopic::Offsets

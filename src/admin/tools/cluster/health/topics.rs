@@ -25,12 +25,13 @@ pub struct Context<'a> {
     pub command: &'a dyn Fn(&str) -> String,
 }
 
-/// A caution for the advice to start brokers, because some controllers elect a replica that returns with an empty disk.
+/// A caution that follows the advice to start brokers. If a broker returns with an empty disk, some controllers elect
+/// its empty replica as leader, which loses the partition's records.
 const IF_DISK_IS_LOST: &str = "but first see \"A lost disk\" in docs/operations.md if one has lost a disk";
 
 impl Context<'_> {
-    /// Returns the remedy for partitions that lack their replicas on the brokers `absent`. `first` is the first of
-    /// these partitions.
+    /// Returns the advice for partitions whose replicas on the brokers `absent` are offline or out of sync. `first` is
+    /// the first of these partitions.
     fn advice(&self, first: &PartitionState, absent: &[i32]) -> String {
         let among = |ids: &[i32]| joined(absent.iter().filter(|id| ids.contains(id)));
         let (down, running, mut steps) = (among(self.down), among(self.running), Vec::new());
@@ -73,7 +74,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
             let advice = context.advice(affected[0], &absent);
             let found = problem(severity, &subject, format!("{noun} {ids}: {message}"), advice);
             // A replica that lags on a running broker is a separate problem. Do not attribute it to the brokers that
-            // are down, or their summary would hide it.
+            // are down, because problems with a `caused_by` are only summarized in those brokers' lines, not printed.
             let is_explained = severity == Outage || caused_by == absent;
             problems.push(if is_explained { Problem { caused_by, ..found } } else { found });
         }

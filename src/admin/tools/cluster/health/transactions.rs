@@ -11,8 +11,8 @@ use crate::connect::command_line;
 use crate::escapes::shell_word;
 use crate::txn::hanging::{self, MIN_AGE_MS};
 
-/// The errors that say nothing about the cluster's health. They come from brokers before Kafka 3.0, or mean that the
-/// user may only describe the cluster.
+/// The errors that say nothing about the cluster's health. Either the broker is older than Kafka 3.0, or the user lacks
+/// the rights on topics and transactional ids that the check needs.
 const CANNOT_TELL: [ErrorCode; 3] =
     [ErrorCode::UnsupportedVersion, ErrorCode::TopicAuthorizationFailed, ErrorCode::TransactionalIdAuthorizationFailed];
 

@@ -72,8 +72,8 @@ async fn add(cluster: &mut Cluster, id: i32, address: Option<(String, u16)>, dry
         let message = format!("it is a voter; if its disk was replaced, run `{remove}` first");
         return Err(ToolError::kafka(ErrorCode::DuplicateVoter, message));
     }
-    // After its disk was replaced, a node is also listed under its former directory id for a while. Take the entry that
-    // has fetched last.
+    // After a node's disk was replaced, the node is listed twice for a while: under its old and its new directory id.
+    // Take the entry with the most recent fetch.
     let observer = observers.iter().filter(|it| it.replica_id.0 == id).max_by_key(|it| it.last_fetch_timestamp);
     let observer = observer.ok_or_else(|| {
         ToolError::Usage("it is not an observer: format it with --no-initial-controllers, and start it".to_owned())
@@ -94,8 +94,8 @@ async fn add(cluster: &mut Cluster, id: i32, address: Option<(String, u16)>, dry
     error::check(response.error_code, response.error_message.as_deref())
 }
 
-/// Returns the listener of a new voter. It has `address` and the listener name of the other controllers, or, without
-/// `address`, is the listener that the quorum reports for the node.
+/// Returns the listener to register for a new voter. If `address` is given, the listener has that address, and the same
+/// name as the other controllers' listeners. Otherwise it is the listener that the quorum reports for the node.
 fn listeners(nodes: &[Node], id: i32, address: Option<(String, u16)>) -> Result<Vec<Listener>, ToolError> {
     let node = nodes.iter().find(|node| address.is_some() || node.node_id.0 == id);
     let known = node.and_then(|node| node.listeners.first()).ok_or_else(|| {

@@ -14,14 +14,14 @@ const MAX_BYTES: usize = 16 << 20;
 pub struct Matches {
     limit: usize,
     /// 1 for a forward search, -1 for a backward one. Multiplying an offset or a timestamp by it gives a *distance*: a
-    /// number that grows as the record gets further from the origin.
+    /// number that grows as the record gets further from where the search starts.
     sign: i64,
     /// The matches of each partition that has any, by distance.
     kept: BTreeMap<i32, BTreeMap<i64, FoundRecord>>,
     count: usize,
     bytes: usize,
-    /// For each partition, the distance of the nearest match that was dropped. That match and those beyond it are left
-    /// for the next page.
+    /// For each partition, where the page was cut off because it was full: the distance (see `sign`) of the first match
+    /// that did not fit. That match and those beyond it are left for the next page.
     dropped: BTreeMap<i32, i64>,
 }
 
@@ -68,8 +68,8 @@ impl Matches {
         }
     }
 
-    /// Ends the page in a partition that was read completely from the origin to `reached`. Returns the offset at which
-    /// the next page starts.
+    /// Decides where the page ends in a partition that was read completely up to the offset `reached`, and drops the
+    /// matches beyond that end. Returns the offset at which the next page starts.
     pub fn end_at(&mut self, partition: i32, reached: i64) -> i64 {
         // A backward page starts below its origin, so the record at `reached` belongs to this page.
         let shift = i64::from(self.sign < 0);

@@ -32,7 +32,8 @@ pub enum Outcome {
     Pending,
 }
 
-/// Sets the outcome of each record, by fetching its batch again.
+/// Finds out whether each record is committed, aborted or still pending, by fetching its batch again with
+/// `read_committed`. Stores the answer in the record's `outcome`.
 ///
 /// # Errors
 /// The metadata cannot be read, or records are corrupt.

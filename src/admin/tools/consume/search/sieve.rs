@@ -1,5 +1,7 @@
-//! Applies the filter of a search. A search runs inside a broker, so it must not stop between two records to wait for a
-//! schema registry. Missing schemas are collected, and loaded afterwards.
+//! Applies the filter of a search.
+//!
+//! The console runs searches inside a broker, where waiting for a schema registry between two records would block a
+//! thread. So the filter only notes which schemas are missing, and they are loaded afterwards.
 
 use std::collections::BTreeSet;
 

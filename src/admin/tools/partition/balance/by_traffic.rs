@@ -1,11 +1,12 @@
 //! Plans leaders so that the brokers serve about the same bytes to and from clients.
 //!
-//! The search only chooses a leader for each partition. If that broker has no replica, it takes the place of one that
-//! has, so a partition is copied at most once. After each step, all brokers that the step has touched are below the
-//! rate that the busiest of them had before. So the search ends, and the busiest broker never gets busier.
+//! The search only chooses a leader for each partition. If the new leader has no replica yet, it replaces one of the
+//! existing replicas, so a partition is copied at most once. After each step, every broker involved has a lower rate
+//! than the busiest of them had before the step. So the search ends, and the busiest broker never gets busier.
 //!
-//! The search aims to get much closer to the mean than is needed for a plan to be accepted. If rates vary by a tenth,
-//! the ratio between two brokers changes by at most 1.1 / 0.9, which is less than [`MIN_GAIN`]. So a second run finds
+//! Running the command twice should not move partitions back and forth. So the search gets the brokers close to the
+//! mean rate, but a plan is accepted only if it gains at least [`MIN_GAIN`]. If rates then fluctuate by a tenth, the
+//! ratio between two brokers changes by at most 1.1 / 0.9, which is less than that gain. A second run therefore finds
 //! nothing worth doing, unless the first run has missed a much better plan.
 
 #[cfg(test)]
@@ -23,7 +24,8 @@ use crate::partition::plan::Brokers;
 const HOT: i64 = 125;
 /// No broker is hot below this many bytes per second.
 const QUIET: i64 = 16 << 10;
-/// A plan is accepted only if a hot broker's rate before it is more than this percentage of the rate after it.
+/// The gain that a plan needs to be accepted: an overloaded broker's old rate must exceed this percentage of its new
+/// rate.
 const MIN_GAIN: i64 = 130;
 /// If that gain takes copies of replicas, the broker's rate must also be above this percentage of the mean.
 const HOT_FOR_COPIES: i64 = 150;
@@ -54,7 +56,8 @@ pub struct Partition {
 pub struct Broker {
     /// The bytes per second that it exchanges with clients, also for partitions that may not move.
     pub rate: i64,
-    /// The bytes that may be copied to it. If this is negative, the broker does not even get an empty replica.
+    /// The bytes that may still be copied to this broker. If this is negative, the broker gets no new replica, not even
+    /// an empty one.
     pub room: i64,
 }
 
@@ -68,8 +71,8 @@ pub fn is_hot(rate: i64, mean: i64) -> bool {
 pub fn plan(partitions: &[Partition], brokers: &BTreeMap<i32, Broker>, racks: &Brokers) -> Option<Vec<Vec<i32>>> {
     let mut search = Search::new(partitions, brokers, racks);
     let mean = search.mean;
-    // Compare the busiest broker before with the busiest after, the second with the second, and so on. A gain at any
-    // rank counts, because the busiest may be beyond help.
+    // Compare the brokers' sorted rates: the highest before the plan with the highest after it, the second with the
+    // second, and so on. A gain at any position counts, because it may be impossible to relieve the busiest broker.
     let cools = |before: &[i64], after: &[i64], above: i64, gain: i64| {
         before.iter().zip(after).any(|(old, new)| *old >= QUIET && old * 100 > (mean * above).max(new * gain))
     };
@@ -190,11 +193,12 @@ impl<'a> Search<'a> {
         false
     }
 
-    /// Returns the partitions that `from` may give away, the best first. It keeps those that are nearly idle, which
-    /// together have at most a twentieth of its rate.
+    /// Returns the partitions that the broker `from` may give away, the best candidate first. Nearly idle partitions
+    /// are left out; together they have at most a twentieth of the broker's rate.
     ///
-    /// The rates of small partitions are noisy, so similar rates count as equal. Otherwise a broker would give away the
-    /// partitions whose rates were measured too high, keep those that were measured too low, and stay hot.
+    /// The measured rates of small partitions are noisy, so similar rates count as equal. Otherwise a broker would give
+    /// away the partitions whose rates were measured too high, keep those that were measured too low, and stay
+    /// overloaded.
     fn offers(&self, from: i32, means: Means) -> Vec<usize> {
         let led = &self.led[&from];
         let idle = self.rate(from) / 20 / led.len().max(1) as i64;
@@ -232,8 +236,9 @@ impl<'a> Search<'a> {
         takers.into_iter().filter(may_lead).map(|(id, _)| id)
     }
 
-    /// Returns the replica whose place `leader` takes: its own if it has one, or else the first whose replacement does
-    /// not leave the partition in fewer racks.
+    /// Returns the broker whose replica is replaced when `leader` becomes the leader. If `leader` already has a
+    /// replica, that is `leader` itself. Otherwise it is the first replica that can be replaced without leaving the
+    /// partition in fewer racks.
     fn replaced(&self, partition: &Partition, leader: i32) -> Option<i32> {
         let replicas = &partition.replicas;
         if replicas.contains(&leader) {

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::planner::{CANDIDATES, Partition, TopicCounts, shuffled};
 
-/// Reorders replicas until no broker can pass a leadership, directly or through a chain of other brokers, to a broker
-/// that leads at least two partitions fewer. No choice of leaders is more even than that.
+/// Evens out the preferred leaders by reordering replicas. A broker passes a leadership to a broker that leads at least
+/// two partitions fewer, either directly or through a chain (1 to 2, and 2 to 3). When no such handover is left, the
+/// leaders are as even as the replicas allow.
 pub fn even_out(partitions: &[Partition<'_>], replicas: &mut [Vec<i32>], brokers: &[i32]) {
     let counts = brokers.iter().map(|id| (*id, 0)).collect();
     let mut leaders = Leaders { partitions, replicas, counts, offers: BTreeMap::new(), topics: TopicCounts::default() };
@@ -24,7 +25,8 @@ struct Leaders<'a> {
     replicas: &'a mut [Vec<i32>],
     /// The number of partitions that each broker leads. Only these brokers take part.
     counts: BTreeMap<i32, i64>,
-    /// For each pair of a leader and a follower, the rank and index of the partitions that the leader could pass to it.
+    /// For each pair (leader, follower), the partitions whose leadership could pass from the one to the other. Each is
+    /// stored as its pseudo-random sort key (see `shuffled`) and its index.
     offers: BTreeMap<(i32, i32), BTreeSet<(u32, usize)>>,
     topics: TopicCounts<'a>,
 }

@@ -32,9 +32,9 @@ impl Tolerance {
 
 /// Returns the new replicas of each partition, the preferred leader first.
 ///
-/// 1. Replicas move from the brokers with the most to those with the fewest, until the counts differ by at most one. A
-///    replica is preferred if its move makes no topic less even, and if its size also brings both brokers to the
-///    average disk use.
+/// 1. Replicas move from the brokers with the most to those with the fewest, until the counts differ by at most one.
+///    The planner prefers a replica whose move does not spread its topic less evenly, and whose size brings both
+///    brokers to the average disk use.
 /// 2. If a broker's disk use is still outside the tolerance, large replicas are exchanged for small ones.
 /// 3. Replicas are reordered, so that the preferred leaders are as even as the replicas allow.
 ///
@@ -68,7 +68,8 @@ pub fn keeps_racks(racks: &Brokers, replicas: &[i32], from: i32, to: i32) -> boo
 }
 
 /// How many replicas, or leaders, each broker has of each topic. The partitions of a topic tend to have the same
-/// traffic, so a move should come from a topic that is itself uneven.
+/// traffic, so each topic should be spread evenly too. The planner therefore prefers to move a partition of a topic
+/// that is spread unevenly.
 #[derive(Clone, Debug, Default)]
 pub struct TopicCounts<'a>(BTreeMap<(i32, &'a str), i64>);
 
@@ -84,8 +85,8 @@ impl<'a> TopicCounts<'a> {
     }
 }
 
-/// Returns a pseudo-random *rank* for a partition. Ordering by rank mixes the topics, whose partitions are adjacent in
-/// the list of partitions.
+/// Returns a pseudo-random sort key, the *rank*, for the partition at `index`. The list of partitions is grouped by
+/// topic, and sorting by rank mixes the topics.
 pub fn shuffled(index: usize) -> u32 {
     (index as u32).wrapping_mul(0x9e37_79b9)
 }

@@ -64,8 +64,9 @@ pub fn mature_rate(traffic: &Traffic, state: &PartitionState) -> Option<i64> {
     Some(measured.on_leader.total())
 }
 
-/// Returns the brokers whose rates rest too much on short measurements. The first batch of a partition that has been
-/// idle shows as a high rate, which must not cause other partitions to be moved away.
+/// Returns the brokers whose rate cannot be trusted yet, because too much of it comes from partitions that have been
+/// measured only briefly. For example, the first batch after an idle period shows as a high rate, and that must not
+/// cause other partitions to be moved away.
 fn young_brokers(traffic: &Traffic) -> BTreeSet<i32> {
     let mut young_rates = BTreeMap::<i32, i64>::new();
     for partition in traffic.partitions.values().filter(|it| !it.is_mature()) {
@@ -76,8 +77,8 @@ fn young_brokers(traffic: &Traffic) -> BTreeSet<i32> {
     young_rates.into_keys().collect_set()
 }
 
-/// Returns the new replicas of each partition, or `None` for one that stays as it is. `rooms` has the brokers that
-/// take part.
+/// Returns the new replicas of each partition, or `None` for a partition that stays as it is. Only the brokers in
+/// `rooms` take part; its values are the bytes that may be copied to each.
 pub fn targets(
     states: &[PartitionState],
     sizes: &[i64],
@@ -110,8 +111,9 @@ pub fn targets(
 }
 
 impl BalancePlan {
-    /// Fills in the brokers' traffic before and after the plan, if that of all is known, and warns of what stays hot.
-    /// `preview` is the command line that shows a plan by traffic.
+    /// Fills in each broker's traffic before and after the plan, and warns of brokers that stay overloaded. Does
+    /// nothing if any broker's traffic is unknown. `preview` is the command line that the warnings suggest for showing
+    /// a plan by traffic.
     pub(super) fn weigh(&mut self, traffic: &Traffic, is_by_traffic: bool, preview: &str) {
         if self.brokers.iter().any(|it| !traffic.brokers.contains_key(&it.id)) {
             return;
@@ -132,8 +134,9 @@ impl BalancePlan {
         self.warn_of_hot_brokers(traffic, is_by_traffic, preview);
     }
 
-    /// Warns of brokers that are hot only because of reads that far exceed the writes. It cannot do more than warn,
-    /// because the rates do not distinguish one consumer that replays old records from many consumers that keep up.
+    /// Warns of brokers that are overloaded only because of reads that far exceed the writes. Such a load ends soon if
+    /// one consumer is replaying old records, but lasts if many consumers are keeping up. The rates look the same in
+    /// both cases, so the plan counts the load and only warns.
     fn warn_of_replays(&mut self, traffic: &Traffic) {
         let brokers = self.brokers.iter().filter(|it| !it.is_excluded);
         let rates: BTreeMap<i32, i64> = brokers.map(|it| (it.id, traffic.brokers[&it.id].total())).collect_map();

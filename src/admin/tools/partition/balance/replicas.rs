@@ -50,8 +50,8 @@ impl<'a> Placement<'a> {
 
     /// Moves replicas until no broker can give one to a broker that has at least two fewer.
     pub fn even_out_counts(&mut self) {
-        // The search for a replica that the racks allow to move takes longest when there is none. So remember the pairs
-        // of brokers without one, and try them again only at the end.
+        // Rack constraints may allow no move between two brokers, and finding that out takes the longest search. So
+        // remember such pairs of brokers, and try them again only when no other move is left.
         let mut blocked = BTreeSet::new();
         let mut has_moved = false;
         loop {
@@ -73,9 +73,9 @@ impl<'a> Placement<'a> {
         }
     }
 
-    /// Returns the size that the moved replicas should have, so that `from` and `to` reach the average disk use just
-    /// when they reach the average count. If the two brokers need different sizes, returns the smaller, which copies
-    /// less.
+    /// Returns the best size for a replica that moves from `from` to `to`. With replicas of that size, the brokers
+    /// reach the average disk use just when they reach the average number of replicas. If the two brokers need
+    /// different sizes, returns the smaller, because less has to be copied.
     fn ideal_size(&self, from: i32, to: i32) -> i64 {
         // Replicas may be unable to leave their rack, and the rack's brokers then cannot reach the cluster's average.
         // So a move within a rack aims for the rack's average.
@@ -93,10 +93,11 @@ impl<'a> Placement<'a> {
         size(from, 1).min(size(to, -1)).max(0)
     }
 
-    /// Returns a placement with the same counts and more even disk use, if that is needed and worth its moves.
+    /// Returns a placement with the same replica counts and more even disk use. Returns `None` if the disk use is
+    /// within the tolerance, or if the gain is not worth the moves.
     ///
-    /// It aims for half the tolerance, and must gain at least half the tolerance. Otherwise partitions that go on
-    /// growing would cause new moves at once.
+    /// The new placement aims to bring each broker within half the tolerance, and must gain at least half the
+    /// tolerance. Without that margin, growing partitions would soon cause new moves.
     pub fn with_even_disks(&self, tolerance: Tolerance) -> Option<Self> {
         let all = Vec::from_iter(self.brokers.keys().copied());
         let average = self.average_bytes(&all);
@@ -134,8 +135,9 @@ impl<'a> Placement<'a> {
         (gain > 0 && gain >= allowed / 2).then_some(better)
     }
 
-    /// Returns a partition that `from` gives to the emptier `to`, and the partition that `from` gets back, if that is
-    /// needed to keep the counts even.
+    /// Chooses an exchange that evens out the disk use of two brokers. Returns the partition that the fuller broker
+    /// `from` gives to `to`. If the replica counts would become uneven, also returns a small partition that `from` gets
+    /// back.
     fn exchange(&self, from: i32, to: i32, average: i64) -> Option<(usize, Option<usize>)> {
         let giver = self.held(from);
         let taker = self.held(to);
@@ -171,8 +173,8 @@ impl<'a> Placement<'a> {
         if surplus(index) > 0 {
             return Some(index);
         }
-        // All partitions of about this size belong to topics that are even already, so also consider some of other
-        // sizes.
+        // None of the partitions of about this size is of a topic that `from` has more of than `to`. Moving one would
+        // spread its topic less evenly, so also consider some partitions of other sizes.
         let by_rank = &self.held(from).by_rank;
         let start = (shuffled(self.held(to).partitions.len()), 0);
         let drawn = by_rank.range(start..).chain(by_rank.range(..start)).take(2 * CANDIDATES);
@@ -184,8 +186,8 @@ impl<'a> Placement<'a> {
     /// Returns the size and index of up to `count` partitions on either side of `size` that may move.
     fn around(&self, from: i32, to: i32, size: i64, count: usize) -> impl Iterator<Item = (i64, usize)> {
         let held = &self.held(from).partitions;
-        // Among partitions of equal size, start at a different rank each time. A fixed start would first have to get
-        // past all the partitions that `to` already has.
+        // Among partitions of equal size, start the search at a different position each time. From a fixed position,
+        // each search would first have to skip all the partitions that `to` already has.
         let start = (size, shuffled(self.held(to).partitions.len()), 0);
         let may_move =
             move |(size, _, index): &(i64, u32, usize)| self.may_move(*index, from, to).then_some((*size, *index));

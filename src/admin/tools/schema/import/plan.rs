@@ -1,4 +1,4 @@
-//! Finds what is in an export but missing in a registry, and an order in which it can be added.
+//! Finds the versions and settings of an export that the registry lacks, and an order in which to add them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,8 +88,9 @@ impl<'a> Plan<'a> {
             let (wanted, current) = (of_file(scope), registry.settings(scope).await?);
             let Settings { mut config, mut mode } = wanted.beyond(&current);
             if scope == DEFAULT_CONTEXT && file.settings.contains_key(GLOBAL_CONTEXT) {
-                // What the default context seems to have may only be inherited, and would change with the global
-                // context. So set its values explicitly if the import changes the global ones.
+                // The default context may seem to have the wanted values only because it inherits them from the global
+                // context. If the import changes the global values, the inherited ones would change too, so set them
+                // explicitly.
                 let changed = of_file(GLOBAL_CONTEXT).beyond(&registry.settings(GLOBAL_CONTEXT).await?);
                 config = config.or(changed.config.and(wanted.config));
                 mode = mode.or(changed.mode.and(wanted.mode.clone()));
@@ -109,7 +110,8 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// Checks that `holder`, which has the id or the number of `version` in the registry, has the same id and schema.
+/// Checks that a `version` from the export does not conflict with `holder`, the registry's version that has the same
+/// schema id or the same version number. The two must agree in both id and schema.
 async fn check_same(
     registry: &RegistryClient,
     version: &SchemaVersion,
