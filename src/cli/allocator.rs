@@ -4,11 +4,13 @@
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// jemalloc returns a freed block above `oversize_threshold` to the system at once. With the default threshold of 8
-/// MiB, each full fetch of a follower or a mirror would need fresh pages.
+/// jemalloc's options.
 ///
-/// `narenas` limits the arenas. By default there are four for each processor of the host, so each thread would get its
-/// own, and an arena takes memory even while its thread sleeps.
+/// `oversize_threshold`: jemalloc returns a freed block above this size to the system at once. With the default of 8
+/// MiB, each full fetch response of a follower or a mirror would need fresh pages from the system.
+///
+/// `narenas` limits the number of arenas. By default there are four for each processor of the host, so each thread
+/// would get its own, and an arena takes memory even while its thread sleeps.
 const OPTIONS: &std::ffi::CStr = c"background_thread:true,dirty_decay_ms:200,oversize_threshold:33554432,narenas:8";
 
 /// jemalloc's `const char *malloc_conf`. Unlike a build option, this applies however the program is built and

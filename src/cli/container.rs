@@ -65,8 +65,9 @@ fn format(config: &NodeConfig, cluster_id: &str) -> anyhow::Result<()> {
     if formatted == 0 {
         broker::check_holds_no_data(config)?;
     } else if formatted < dirs.len() {
-        // Do not format. An unformatted directory may be a volume that is not mounted, and a format would give up its
-        // data. The node itself formats the directories that it finds to be new.
+        // Only some directories are formatted, so do not format the others. An unformatted directory may be a volume
+        // that is not mounted, and formatting it would give up the data on that volume. The node itself formats the
+        // directories that it finds to be new.
         return Ok(());
     }
     match broker::format(config, cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() }) {

@@ -51,8 +51,8 @@ pub fn format(args: Format) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Refuses the empty values that a failed `$(...)` in a script leaves behind. A node that is formatted already accepts
-/// them, because a script may go on passing them at each start.
+/// Refuses an empty cluster id, user name or password, which usually comes from a failed `$(...)` in a script. If the
+/// node is already formatted, empty values are accepted, because a script may pass them at every start.
 fn check_not_empty(config: &NodeConfig, cluster_id: &str, users: &[NewUser]) -> anyhow::Result<()> {
     let is_formatted = |dir: &String| host::fs::exists(Path::new(dir).join("meta.properties"));
     if is_formatted(&config.metadata_log_dir) {

@@ -49,7 +49,8 @@ async fn connect(args: &Bootstrap) -> Result<Cluster, ToolError> {
     tools::queries::connect(&args.options()).await
 }
 
-/// Connects to a broker that may not have started yet. Init services without a health check rely on this wait.
+/// Connects to a broker, and waits if it has not started yet. In Docker Compose files, a container that creates topics
+/// often starts without waiting for the broker's health check, and relies on this wait.
 async fn wait_for(options: &Options) -> Result<Cluster, ToolError> {
     let (started, mut has_warned) = (host::clock::monotonic(), false);
     loop {

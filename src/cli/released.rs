@@ -1,4 +1,4 @@
-//! The promise that a program written against a release keeps working: no name in `released.txt` may disappear.
+//! Tests that no name in `released.txt` disappears, so that programs written for an earlier release keep working.
 //!
 //! The file lists commands, flags, JSON fields, settings, metrics and requests; `tests/tools/routes.rs` lists the
 //! routes. `UPDATE_EXPECT=1` adds new names to the file, and never removes one.

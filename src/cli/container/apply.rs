@@ -13,8 +13,8 @@ use host::troubles::Trouble;
 
 const FILE: &str = "OTTLA_APPLY";
 const CLIENT_FILE: &str = "OTTLA_APPLY_CONFIG";
-/// The name of the state file. It is in the metadata directory, so it lasts exactly as long as the node's view of the
-/// cluster. Apache Kafka ignores plain files there.
+/// The name of the file for `ottla apply --state`. It is stored in the metadata log directory, so it is lost exactly
+/// when the node's metadata is. Apache Kafka ignores plain files in that directory.
 const STATE: &str = "ottla-applied.json";
 /// How long a failure is retried, in milliseconds: a topic may need brokers that have yet to start.
 const PATIENCE_MS: u64 = 60_000;
@@ -26,16 +26,16 @@ pub struct Apply {
     client_file: Option<PathBuf>,
     /// The position of the inter-broker listener among the broker's listeners.
     listener: usize,
-    /// That listener's advertised host and port, if it has TLS. The command must connect to that host, because the
-    /// certificate is issued for it.
+    /// The advertised host and port of the inter-broker listener, if it uses TLS. `ottla apply` must connect to that
+    /// host name, because the certificate is issued for it.
     certified: Option<(String, u16)>,
 }
 
 impl Apply {
-    /// Returns what the variables ask for, if anything.
+    /// Returns the file to apply, if OTTLA_APPLY names one.
     ///
     /// # Errors
-    /// A file cannot be read, or the command could not connect to this node.
+    /// A file cannot be read, or `ottla apply` would not be able to connect to this node.
     pub fn requested(config: &NodeConfig) -> Result<Option<Self>> {
         let Some(file) = named_file(FILE)? else { return Ok(None) };
         let (client_file, listeners) = (named_file(CLIENT_FILE)?, &config.listeners);
@@ -90,8 +90,9 @@ impl Apply {
         }
     }
 
-    /// Reports the failure until the file is accepted. Tries again for a while, and then only makes dry runs: a refused
-    /// edit must not suddenly take effect when a rule is lifted days later.
+    /// Reports the failure in the cluster's health until the cluster accepts the file. Retries for a while, and after
+    /// that only makes dry runs. Otherwise a refused edit could suddenly take effect days later, when someone deletes
+    /// the rule that refused it.
     async fn report_refusal(self, address: String) {
         tracing::warn!("{FILE}: {} cannot be applied; the node goes on without its edits", self.file.display());
         let _trouble = Trouble::Apply.hold(self.file.display(), "the file is invalid, or the cluster refuses an edit");

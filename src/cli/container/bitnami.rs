@@ -32,15 +32,17 @@ const REFUSED: &[&str] = &[
     "KAFKA_TLS_",
 ];
 
-/// Returns true if the variables were written for Bitnami's image: some have its prefix, and neither they nor the
-/// mounted file would start a node in another image.
+/// Returns true if the variables were written for Bitnami's image. That is assumed if some start with `KAFKA_CFG_`, and
+/// there is no sign of another image: no KAFKA_PROCESS_ROLES, no KAFKA_ZOOKEEPER_CONNECT, and no `process.roles` in the
+/// mounted file.
 pub(super) fn is_meant(variables: &Variables, mounted: &Settings) -> bool {
     variables.keys().any(|name| name.starts_with(PREFIX))
         && !name_roles(variables)
         && !mounted.contains_key("process.roles")
 }
 
-/// Returns the key that a variable sets, if it has the prefix. `_` stands for a dot, except in two protocols' names.
+/// Returns the key that a `KAFKA_CFG_*` variable sets. `_` stands for a dot, except within the listener names
+/// `SASL_SSL` and `SASL_PLAINTEXT`.
 pub(super) fn key_of(variable: &str) -> Option<String> {
     let key = variable.strip_prefix(PREFIX)?.to_lowercase().replace('_', ".");
     Some(key.replace("name.sasl.ssl.", "name.sasl_ssl.").replace("name.sasl.plaintext.", "name.sasl_plaintext."))
@@ -91,7 +93,7 @@ pub(super) fn is_for_scripts(variable: &str) -> Result<bool, ConfigError> {
 /// Kafka's default of three.
 ///
 /// # Errors
-/// A controller has other controllers, but no list of voters. Or TLS has no key store.
+/// This node is one of several controllers and no variable lists the voters, or a TLS listener has no key store.
 pub(super) fn add_defaults(settings: &mut Settings, variables: &Variables) -> Result<(), ConfigError> {
     let roles = settings.get("process.roles").cloned().unwrap_or_default();
     let is_combined = roles.contains("controller") && roles.contains("broker");
@@ -141,10 +143,10 @@ fn add_security_defaults(settings: &mut Settings) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Gives static voters to a controller that has none.
+/// Sets `controller.quorum.voters` on a controller that lacks that setting.
 ///
 /// # Errors
-/// It has other controllers, and no variable lists them.
+/// This node is one of several controllers, and no variable lists them.
 pub(super) fn add_voters(settings: &mut Settings, variables: &Variables) -> Result<(), ConfigError> {
     let is_controller = settings.get("process.roles").is_some_and(|roles| roles.contains("controller"));
     if is_controller && !settings.contains_key(VOTERS) {
@@ -153,7 +155,8 @@ pub(super) fn add_voters(settings: &mut Settings, variables: &Variables) -> Resu
     Ok(())
 }
 
-/// Returns static voters to use in place of a dynamic quorum: its initial controllers, or this node if it is alone.
+/// Returns a value for `controller.quorum.voters`, to use in place of a dynamic quorum. The voters are those in
+/// KAFKA_INITIAL_CONTROLLERS, or else just this node if it is the only controller.
 fn voters(settings: &Settings, variables: &Variables) -> Result<String, ConfigError> {
     if let Some(initial) = variables.get(INITIAL_CONTROLLERS).filter(|list| !list.is_empty()) {
         let voters = initial.split(',').map(|voter| voter.rsplit_once(':').map_or(voter, |(voter, _)| voter).trim());

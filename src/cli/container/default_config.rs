@@ -1,11 +1,12 @@
 //! The configuration of a node without `--config`, as in `docker run ottla --console`.
 //!
-//! Arguments to `docker run` replace the image's command, which names the image's configuration file. The node would
-//! then use the defaults for a laptop, bind the container's loopback interface, and write outside its volume. So the
-//! image also names the file in OTTLA_IMAGE_CONFIG.
+//! The image's default command passes its configuration file with `--config`, but arguments to `docker run` replace
+//! that command. Without the file, the node would use the defaults for a laptop, bind the container's loopback
+//! interface, and write outside its volume. So the image also names the file in OTTLA_IMAGE_CONFIG.
 //!
-//! A container that can work with the laptop's defaults keeps them, because reading the file would move it away from
-//! its data, or open its ports to others.
+//! The file is not read if the container seems to be set up for the laptop's defaults, for example if it has
+//! `/ottla-data` or shares the host's network. There the file would point the node away from its data, or expose its
+//! ports to other machines.
 
 use std::env;
 use std::path::Path;
@@ -52,8 +53,8 @@ fn reason_for_defaults(root: &Path, working_dir: &Path, is_pod: bool, given: &Se
     }
 }
 
-/// Returns true if the container may use the host's network. The interfaces of a container's own network are virtual,
-/// so none of them has a device.
+/// Returns true if the container may be sharing the host's network. A container's own network has only virtual
+/// interfaces, so an interface with a hardware device belongs to the host.
 fn may_have_host_network(root: &Path) -> bool {
     match host::fs::list_dir(root.join("sys/class/net")) {
         Ok(interfaces) => interfaces.iter().any(|it| it.is_dir && host::fs::exists(it.path.join("device"))),
@@ -61,8 +62,9 @@ fn may_have_host_network(root: &Path) -> bool {
     }
 }
 
-/// Binds all interfaces where the command line names no host, because a published port does not reach the loopback.
-/// The addresses in the file stay as they are.
+/// Makes the metrics, console and registry listen on all interfaces if the command line gives no host for them. A port
+/// that Docker publishes cannot reach the container's loopback interface. Addresses from the configuration file are not
+/// changed.
 fn open_ports(settings: &mut Settings, given: &Settings) {
     for key in [METRICS_LISTENER, REGISTRY_LISTENER] {
         if let Some(address) = given.get(key)

@@ -53,10 +53,11 @@ pub struct Inputs {
 pub struct Mounts<'a>(pub &'a Path);
 
 impl Mounts<'_> {
-    /// Reads the settings in the same way as the image for which they were written.
+    /// Reads the settings from the container's files and variables. Works out whether they were written for Apache's,
+    /// Confluent's or Bitnami's image, and interprets them as that image would.
     ///
     /// # Errors
-    /// An input is unreadable or not supported, or two files compete.
+    /// An input is unreadable or not supported, or there are two sources of settings that exclude each other.
     pub fn read(&self, args: &Container, variables: &Variables) -> Result<Inputs> {
         if let Some(file) = REFUSED.iter().find(|file| self.has(file)) {
             bail!("{file} is not supported: put the settings into {}", args.mounted.display());
@@ -113,11 +114,11 @@ impl Mounts<'_> {
         Ok(inputs)
     }
 
-    /// Refuses to start an empty node if its data seems to be elsewhere: in Bitnami's volume, or, with settings for
-    /// Bitnami's image, in the volume of another image.
+    /// Refuses to start an empty node if its data seems to be in another image's default directory. Bitnami's directory
+    /// is always checked. If the settings are for Bitnami's image, Apache's and Confluent's are checked too.
     ///
     /// # Errors
-    /// That volume is formatted, and none of `log_dirs` is.
+    /// One of those directories is formatted, and none of `log_dirs` is.
     pub fn check_no_data_is_left(&self, log_dirs: &[String]) -> Result<()> {
         let is_formatted = |dir: &str| self.has(Path::new(dir).join("meta.properties"));
         let is_bitnami = self.has(BITNAMI) || self.has(INSTALLED) || log_dirs.iter().any(|dir| dir == bitnami::DATA);
@@ -133,8 +134,8 @@ impl Mounts<'_> {
 
     /// Reads a file that variables do not override.
     fn read_whole(&self, file: &Path, variables: &Variables, log_dir: &str) -> Result<Inputs> {
-        // If a script has appended its settings to the image's own file, use only what was appended. The script does
-        // not expect other settings before its own.
+        // If a start-up script has appended its settings to the file that comes with the image, use only the appended
+        // part. The script was not written to have other settings in the file before its own.
         let appended = self.with_stock(file).and_then(|(text, stock)| text.strip_prefix(&stock).map(str::to_owned));
         let text = appended.filter(|text| !text.is_empty()).map_or_else(|| self.text(file), Ok)?;
         let name = file.display();
@@ -158,8 +159,9 @@ impl Mounts<'_> {
         log4j.chain(jars.map(|folder| format!("{folder} is not read: Ottla loads no Java plug-ins"))).collect()
     }
 
-    /// Returns true unless a file is known to be absent, empty, or as it came with the image. An empty file must not
-    /// count, because the target of `--print > FILE` is empty while this runs.
+    /// Returns true if the user seems to have supplied this file. Returns false if the file is absent, empty, or
+    /// unchanged from the image. An empty file must not count, because with `--print > FILE` the shell has just created
+    /// FILE empty.
     fn has(&self, file: impl AsRef<Path>) -> bool {
         if self.with_stock(file.as_ref()).is_some_and(|(text, stock)| text == stock) {
             return false;

@@ -1,7 +1,8 @@
 //! Gives up root in the image `ottla`.
 //!
-//! A `USER` in the image would lock the node out of a volume that root has written. So the image starts as root, and a
-//! node becomes the user in OTTLA_USER if all its data belongs to that user, as a new volume does.
+//! With a `USER` instruction in the image, the node could not use a volume whose files belong to root. So the image
+//! starts as root. The node switches to the user in OTTLA_USER if all its data belongs to that user, which is the case
+//! for a new volume.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt as _;

@@ -81,7 +81,8 @@ impl Configs {
         Command::new(command).option(kind, name).flag(&format!("{kind}-defaults"), self.entity_default)
     }
 
-    /// Makes all changes or none, because half of them could add up to a retention that nobody has asked for.
+    /// Makes all changes in one atomic request. Making only some of them could result in a retention that nobody has
+    /// asked for, and delete records.
     async fn alter_resource(&self, kind: ConfigResourceType) -> Result<()> {
         let name = self.entity().1.unwrap_or_default().to_owned();
         let is_default = self.entity_default && kind == ConfigResourceType::Broker;

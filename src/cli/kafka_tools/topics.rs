@@ -20,8 +20,8 @@ use crate::args::Topics;
 
 /// The timeout sent in admin requests, in milliseconds.
 const TIMEOUT_MS: i32 = 30_000;
-/// How long the creation of a topic waits for enough brokers, in milliseconds. Init services rely on such a delay,
-/// because Kafka's tool first has to start a JVM.
+/// How long the creation of a topic waits for enough brokers, in milliseconds. Kafka's tool takes seconds to start its
+/// JVM, and set-up scripts in Docker Compose files rely on the brokers coming up in that time.
 const BROKERS_MS: u64 = 5_000;
 
 /// Runs the command and returns its output.

@@ -86,8 +86,8 @@ impl Cluster {
         })?
     }
 
-    /// Starts a node again, on its ports and with its data. Waits until it serves clients, unless it cannot do so
-    /// because most controllers are down.
+    /// Starts a node again, on its ports and with its data. Waits until the node serves clients. If no majority of the
+    /// controllers is running, returns at once, because the node cannot become ready.
     pub(super) async fn start_node(&mut self, id: u8) -> anyhow::Result<()> {
         let (cluster_id, users) = (self.id.clone(), self.users.clone());
         let ready = host::task::spawn(self.node(id)?.spawn(&cluster_id, &users)?);

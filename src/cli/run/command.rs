@@ -38,8 +38,8 @@ impl End {
         match self {
             Self::Code(code) | Self::Failed(code) => code,
             Self::Interrupted => {
-                // This process catches SIGINT, so replace it with a shell, which does not. If there is no shell, the
-                // exit code has to be enough.
+                // Die of SIGINT. This process catches that signal, so replace the process with a shell that sends the
+                // signal to itself. If there is no shell, fall back to the exit code.
                 let _ = Command::new("/bin/sh").args(["-c", "kill -INT $$"]).exec();
                 exit_code(SIGNALLED + Kind::INT.as_raw())
             }
@@ -71,8 +71,8 @@ pub(super) async fn run(
                 is_stopped = true;
                 interrupts += u32::from(kind(signal) == Kind::INT);
                 // Do not pass on the first Ctrl-C to a command in the foreground. The terminal has sent it to the
-                // command too, and many programs take a second one to mean "abort". A repeated signal is passed on,
-                // because it may not have come from the terminal.
+                // command too, and many programs take a second SIGINT to mean "abort". Later SIGINTs are passed on,
+                // because they may not have come from the terminal.
                 if kind(signal) != Kind::INT || interrupts > 1 || !host::terminal::is_foreground(pid) {
                     signals::send(pid, Some(kind(signal)));
                 }

@@ -10,7 +10,8 @@ use super::cluster::Cluster;
 use super::environment::Environment;
 use super::warnings::Warnings;
 
-/// Carries out the lines of stdin until it ends. Prints the state of the cluster at the start, and after each line.
+/// Executes the commands on stdin, such as `kill 2`, until stdin ends. Prints the state of the cluster at the start,
+/// and after each command.
 pub(super) async fn serve(cluster: &mut Cluster, environment: &Environment, warnings: &Warnings) -> anyhow::Result<()> {
     print(cluster, environment, None)?;
     while let Some(line) = host::task::blocking(|| io::stdin().lines().next()).await? {

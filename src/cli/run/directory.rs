@@ -7,7 +7,8 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 const PREFIX: &str = "ottla-run-";
-/// The file that `ottla run` itself locks. It is written only after that, so an empty file may not be locked yet.
+/// The file that `ottla run` itself locks. The process id is written into it only after it is locked. So if the file is
+/// empty and unlocked, the run may be just starting, and the directory must not be removed.
 const OWNER: &str = "owner";
 
 /// Returns a path that does not exist.
@@ -58,8 +59,8 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
     host::fs::remove_dir_all(path)
 }
 
-/// Removes this user's directories that nobody uses. A directory stays behind if all processes of a run, including its
-/// janitor, are killed at once.
+/// Removes this user's directories from earlier runs that no process uses any more. Such a directory is left behind if
+/// all processes of a run are killed at once, including the one that cleans up (the janitor).
 pub(super) fn remove_abandoned() {
     let entries = std::fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten();
     for entry in entries.filter(|entry| has_prefix(&entry.path())) {

@@ -1,4 +1,5 @@
-//! The variables and client files that lead a test to the cluster of `ottla run`, and away from any other.
+//! The environment variables and client files that point a test at the cluster of `ottla run`, and keep it from
+//! connecting to any other cluster.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,14 +13,14 @@ use tools::{PROFILE_VARIABLE, RUN_VARIABLE, SERVERS_VARIABLE, shell_word};
 use super::access::{Access, PLAIN_MODULE, User};
 use super::certificates;
 
-/// The SASL mechanism in the client files. Every client supports it, whereas Ottla, like Apache Kafka, rejects the
-/// SCRAM of librdkafka 2.0.
+/// The SASL mechanism in the client files. PLAIN works with every client. SCRAM does not: Ottla, like Apache Kafka,
+/// rejects the SCRAM messages of librdkafka 2.0.
 const MECHANISM: &str = "PLAIN";
 /// The endings of the names of variables in which other programs look for brokers.
 const ADDRESS_SUFFIXES: [&str; 4] = ["BOOTSTRAP_SERVERS", "BOOTSTRAP_SERVER", "KAFKA_BROKER", "_BROKERS"];
 
-/// The environment variables of a test. A variable without a value is removed, because the value that the test would
-/// inherit is meant for another cluster.
+/// The environment variables of a test. A variable whose value is `None` is removed from the test's environment,
+/// because an inherited value would be meant for another cluster.
 pub(super) struct Environment(pub(super) BTreeMap<&'static str, Option<String>>);
 
 impl Environment {
@@ -112,7 +113,8 @@ impl Client<'_> {
     }
 }
 
-/// Escapes a value for a properties file. The result is ASCII, which reads the same as Latin-1 and as UTF-8.
+/// Escapes a value for a properties file. The result is ASCII, so it does not matter whether a client reads the file as
+/// Latin-1 or as UTF-8.
 fn property_value(text: &str) -> String {
     let escape = |unit: u16| match u8::try_from(unit) {
         Ok(b'\\') => r"\\".to_owned(),

@@ -1,6 +1,6 @@
-//! The process that cleans up after `ottla run`, however that ends.
+//! The janitor: a process that cleans up after `ottla run`, even if `ottla run` is killed.
 //!
-//! The end of its input means that `ottla run` has ended.
+//! Its stdin is a pipe from `ottla run`. When that pipe closes, `ottla run` has ended.
 
 use std::fs::File;
 use std::io;

@@ -1,8 +1,8 @@
-//! Starts the command of `ottla run` in such a way that the janitor knows the command's process id before it runs.
+//! Starts the user's command for `ottla run`, so that the process that cleans up (the janitor) can always stop it.
 //!
 //! `ottla run` creates a *permit* file. The launcher writes its own process id into the file, and then replaces itself
-//! with the command. The janitor removes the file when it cleans up. Each holds the file's lock while it does so. So
-//! either the janitor finds the process id, or the command never starts.
+//! with the command. It gives up if the file is gone. The janitor reads and removes the file when it cleans up. Both
+//! hold the file's lock while they use it. So either the janitor finds the process id, or the command never starts.
 
 use std::ffi::OsString;
 use std::fs::File;

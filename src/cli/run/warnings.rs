@@ -9,12 +9,14 @@ use std::time::Duration;
 use super::node::Node;
 
 const POLL: Duration = Duration::from_millis(100);
-/// With these limits, all warnings fit into the buffer of a pipe, so writing them never blocks even if nobody reads.
+/// Limits on the number and length of the printed warnings. Within these limits, all warnings fit into a pipe's buffer,
+/// so writing them never blocks even if nobody reads the pipe.
 const MAX_WARNINGS: usize = 50;
 const MAX_BYTES: usize = 800;
 /// The most warnings that differ only in their numbers, such as ports or partitions.
 const MAX_SIMILAR: usize = 3;
-/// Parts of lines that are logged as INFO, because they are routine for an operator, but that explain why a test fails.
+/// Text that marks an INFO line as worth showing, such as a denied operation. These lines are routine for an operator,
+/// but they explain why a test fails.
 const NOTABLE: [&str; 4] =
     ["settings without effect", " refusal=", " is Denied operation", "outcome=\"POLICY_VIOLATION\""];
 /// A broker warns of this if it starts before the controllers have a leader.
@@ -79,8 +81,8 @@ impl Log {
     }
 }
 
-/// Returns a line without its time and level, if the tester should see it. The lines of a panic have neither, and are
-/// returned whole.
+/// Returns a line of a node's log without its time and level, or `None` if the line need not be shown to the user. The
+/// lines of a panic have no time or level, and are returned whole.
 fn warning(line: &str) -> Option<&str> {
     match line.split_once(' ').and_then(|(_time, rest)| rest.trim_start().split_once(' ')) {
         Some(("WARN" | "ERROR", text)) => Some(text),
