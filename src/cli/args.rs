@@ -50,14 +50,15 @@ pub enum LogFormat {
 pub enum Command {
     /// Runs a node.
     Serve(Serve),
-    /// Runs a throw-away broker or cluster on free ports, for a command such as a test suite.
+    /// Runs a temporary broker or cluster on free ports, while a command such as a test suite runs.
     Run(run::Run),
     /// Formats the log directories of a node, as `kafka-storage format` does.
     Format(Format),
-    /// Backs the cluster's metadata up, and rebuilds it after the quorum has lost it.
+    /// Backs up the cluster's metadata, and rebuilds it after the controllers have lost it.
     ///
-    /// To rebuild: stop all nodes, and format any new disks. Run `salvage` on each node, `rebuild` once with all those
-    /// files and any backups, and `restore` on each node. Then start them. No step deletes anything.
+    /// To rebuild: stop all nodes, and format any new disks. Run `salvage` on each node. Run `rebuild` once, with the
+    /// files from `salvage` and any backups. Run `restore` on each node, and then start the nodes. No step deletes
+    /// anything.
     #[command(subcommand)]
     Metadata(recovery::Command),
     /// Runs a node configured by KAFKA_* variables, as the image `apache/kafka` does.
@@ -120,13 +121,16 @@ pub struct Format {
     /// The configuration file, in Apache Kafka's `server.properties` format.
     #[arg(long, short, value_name = "FILE")]
     pub config: PathBuf,
-    /// Makes this node the only initial voter of a dynamic quorum. Only for a new cluster, never for a new disk.
+    /// Makes this node the only initial voter of a dynamic quorum.
+    ///
+    /// Use it only to create a new cluster, never after replacing a disk.
     #[arg(long, short)]
     pub standalone: bool,
-    /// Lists the initial voters of a dynamic quorum, comma separated. Give each of them the same list.
+    /// The initial voters of a dynamic quorum, separated by commas. Format each of these voters with the same list.
     #[arg(long, short = 'I', value_name = "ID@HOST:PORT:DIRECTORY-ID,...", conflicts_with = "standalone")]
     pub initial_controllers: Option<String>,
-    /// Formats a node that joins a quorum which exists, or which controller.quorum.voters names. This is the default.
+    /// Formats a node that joins an existing quorum, or a static quorum (controller.quorum.voters). This is the
+    /// default.
     #[arg(long, short = 'N', conflicts_with_all = ["standalone", "initial_controllers"])]
     pub no_initial_controllers: bool,
     /// Sets all features to their levels in a release of Apache Kafka, such as `4.1` or `4.1-IV1`.
@@ -152,7 +156,7 @@ pub struct Container {
     /// A base `server.properties`, read if it exists. The environment variables override it.
     #[arg(long, value_name = "FILE", default_value = "/mnt/shared/config/server.properties")]
     pub mounted: PathBuf,
-    /// A complete `server.properties`, which takes the place of the variables.
+    /// A complete `server.properties`, used instead of the environment variables.
     #[arg(long, value_name = "FILE", conflicts_with = "mounted")]
     pub config: Option<PathBuf>,
     /// Prints the settings as a `server.properties`, and does not run the node.

@@ -23,45 +23,49 @@ pub enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Saves a stopped node's copy of the metadata, and what the logs of its partitions remember.
+    /// Saves a stopped node's copy of the metadata, and what its partitions' logs reveal, as a file for `rebuild`.
     Salvage {
         #[command(flatten)]
         node: Node,
         #[command(flatten)]
         output: Output,
     },
-    /// Makes new metadata from the most complete copy and the logs of all nodes. Changes no node.
+    /// Builds new metadata from the files of `salvage` and `backup`, as a file for `restore`. Changes no node.
+    ///
+    /// Takes the most complete copy of the metadata, and corrects it with what the partitions' logs reveal.
     Rebuild {
-        /// The file of `salvage` from each node, and any backups.
+        /// The file that `salvage` has written on each node, and any files from `backup`.
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
-        /// Uses the copy in this one of the files. Needed if the copies have different histories.
+        /// Starts from the copy of the metadata in this input file. Needed if the copies have diverged.
         #[arg(long, value_name = "FILE")]
         from: Option<PathBuf>,
-        /// Goes on without these nodes, and gives up what only they have.
+        /// Rebuilds without these nodes, which cannot be salvaged. Data that only they have is lost.
         #[arg(long, value_name = "ID,...", value_delimiter = ',')]
         lost: Vec<i32>,
-        /// Takes the topic with this id for the live one, if several of one name have logs; may be repeated.
+        /// The id of the topic to keep, if there are logs of several topics with the same name; may be repeated.
         #[arg(long = "topic-id", value_name = "ID", allow_hyphen_values = true)]
         topic_ids: Vec<String>,
-        /// Keeps the retention and compaction of a copy that may be out of date. By default they are suspended.
+        /// Keeps retention and compaction on, even if the metadata may be out of date.
+        ///
+        /// By default they are suspended in that case, because old settings could delete records.
         #[arg(long)]
         keep_retention: bool,
         #[command(flatten)]
         output: Output,
     },
-    /// Puts rebuilt metadata on a stopped node, and sets the node's own copy aside.
+    /// Installs rebuilt metadata on a stopped node. The node's former metadata is kept in a renamed directory.
     Restore {
         #[command(flatten)]
         node: Node,
-        /// The file of `rebuild`.
+        /// The file that `rebuild` has written.
         file: PathBuf,
     },
 }
 
 #[derive(Debug, clap::Args)]
 pub struct Node {
-    /// The node's configuration file. The default is the single node that `ottla` runs without one.
+    /// The node's configuration file. By default, uses the settings of the single node that plain `ottla` runs.
     #[arg(long, short, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Overrides a key of the configuration file, as `key=value`; may be repeated.

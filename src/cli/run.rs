@@ -40,19 +40,21 @@ use warnings::Warnings;
 /// The options of `ottla run`.
 #[derive(Debug, clap::Args)]
 pub struct Run {
-    /// The number of brokers. The first three are the controllers too, and topics have up to three replicas.
+    /// The number of brokers. The first three are also controllers. Topics get up to three replicas.
     #[arg(long, short, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=32))]
     nodes: u8,
     /// Creates a topic before the command starts; may be repeated.
     #[arg(long = "topic", short, value_name = "NAME[:PARTITIONS]")]
     topics: Vec<Topic>,
-    /// Creates the topics, configs, ACLs and quotas of a file or folder before the command starts, as `ottla apply --fit` does.
+    /// Runs `ottla apply --fit` on this file or folder before the command starts, to create topics, configs, ACLs and
+    /// quotas.
     #[arg(long, value_name = "FILE")]
     apply: Option<PathBuf>,
     #[command(flatten)]
     access: Access,
-    /// Keeps the nodes' logs in a new folder in this directory. By default, they are kept in TMPDIR if the command or a
-    /// node fails.
+    /// Saves the nodes' log output in a new folder in this directory.
+    ///
+    /// By default, the log output is saved only if the command or a node fails, and then in TMPDIR.
     #[arg(long, value_name = "DIRECTORY")]
     logs: Option<PathBuf>,
     /// Sets a configuration key on all nodes; may be repeated.
@@ -61,15 +63,18 @@ pub struct Run {
     /// Serves the web console and the metrics of each node on a free port.
     #[arg(long)]
     console: bool,
-    /// Serves a schema registry on each node. The command finds the first in SCHEMA_REGISTRY_URL.
+    /// Serves a schema registry on each node. SCHEMA_REGISTRY_URL gives the command the first node's registry.
     #[arg(long)]
     pub registry: bool,
-    /// Takes the lines `kill ID`, `stop ID` and `start ID` on stdin until it ends, and prints the cluster as one line
-    /// of JSON at the start and after each.
+    /// Lets a test kill, stop and start nodes through stdin.
+    ///
+    /// Reads the lines `kill ID`, `stop ID` and `start ID` until stdin ends. Prints the state of the cluster as one
+    /// line of JSON at the start, and after each input line.
     #[arg(long, conflicts_with = "command")]
     control: bool,
-    /// The command, which finds the brokers in KAFKA_BOOTSTRAP_SERVERS. Its exit code is passed on. Without a command,
-    /// the cluster stays until Ctrl-C.
+    /// The command to run. KAFKA_BOOTSTRAP_SERVERS gives it the brokers' addresses.
+    ///
+    /// `ottla run` exits with the command's exit code. Without a command, the cluster runs until Ctrl-C.
     #[arg(last = true)]
     command: Vec<OsString>,
 }

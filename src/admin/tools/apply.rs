@@ -42,22 +42,27 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The options of `ottla apply`.
 #[derive(Debug, clap::Args)]
 pub struct ApplyArgs {
-    /// YAML files, as `ottla export` writes them, or folders of them; `-` for stdin.
+    /// YAML files in the format of `ottla export`, or folders of such files; `-` reads stdin.
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-    /// Shows and checks the differences, and changes nothing.
+    /// Shows the changes and checks that the cluster would accept them, but changes nothing.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
     prune: Prune,
-    /// Adapts the file to a cluster for tests: ignores `cluster_id`, lowers replication factors to the number of
-    /// brokers, and leaves out what needs a feature that is off.
+    /// Adapts a production file to a small test cluster.
+    ///
+    /// Ignores `cluster_id`, lowers replication factors to the number of brokers, and leaves out ACLs, tiered storage
+    /// and schema validation if the cluster lacks them.
     #[arg(long, conflicts_with = "prune")]
     fit: bool,
-    /// Remembers in this file what is applied. Later runs apply only edits, and keep what was changed by other means.
+    /// Records the applied values in this state file, so that later runs apply only what was edited since.
+    ///
+    /// A value that someone has changed in the cluster by other means is then left alone.
     #[arg(long, value_name = "FILE", conflicts_with = "prune")]
     state: Option<PathBuf>,
-    /// With --state: also remembers in the cluster what is applied, so that several machines apply an edit only once.
+    /// With --state: also records the applied values in the cluster, so that an edit is applied only once, even if
+    /// several machines run the command.
     #[arg(long, requires = "state")]
     shared_state: bool,
 }

@@ -18,7 +18,7 @@ use crate::time::{format_datetime, parse_duration};
 pub struct AuditArgs {
     /// Shows only the changes whose resource, action or caller contains this text.
     text: Option<String>,
-    /// Shows only the changes within this time, such as 2h.
+    /// Shows only the changes that are no older than this duration, such as 2h.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     since: Option<i64>,
 }
@@ -27,11 +27,11 @@ pub struct AuditArgs {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Audit {
-    /// The oldest first.
+    /// The changes, oldest first.
     pub changes: Vec<AuditedChange>,
-    /// The nodes that have answered know of all lines after this time, in milliseconds since 1970.
+    /// The list is complete from this time on, except for the changes on `missing_nodes`. In milliseconds since 1970.
     pub complete_since: i64,
-    /// The nodes that are down, or keep no lines in memory.
+    /// The nodes whose changes are missing, because they are down or keep no audit lines in memory.
     pub missing_nodes: Vec<i32>,
 }
 
@@ -39,27 +39,27 @@ pub struct Audit {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditedChange {
-    /// Milliseconds since 1970.
+    /// The time of the change, in milliseconds since 1970.
     pub timestamp: i64,
     /// The node whose log has the line.
     pub node: i32,
-    /// The API.
+    /// The name of the Kafka API that was called.
     pub action: String,
-    /// Such as `topic orders`.
+    /// The affected resource, such as `topic orders`.
     pub resource: String,
-    /// `done`, `unknown` or an error.
+    /// `done`, `unknown`, or the name of an error.
     pub outcome: String,
     /// The caller's principal.
     pub principal: String,
-    /// Its address.
+    /// The caller's address.
     pub address: String,
-    /// Its `client.id`.
+    /// The caller's `client.id`.
     pub client_id: String,
-    /// The values before.
+    /// The values before the change.
     pub old: String,
-    /// The values after.
+    /// The values after the change.
     pub new: String,
-    /// Why a rule has refused it.
+    /// If a rule has refused the change, the reason.
     pub reason: String,
 }
 

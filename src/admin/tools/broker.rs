@@ -26,7 +26,7 @@ use crate::report::{Report, Table, note};
 pub enum Command {
     /// Lists the registered brokers.
     List,
-    /// Checks whether nodes may stop now. Exits with code 1, and names what would suffer, if they may not.
+    /// Checks whether nodes can stop now without an outage. If not, says why and exits with code 1.
     CanStop(can_stop::CanStopArgs),
     /// Moves all replicas off the given brokers, so that the brokers can be decommissioned.
     Drain {
@@ -70,7 +70,8 @@ pub struct ListedBroker {
     pub rack: Option<String>,
     /// True if the broker is fenced: it is down, or has not loaded its logs yet.
     pub is_fenced: bool,
-    /// True if the broker is not fenced, but did not respond. Without an active controller, nobody fences a dead broker.
+    /// True if the broker did not respond although it is not fenced. For example, a dead broker is not fenced while
+    /// there is no active controller.
     pub is_unreachable: bool,
     /// The number of partitions that it leads.
     pub leaders: usize,

@@ -14,7 +14,8 @@ pub struct Changes {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
     changes: Vec<Change>,
-    /// The records that the changes remove, for each topic that is deleted or trimmed, or will keep less.
+    /// The records that the changes remove, for each topic that is deleted, has its oldest records deleted, or will
+    /// retain less data.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     removals: Vec<Removal>,
     /// Other consequences that may be unexpected.

@@ -20,9 +20,11 @@ use crate::report::Report;
 pub enum Command {
     /// Lists problems in the cluster and suggests a fix for each. Exits with code 1 if it finds a problem.
     Health(health::HealthArgs),
-    /// Shows the busiest brokers, partitions and producers, by the bytes of the last three minutes.
+    /// Shows the busiest brokers, partitions and producers, by their byte rates in the last three minutes.
     Traffic(traffic::TrafficArgs),
-    /// Evens out replicas, disk use and leaders between the brokers, for example after one was added; or their traffic.
+    /// Evens out replicas, disk use and leaders between the brokers, for example after a broker was added.
+    ///
+    /// With --traffic, evens out the brokers' traffic instead.
     Balance(balance::BalanceArgs),
     /// Describes the metadata quorum: the active controller, the voters, and the replication lag of each node.
     Quorum {

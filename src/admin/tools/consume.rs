@@ -36,15 +36,17 @@ use sides::Decoders;
 /// The options of `ottla consume`.
 #[derive(Debug, clap::Args)]
 pub struct ConsumeArgs {
-    /// Topics or patterns, or some of their partitions.
+    /// The topics, by name or by a pattern such as 'orders-*'. Write orders:0,2 to select partitions.
     #[arg(required = true, value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     partitions: Vec<TopicPartitions>,
     /// Joins this consumer group, reads the assigned partitions from their committed offsets, and commits its progress.
     /// `--from` applies only to partitions without a committed offset.
     #[arg(long, short, value_name = "GROUP", conflicts_with_all = ["until", "filter"], add = completion::groups())]
     group: Option<String>,
-    /// Joins this share group, and accepts each record that it has printed. The group's `share.auto.offset.reset` and
-    /// `share.isolation.level` decide what it gets; a new group starts at the end.
+    /// Joins this share group, and acknowledges each record that is printed.
+    ///
+    /// The group's `share.auto.offset.reset` and `share.isolation.level` decide which records are delivered. A new
+    /// group starts at the end of each partition.
     #[arg(long, value_name = "GROUP", add = completion::groups())]
     #[arg(conflicts_with_all = ["group", "from", "from_beginning", "until", "isolation_level", "filter"])]
     share: Option<String>,
@@ -62,19 +64,25 @@ pub struct ConsumeArgs {
     /// Exits after printing this many records.
     #[arg(long, value_name = "NUMBER")]
     max_messages: Option<u64>,
-    /// The text for each record: %t topic, %p partition, %o offset, %T timestamp, %k key, %v value, %h headers, and
-    /// escapes such as `\n`. On a terminal, control characters in records are escaped.
+    /// The output format of each record.
+    ///
+    /// Use %t for the topic, %p partition, %o offset, %T timestamp, %k key, %v value, %h headers, and escapes such as
+    /// `\n`. On a terminal, control characters in records are escaped.
     #[arg(long, short, default_value = "%v\\n", conflicts_with = "json")]
     format: Format,
-    /// The text for a null key, value or header. The default is `null`, but `<tombstone>` or `<null>` on a terminal.
+    /// The text to print for a null key, value or header.
+    ///
+    /// The default is `<tombstone>` or `<null>` on a terminal, and `null` elsewhere.
     #[arg(long, value_name = "TEXT", conflicts_with = "json")]
     null_marker: Option<String>,
     #[command(flatten)]
     filter: Box<Filter>,
     #[command(flatten)]
     decoders: Decoders,
-    /// Prints Avro, Protobuf and JSON Schema keys and values as JSON, with the schemas of this registry; by default, of
-    /// the cluster's own if it has one. With `--json`, they are added as `decoded_key` and `decoded_value`.
+    /// The schema registry for decoding records; by default, the cluster's built-in registry if it has one.
+    ///
+    /// Avro, Protobuf and JSON Schema keys and values are printed as JSON. With `--json`, they are added as
+    /// `decoded_key` and `decoded_value`.
     #[arg(long, value_name = "URL", value_parser = crate::schema::client::url)]
     schema_registry: Option<String>,
     /// `read_committed` leaves out the records of transactions that are open or aborted.

@@ -29,7 +29,7 @@ pub enum Command {
     Seek(seek::SeekArgs),
     /// Deletes groups that have no members.
     Delete(delete::DeleteArgs),
-    /// Deletes the offsets of topics that no member subscribes to. A share group must have no members.
+    /// Deletes a group's offsets for topics that no member subscribes to. A share group must have no members.
     DeleteOffsets(delete::DeleteOffsetsArgs),
 }
 

@@ -108,7 +108,7 @@ pub enum Tool {
     Acl(WithOptions<acl::Command>),
     /// Lists, sets and removes client quotas.
     Quota(WithOptions<quota::Command>),
-    /// Lists, sets and deletes the rules that topics must follow.
+    /// Lists, sets and deletes rules: restrictions on topics that the cluster enforces for all clients.
     Rule(WithOptions<rule::Command>),
     /// Lists the recent changes to the cluster, and who has made them.
     Audit(Single<audit::AuditArgs>),
@@ -116,7 +116,7 @@ pub enum Tool {
     Token(WithOptions<token::Command>),
     /// Checks whether a Kafka cluster can move to Ottla.
     Migrate(WithOptions<migrate::Command>),
-    /// Copies topics from another cluster with their offsets, and opens the copies to producers.
+    /// Replicates topics from another cluster with the same offsets, for a migration or a failover.
     Mirror(WithOptions<mirror::Command>),
     /// Dumps and verifies log files, without a broker.
     Log(Local<log::LogArgs>),

@@ -28,15 +28,16 @@ use finding::{Finding, Severity};
 /// The commands of `ottla migrate`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Says whether the nodes of a running Kafka cluster can run Ottla, and changes nothing. Exits with code 1 if
-    /// something stands in the way.
+    /// Checks whether a running Kafka cluster can switch to Ottla, and changes nothing. Exits with code 1 if not.
     Check(CheckArgs),
 }
 
 /// The options of `ottla migrate check`.
 #[derive(Debug, clap::Args)]
 pub struct CheckArgs {
-    /// Also checks a node's `server.properties`, with its key stores, logins and segments. Use it on that node's machine.
+    /// Also checks a node's `server.properties`, and the key stores, logins and log directories that it names.
+    ///
+    /// Run the command on that node's machine.
     #[arg(long, short, value_name = "FILE")]
     config: Option<PathBuf>,
 }

@@ -22,24 +22,33 @@ use crate::report::{Report, note};
 /// The commands of `ottla mirror`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Starts to copy the topics and committed offsets of another cluster into this one. The copies refuse producers.
+    /// Starts copying topics and committed offsets from another cluster, the source, into this cluster.
+    ///
+    /// The copied topics are read-only until `promote` or `failover`.
     Create(Box<create::CreateArgs>),
     /// Lists the mirrors, with their lag.
     List,
     /// Shows the state, lag and problems of a mirror's topics.
     Describe(describe::DescribeArgs),
-    /// Suspends the copying. The topics still refuse producers.
+    /// Pauses the copying. The topics stay read-only.
     Pause(Target),
     /// Continues the copying after a pause.
     Resume(Target),
-    /// Empties copies that no longer fit the source, and copies them anew. Records that only they have are lost.
+    /// Empties topics that have diverged from the source, and copies them again.
+    ///
+    /// Records that exist only in this cluster are lost.
     Refill(RefillArgs),
-    /// Waits until the source's clients have stopped and all is copied, then opens the topics to producers. The mirror
-    /// goes on while the command waits. It cannot be undone.
+    /// Ends the mirroring once everything is copied, and opens the topics to producers. Cannot be undone.
+    ///
+    /// First waits until the source's clients have stopped. The copying continues during that wait.
     Promote(stop::PromoteArgs),
-    /// Opens the topics to producers without asking the source, and prints what may be missing. It cannot be undone.
+    /// Ends the mirroring at once, even if the source is down, and opens the topics to producers. Cannot be undone.
+    ///
+    /// Prints which records may be missing.
     Failover(stop::FailoverArgs),
-    /// Forgets a mirror whose topics have stopped, and names the records that are only at the source. The topics stay.
+    /// Deletes a mirror after `promote` or `failover`. Its topics stay.
+    ///
+    /// Prints which records exist only at the source.
     Delete {
         /// The name of the mirror.
         name: String,
@@ -61,10 +70,10 @@ pub struct Target {
 pub struct RefillArgs {
     /// The name of the mirror.
     name: String,
-    /// This topic, or those that match a pattern such as 'orders-*'; may be repeated.
+    /// The topic to refill, or a pattern such as 'orders-*'; may be repeated.
     #[arg(long = "topic", value_name = "TOPIC", required = true)]
     topics: Vec<String>,
-    /// Only checks that the source can give the topics.
+    /// Only checks that the topics can be copied from the source again.
     #[arg(long)]
     dry_run: bool,
 }

@@ -16,8 +16,10 @@ use crate::report::Report;
 /// The options of all commands that connect to a cluster.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Options {
-    /// Addresses of brokers; the first that responds is used. The default is `bootstrap.servers` of the settings, then
-    /// KAFKA_BOOTSTRAP_SERVERS, then 127.0.0.1:9092.
+    /// Addresses of brokers; the first that responds is used.
+    ///
+    /// The default is `bootstrap.servers` in the client properties, or else the variable KAFKA_BOOTSTRAP_SERVERS, or
+    /// else 127.0.0.1:9092.
     #[arg(
         long,
         short,
@@ -30,7 +32,7 @@ pub struct Options {
     /// A Kafka client properties file, with `bootstrap.servers`, `security.protocol`, `sasl.*` and `ssl.*`.
     #[arg(long, global = true, help_heading = "Common options", value_name = "FILE")]
     pub command_config: Option<PathBuf>,
-    /// Uses the client properties file ~/.config/ottla/NAME.properties. The default is OTTLA_PROFILE.
+    /// Uses the client properties file ~/.config/ottla/NAME.properties. The default NAME is the variable OTTLA_PROFILE.
     #[arg(
         long,
         global = true,
@@ -42,8 +44,10 @@ pub struct Options {
     /// A client property, which overrides the file or profile; may be repeated.
     #[arg(long = "command-property", short = 'X', global = true, help_heading = "Common options", value_name = "KEY=VALUE", value_parser = key_value)]
     pub settings: Vec<(String, String)>,
-    /// How long to wait for nodes that do not respond, such as 5s; 30s by default. A command that only reads then
-    /// prints what it knows, and says what is missing. Without it, producing, consuming and moving wait two minutes.
+    /// How long to wait for nodes that do not respond, such as 5s.
+    ///
+    /// The default is 30s, but two minutes while producing, consuming or moving replicas. After the timeout, a command
+    /// that only reads prints what it knows, and says what is missing.
     #[arg(long, global = true, help_heading = "Common options", value_name = "DURATION", value_parser = timeout)]
     pub timeout: Option<Duration>,
     /// Prints the result, or the error, as one JSON object.

@@ -40,11 +40,11 @@ pub enum Command {
     List(ListArgs),
     /// Moves replicas to other brokers or log directories, or changes the replication factor.
     Move(reassign::MoveArgs),
-    /// Elects preferred leaders. With --unclean, elects the most complete replica of partitions without a leader.
+    /// Elects preferred leaders. With --unclean, elects the most complete replica for partitions that have no leader.
     Elect(elect::ElectArgs),
-    /// Checks all replicas for damage, waits for its repair, and compares them with each other.
+    /// Checks all replicas for damage, waits until any damage is repaired, and compares the replicas with each other.
     Verify(Selection),
-    /// Gives up the records of which no good copy is left, so that consumers go on behind them.
+    /// Skips damaged records that no replica can restore, so that consumers can read past them.
     Skip(skip::SkipArgs),
 }
 
@@ -73,7 +73,7 @@ impl ClusterCommand for Command {
 /// The options that select partitions.
 #[derive(Debug, clap::Args)]
 pub struct Selection {
-    /// A topic; may be repeated. Where it is optional, the default is all topics.
+    /// A topic; may be repeated. If the command does not require this option, the default is all topics.
     #[arg(long, value_name = "TOPIC")]
     pub topic: Vec<String>,
     /// Partitions of the topic; all partitions by default.

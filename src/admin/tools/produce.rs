@@ -33,7 +33,7 @@ pub struct ProduceArgs {
     /// The topic. If it does not exist, the broker may create it (`auto.create.topics.enable`).
     #[arg(add = completion::topics())]
     topic: String,
-    /// The file with the records, one per line; stdin by default, or with `-`.
+    /// The file with the records, one per line. Without a file, or with `-`, reads stdin.
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
     /// Sends the whole input as the value of one record, byte for byte.
@@ -45,13 +45,13 @@ pub struct ProduceArgs {
     /// Reads the lines of `ottla consume --json`, and keeps their keys, values, headers, timestamps and partitions.
     #[arg(long, conflicts_with_all = ["key_separator", "headers_separator", "null_marker"])]
     from_json: bool,
-    /// With --from-json, chooses partitions by key instead of keeping them.
+    /// With --from-json, chooses each record's partition by its key, instead of using the partition in the input.
     #[arg(long, requires = "from_json", conflicts_with = "partition")]
     repartition: bool,
-    /// Text between key and value, such as `\t`. Without it or --key, records have no key.
+    /// The separator between key and value, such as `\t`. Without this option or --key, records have no key.
     #[arg(long, short, value_name = "TEXT", value_parser = unescape)]
     key_separator: Option<Bytes>,
-    /// Text between the leading headers (`NAME:VALUE,...`) and the rest of a line. Without it, no headers are parsed.
+    /// Reads headers (`NAME:VALUE,...`) from the start of each line, up to this separator.
     #[arg(long, value_name = "TEXT", value_parser = unescape)]
     headers_separator: Option<Bytes>,
     /// A header for all records; may be repeated.
@@ -84,7 +84,7 @@ pub struct Produced {
     /// The number of records that were written.
     records: u64,
     partitions: Vec<ProducedPartition>,
-    /// Only after an error or a signal: the lines that are not known to be written.
+    /// After an error or a signal, the input lines that were not written, or may not have been.
     #[serde(skip_serializing_if = "Option::is_none")]
     rest: Option<Rest>,
 }

@@ -22,9 +22,9 @@ use crate::units;
 pub enum Command {
     /// Lists the rules.
     List,
-    /// Creates a rule, or replaces the one with this name. Existing topics stay as they are.
+    /// Creates a rule, or replaces the rule with this name. Existing topics are not changed.
     Set {
-        /// The name of the rule, which clients see when it refuses them.
+        /// The name of the rule. A client sees the name when the rule refuses its request.
         name: String,
         #[command(flatten)]
         rule: RuleArgs,
@@ -32,7 +32,7 @@ pub enum Command {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Deletes a rule, which lifts its protection.
+    /// Deletes a rule, so that its restrictions no longer apply.
     Delete {
         /// The name of the rule.
         name: String,
@@ -51,16 +51,16 @@ pub struct RuleArgs {
     /// The topics to leave out. May be repeated.
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     except: Vec<String>,
-    /// Nobody may delete or trim the topics, shorten their retention or change their cleanup policy.
+    /// Forbids deleting the topics or their records, shortening their retention, and changing their cleanup policy.
     #[arg(long)]
     protected: bool,
-    /// The least replication factor.
+    /// The minimum replication factor.
     #[arg(long, value_name = "NUMBER")]
     min_replicas: Option<u32>,
-    /// The least min.insync.replicas.
+    /// The lowest allowed value of min.insync.replicas.
     #[arg(long, value_name = "NUMBER")]
     min_isr: Option<u32>,
-    /// The most partitions of one topic.
+    /// The maximum number of partitions per topic.
     #[arg(long, value_name = "NUMBER")]
     max_partitions: Option<u32>,
     /// The values that a config may have, such as retention.ms=1d..30d, max.message.bytes=..8MiB or
@@ -91,23 +91,23 @@ pub struct RuleList {
     rules: Vec<ListedRule>,
 }
 
-/// A rule for topics.
+/// A rule: a restriction on topics that the cluster enforces for all clients.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedRule {
     /// The name.
     pub name: String,
-    /// Names and patterns.
+    /// The topics that the rule covers, as names or patterns.
     pub topics: Vec<String>,
-    /// The names and patterns that are left out.
+    /// The topics that are exempt from the rule, as names or patterns.
     pub except: Vec<String>,
     is_protected: bool,
     min_replicas: Option<u32>,
     min_isr: Option<u32>,
     max_partitions: Option<u32>,
-    /// The allowed values by config, as `MIN..MAX` or `A|B`.
+    /// For each config key, the allowed values: a range `MIN..MAX`, or a list `A|B`.
     configs: BTreeMap<String, String>,
-    /// Why the stored text cannot be read. Such a rule protects all topics.
+    /// Why the stored rule cannot be parsed. A rule that cannot be parsed protects all topics, as `--protected` does.
     #[serde(skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
 }
@@ -121,7 +121,7 @@ pub struct RuleSet {
     rule: ListedRule,
     /// The text of the rule that had this name before, if any.
     replaced: Option<String>,
-    /// The number of existing topics that it covers, of those that the client may see.
+    /// The number of existing topics that the rule covers. Only topics that the client may see are counted.
     covered_topics: usize,
     /// Existing topics that break the rule, and brokers that do not enforce it.
     warnings: Vec<String>,

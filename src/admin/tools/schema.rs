@@ -22,8 +22,9 @@ use crate::report::Report;
 /// The options of `ottla schema`.
 #[derive(Debug, clap::Args)]
 pub struct SchemaArgs {
-    /// The address of a registry, with `USER:PASSWORD@` if it needs a login. By default, a broker is asked for the
-    /// cluster's own.
+    /// The URL of a schema registry, with `USER:PASSWORD@` if it needs a login.
+    ///
+    /// By default, the command uses the cluster's built-in registry, through a broker.
     #[arg(long, global = true, value_name = "URL", value_parser = client::url)]
     schema_registry: Option<String>,
     #[command(subcommand)]
@@ -36,19 +37,19 @@ enum Command {
     List(list::ListArgs),
     /// Prints a schema.
     Get(version::GetArgs),
-    /// Adds a file as the next version of a subject, unless the subject has that schema.
+    /// Registers the schema in a file as the next version of a subject, unless the subject already has that schema.
     Register(register::RegisterArgs),
-    /// Checks whether a file is compatible with a subject. If not, prints the reasons and exits with 1.
+    /// Checks whether the schema in a file is compatible with a subject. If not, says why and exits with code 1.
     Check(register::CheckArgs),
     /// Shows the lines in which two versions differ.
     Diff(diff::DiffArgs),
     /// Shows or sets the compatibility level and the mode of a subject, of a context, or of all subjects.
     Config(config::ConfigArgs),
-    /// Deletes subjects, or one version. Their records stay readable, unless the delete is permanent.
+    /// Deletes subjects, or one version. Records that use the schemas can still be decoded, except after --permanent.
     Delete(delete::DeleteArgs),
     /// Prints all versions, configs and modes, as a file for `import`.
     Export,
-    /// Adds what `export` has printed, with the same ids and versions. It can be repeated.
+    /// Imports the output of `export`, and keeps its schema ids and version numbers. It is safe to run again.
     Import(import::ImportArgs),
 }
 

@@ -66,7 +66,7 @@ pub struct CreateArgs {
     /// A topic configuration to set; may be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = crate::units::config_entry)]
     config: Vec<(String, String)>,
-    /// Succeeds if a topic exists, and leaves it as it is, even if its settings differ.
+    /// Does not fail if a topic already exists. That topic is not changed, even if its settings differ.
     #[arg(long)]
     if_not_exists: bool,
     /// Only checks whether the topics could be created.

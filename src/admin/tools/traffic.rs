@@ -76,9 +76,9 @@ pub struct BusyProducer {
     pub host: String,
     /// The principal.
     pub principal: String,
-    /// What it writes to all brokers that have reported.
+    /// The bytes per second that the client writes, summed over the brokers that have reported.
     pub bytes_in_per_second: i64,
-    /// Up to three topics that it writes much to.
+    /// Up to three of the topics that the client writes most to.
     pub topics: Vec<String>,
 }
 

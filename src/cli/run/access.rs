@@ -24,10 +24,12 @@ const ANONYMOUS: &str = "ANONYMOUS";
 /// What clients need to connect.
 #[derive(Debug, clap::Args)]
 pub(super) struct Access {
-    /// Requires a login with SCRAM or PLAIN, and adds this user; may be repeated. The command gets the first one's login.
+    /// Adds this user, and requires a login with SCRAM or PLAIN; may be repeated.
+    ///
+    /// The command gets the first user's name and password in KAFKA_SASL_USERNAME and KAFKA_SASL_PASSWORD.
     #[arg(long = "user", value_name = "NAME:PASSWORD")]
     pub(super) users: Vec<User>,
-    /// Requires TLS, with a certificate from a throw-away CA. The command finds the CA in KAFKA_SSL_CA_LOCATION.
+    /// Requires TLS, with a certificate from a temporary CA. KAFKA_SSL_CA_LOCATION gives the command the CA's file.
     #[arg(long)]
     pub(super) tls: bool,
     /// Lets the users do only what ACLs allow, such as those of `--apply`.

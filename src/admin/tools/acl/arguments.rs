@@ -21,7 +21,7 @@ pub struct ResourceArgs {
     /// A delegation token.
     #[arg(long, value_name = "ID")]
     delegation_token: Vec<String>,
-    /// A principal whose delegation tokens others may create or describe.
+    /// A principal as a resource, for the right to create or describe that principal's delegation tokens.
     #[arg(long, value_name = "PRINCIPAL")]
     user_principal: Vec<String>,
 }
@@ -161,9 +161,11 @@ impl AddArgs {
 pub struct FilterArgs {
     #[command(flatten)]
     resources: ResourceArgs,
-    /// The pattern type to filter by. `literal` and `prefixed` select ACLs of that type with exactly the given name,
-    /// and `any` selects both types. `match` selects every ACL that applies to the resource. The default is `match` for
-    /// `list`, and `literal` for `remove`.
+    /// Selects ACLs by pattern type: literal, prefixed, any or match.
+    ///
+    /// `literal` and `prefixed` select the ACLs of that type with exactly the given name, and `any` selects both types.
+    /// `match` selects every ACL that applies to the resource. The default is `match` for `list`, and `literal` for
+    /// `remove`.
     #[arg(long, value_name = "TYPE", value_parser = filter_pattern_type)]
     resource_pattern_type: Option<PatternType>,
     /// Only ACLs of this principal; may be repeated.

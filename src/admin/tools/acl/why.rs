@@ -28,7 +28,7 @@ pub struct WhyArgs {
     /// The address from which the client connects.
     #[arg(long, default_value = WILDCARD, hide_default_value = true, value_parser = address)]
     host: String,
-    /// A group that the client's token names. Repeat it for each.
+    /// A group that the client's OAuth token lists, so that ACLs for `Group:GROUP` apply; may be repeated.
     #[arg(long, value_name = "GROUP")]
     member_of: Vec<String>,
     /// The brokers' `super.users` setting. Pass it here, because clients cannot read it from Apache Kafka.
@@ -61,7 +61,7 @@ fn resource(text: &str) -> Result<(ResourceType, String), String> {
 pub struct Decision {
     is_allowed: bool,
     reason: String,
-    /// The deciding ACL; null for a super user, or if no ACL matches.
+    /// The ACL that decides the outcome; null for a super user, or if no ACL matches.
     acl: Option<ListedAcl>,
 }
 

@@ -25,7 +25,7 @@ pub struct ExportArgs {
     /// Only these sections of the file.
     #[arg(long, value_name = "SECTION,...", value_delimiter = ',')]
     only: Vec<Section>,
-    /// Adds the id of the cluster, so that the file cannot be applied to another.
+    /// Adds the cluster id to the file, so that `ottla apply` refuses the file on any other cluster.
     #[arg(long)]
     with_cluster_id: bool,
 }
@@ -45,7 +45,7 @@ enum Section {
 #[derive(Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Exported {
-    /// Only with `--with-cluster-id`.
+    /// The cluster id; only with `--with-cluster-id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster_id: Option<String>,
     topics: Vec<ExportedTopic>,
@@ -53,7 +53,7 @@ pub struct Exported {
     broker_defaults: Configs,
     acls: Vec<ExportedAcls>,
     quotas: Vec<ExportedQuotas>,
-    /// Absent if there are none.
+    /// The rules that restrict topics; absent if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     rules: Vec<ExportedRule>,
 }
@@ -63,7 +63,7 @@ pub struct Exported {
 struct ExportedTopic {
     name: String,
     partitions: usize,
-    /// The highest, if the partitions differ.
+    /// The replication factor. If the partitions differ, this is the highest.
     replication_factor: usize,
     configs: Configs,
 }
@@ -75,7 +75,8 @@ struct ExportedGroup {
     configs: Configs,
 }
 
-/// The ACLs that differ only in their operation. One field names the resource, and one lists the operations.
+/// A set of ACLs that differ only in their operation. One field, such as `topic`, names the resource, and `allow` or
+/// `deny` lists the operations.
 #[derive(Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct ExportedAcls {
@@ -92,10 +93,10 @@ struct ExportedAcls {
     delegation_token: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     user_principal: Option<String>,
-    /// `prefixed`; absent for a literal name.
+    /// `prefixed` if the resource name is a prefix; absent if it is a literal name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pattern: Option<String>,
-    /// Absent for all hosts.
+    /// The client address that the ACLs apply to; absent if they apply to all hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
     host: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -29,9 +29,9 @@ pub struct Outcome {
 pub struct Applied {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
-    /// Empty if the cluster matched the file.
+    /// The changes; empty if the cluster already matched the file.
     changes: Vec<AppliedChange>,
-    /// The records that the changes remove, for each topic that is deleted or will keep less.
+    /// The records that the changes remove, for each topic that is deleted or will retain less data.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     removals: Vec<Removal>,
     /// Other consequences that may be unexpected, and what `--fit` and `--state` have left out.
@@ -46,9 +46,9 @@ struct AppliedChange {
     action: ChangeAction,
     /// What is changed, such as `topic orders`.
     resource: String,
-    /// The line of its entry in the file; null if it has none.
+    /// The line in the YAML file that asks for the change; null if no line does, as with `--prune`.
     line: Option<usize>,
-    /// The file with that line.
+    /// The YAML file that contains `line`.
     file: Option<String>,
     values: Vec<Difference>,
     state: ChangeState,
@@ -65,7 +65,8 @@ pub enum ChangeAction {
     Delete,
 }
 
-/// A change is `unconfirmed` if it was sent, and no result came.
+/// The state of a change. It is `unconfirmed` if the request was sent but not answered, so the change may have been
+/// made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]

@@ -10,10 +10,12 @@ use crate::quota::Entity;
 /// The options of `ottla apply` for deleting.
 #[derive(Debug, clap::Args)]
 pub struct Prune {
-    /// Also deletes what the file lacks, of these kinds. Each file must end with the line `...`.
+    /// Also deletes resources of these kinds that are not in the files.
+    ///
+    /// Each file must end with the line `...`, which proves that the file is not truncated.
     #[arg(long, value_name = "KIND,...", value_delimiter = ',')]
     prune: Vec<Kind>,
-    /// Lets --prune delete only what has a name that matches one of these patterns, such as 'billing-*'.
+    /// Limits --prune to names that match one of these patterns, such as 'billing-*'.
     #[arg(long, value_name = "PATTERN,...", value_delimiter = ',', requires = "prune", value_parser = crate::patterns::compile)]
     scope: Vec<Regex>,
     /// Keeps --prune from deleting the changelog and repartition topics that Kafka Streams creates by itself.

@@ -146,12 +146,12 @@ pub async fn breaches(
     Ok(warnings)
 }
 
-/// A rule for topics.
+/// A rule: a restriction on topics that the cluster enforces for all clients.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ExportedRule {
     name: String,
-    /// Names and patterns.
+    /// The topics that the rule covers, as names or patterns.
     topics: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     except: Vec<String>,
@@ -162,7 +162,7 @@ pub struct ExportedRule {
     min_isr: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     max_partitions: Option<u32>,
-    /// The allowed values by config, as `MIN..MAX` or `A|B`.
+    /// For each config key, the allowed values: a range `MIN..MAX`, or a list `A|B`.
     configs: BTreeMap<String, String>,
 }
 

@@ -18,9 +18,9 @@ use crate::{acl, rights, rule};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Difference<T = String> {
     pub key: String,
-    /// Null if the key was not set.
+    /// The old value; null if the key was not set.
     pub old: Option<T>,
-    /// Null if the key is removed.
+    /// The new value; null if the key is removed.
     pub new: Option<T>,
 }
 

@@ -21,7 +21,7 @@ pub struct CanStopArgs {
     /// The ids of the brokers or controllers that would be down at the same time.
     #[arg(required = true, value_name = "ID", value_delimiter = ',')]
     nodes: Vec<i32>,
-    /// Accepts an outage of the topics that match, such as those with one replica; may be repeated.
+    /// Ignores outages of topics that match this pattern, such as topics with one replica; may be repeated.
     #[arg(long, value_name = "PATTERN", value_parser = crate::patterns::compile)]
     ignore_topic: Vec<regex::Regex>,
 }
@@ -41,11 +41,11 @@ pub struct StopCheck {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "StopObstacle"))]
 struct Obstacle {
-    /// What would suffer: `quorum`, or a topic or broker such as `topic orders`.
+    /// What the stop would harm: `quorum`, or a topic or broker such as `topic orders`.
     subject: String,
-    /// The partitions of that topic.
+    /// The affected partitions, if `subject` is a topic.
     partitions: Vec<i32>,
-    /// The groups whose offsets are in these partitions, as far as they can be listed.
+    /// The groups whose committed offsets are stored in these partitions. The list may be incomplete.
     groups: Vec<String>,
     message: String,
 }

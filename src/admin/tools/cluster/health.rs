@@ -41,10 +41,10 @@ pub struct HealthArgs {
     /// Reports disks whose usage exceeds this percentage.
     #[arg(long, value_name = "PERCENT", default_value_t = 90, value_parser = clap::value_parser!(u8).range(1..=100))]
     max_disk_usage: u8,
-    /// Reports transactions that have been open for longer, and so block `read_committed` consumers.
+    /// Reports transactions that have been open for longer than this. They block `read_committed` consumers.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "15m")]
     max_transaction_age: i64,
-    /// Exits with 1 also if there is a warning, such as a stuck consumer.
+    /// Exits with code 1 for warnings too, such as a stuck consumer.
     #[arg(long)]
     fail_on_warnings: bool,
 }
@@ -61,17 +61,17 @@ pub struct Health {
     pub partitions: usize,
     /// The problems, the worst first. Among equally bad ones, causes come before their effects.
     pub problems: Vec<Problem>,
-    /// What will become a problem unless someone acts, dropped records, and the troubles of groups. The cluster still
-    /// counts as healthy.
+    /// Findings that do not make the cluster unhealthy: what will become a problem unless someone acts, committed
+    /// records that were lost, and groups that need attention.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Problem>,
-    /// The groups that need attention. Each entry also has a warning.
+    /// The groups that need attention. They also appear in `warnings`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupWarning>,
-    /// The committed records that were dropped in the last 24 hours. Each entry also has a warning.
+    /// The committed records that partitions have lost in the last 24 hours. They also appear in `warnings`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<dropped::DroppedRecords>,
-    /// The brokers that have repaired damage since they started.
+    /// The brokers that have repaired damaged replicas since they started.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub repairs: Vec<damage::Repairs>,
     /// The registered brokers, sorted by their ids.

@@ -26,11 +26,11 @@ pub struct TrafficArgs {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClusterTraffic {
-    /// The running brokers. Their rates need Describe on the cluster.
+    /// The running brokers. Their rates are reported only to a user with Describe on the cluster.
     brokers: Vec<BusyBroker>,
-    /// Idle partitions are not listed.
+    /// The busiest partitions. Idle partitions are not listed.
     partitions: Vec<BusyPartition>,
-    /// At most ten. They need Describe on the cluster.
+    /// The busiest producers, at most ten. They are reported only to a user with Describe on the cluster.
     producers: Vec<BusyProducer>,
 }
 
@@ -39,9 +39,9 @@ pub struct ClusterTraffic {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 struct BusyBroker {
     id: i32,
-    /// Null if it is unknown.
+    /// The bytes per second that the broker receives from clients; null if unknown.
     bytes_in_per_second: Option<i64>,
-    /// Null if it is unknown.
+    /// The bytes per second that the broker sends to clients; null if unknown.
     bytes_out_per_second: Option<i64>,
 }
 
@@ -53,7 +53,7 @@ struct BusyPartition {
     partition: i32,
     leader: i32,
     bytes_in_per_second: i64,
-    /// Includes what consumers read from followers.
+    /// The bytes per second that consumers read, from the leader and from followers.
     bytes_out_per_second: i64,
     /// The time over which the rates are averaged.
     measured_ms: i64,

@@ -11,11 +11,13 @@ use crate::units::format_size;
 pub struct Removal {
     pub topic: String,
     pub cause: Cause,
-    /// The number of offsets, which includes transaction markers and the gaps of compaction; null if it is unknown.
+    /// The number of removed offsets; null if unknown. It may exceed the number of records, because it includes
+    /// transaction markers and offsets that compaction has emptied.
     pub records: Option<i64>,
-    /// Their size on the leaders and in remote storage; null if it is unknown.
+    /// The size of the removed records, on the leaders and in remote storage; null if unknown.
     pub bytes: Option<i64>,
-    /// True if only a part of a partition is removed, whose size is estimated from the average record.
+    /// True if `bytes` is an estimate. If only part of a partition is removed, its size is estimated from the average
+    /// record size.
     pub is_estimate: bool,
     /// The groups that have not read all of these records; null if that is unknown.
     pub unread: Option<Vec<UnreadRecords>>,

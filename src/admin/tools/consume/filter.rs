@@ -15,7 +15,7 @@ use super::sides::Side;
 #[derive(Clone, Debug, Default, clap::Args)]
 #[group(id = "filter", multiple = true)]
 pub struct Filter {
-    /// Only records with exactly this key, as it is decoded.
+    /// Only records whose decoded key is exactly this text.
     #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
     pub key: Option<Term>,
     /// Only records with this text in their decoded key, their decoded value or a header.

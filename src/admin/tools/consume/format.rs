@@ -69,7 +69,8 @@ pub struct JsonRecord<'a> {
     /// The key's Avro type or Protobuf message.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_type: Option<String>,
-    /// The branches of the Avro unions within the key, by JSON pointer, where there is a choice beyond null.
+    /// For each Avro union in the key, the branch that the record uses, keyed by JSON pointer. Unions of only null and
+    /// one other type are left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_branches: Option<BTreeMap<String, String>>,
     /// The id or the guid of the schema that the value was decoded with.
@@ -78,20 +79,21 @@ pub struct JsonRecord<'a> {
     /// The value's Avro type or Protobuf message.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_type: Option<String>,
-    /// The branches of the Avro unions within the value, by JSON pointer, where there is a choice beyond null.
+    /// For each Avro union in the value, the branch that the record uses, keyed by JSON pointer. Unions of only null
+    /// and one other type are left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_branches: Option<BTreeMap<String, String>>,
     // These two fields exist only for the JSON schema of the output. `write` inserts their values as text, to keep the
     // digits of numbers and the order of fields.
-    /// The decoded key, with a schema registry or `--key-as`.
+    /// The decoded key; present if it was decoded with a schema or with `--key-as`.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_key: Option<serde_json::Value>,
-    /// The decoded value, with a schema registry or `--value-as`.
+    /// The decoded value; present if it was decoded with a schema or with `--value-as`.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_value: Option<serde_json::Value>,
 }
 
-/// The name of a schema in a record: an id, or a guid.
+/// How a record identifies its schema: by a numeric id, or by a GUID.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]

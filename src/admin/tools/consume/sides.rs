@@ -48,11 +48,12 @@ impl Side {
 /// How keys and values are read.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct Decoders {
-    /// Reads keys as text, json, int, float or hex. `auto` decodes only what names a schema of the registry, and `raw`
-    /// nothing.
+    /// How to decode keys: auto, raw, text, json, int, float or hex.
+    ///
+    /// `auto` decodes a key only if it has the id of a schema in the registry. `raw` never decodes.
     #[arg(id = "key_as", long = "key-as", value_name = "DECODER", default_value = "auto")]
     pub key: Decoder,
-    /// The same for values.
+    /// How to decode values. The choices are the same as for --key-as.
     #[arg(id = "value_as", long = "value-as", value_name = "DECODER", default_value = "auto")]
     pub value: Decoder,
 }

@@ -34,7 +34,9 @@ pub struct DeleteOffsetsArgs {
     /// The name of the group.
     #[arg(add = completion::groups())]
     group: String,
-    /// Topics or patterns, or some of their partitions. The offsets of a share group are deleted for whole topics.
+    /// The topics, by name or by a pattern such as 'orders-*'. Write orders:0,2 to select partitions.
+    ///
+    /// For a share group, only whole topics can be given.
     #[arg(required = true, value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     pub(super) partitions: Vec<TopicPartitions>,
     /// Only checks whether the offsets could be deleted.

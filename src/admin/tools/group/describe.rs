@@ -45,7 +45,7 @@ pub struct DescribeArgs {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DescribedGroups {
     groups: Vec<DescribedGroup>,
-    /// What `ottla cluster health` says of them.
+    /// The warnings that `ottla cluster health` has for these groups.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<GroupWarning>,
 }
@@ -118,8 +118,8 @@ pub struct PartitionOffset {
     pub committed_offset: Option<i64>,
     /// The high watermark; null if the partition has no leader.
     pub end_offset: Option<i64>,
-    /// The high watermark minus the committed offset. Includes records of open transactions. In a share group, the
-    /// records behind the start offset that are already finished do not count.
+    /// The high watermark minus the committed offset. Includes records of open transactions. In a share group, records
+    /// after the start offset do not count if the group has already finished them.
     pub lag: Option<i64>,
     /// The id of the member to which the partition is assigned. Absent in a share group, where there may be several.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -21,13 +21,14 @@ use crate::report::Table;
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct InFlight {
-    /// The number of records that were delivered and are not finished.
+    /// The number of records that were delivered, but are not yet finished.
     pub records: i64,
-    /// How many of them are being delivered again, or wait for that.
+    /// How many of `records` are being redelivered, or are waiting to be redelivered.
     pub redeliveries: i64,
-    /// False if the numbers may be too low: a leader has not reported, or no worker fetches a partition that has lag.
+    /// False if the numbers may be too low. That is the case if a leader has not reported, or if a partition has lag
+    /// and no member fetches from it.
     pub is_complete: bool,
-    /// Up to 100 ranges of these records, those with the most deliveries first.
+    /// Up to 100 offset ranges of the records in flight, those with the highest delivery count first.
     pub ranges: Vec<RecordsInFlight>,
 }
 
@@ -43,7 +44,7 @@ pub struct RecordsInFlight {
     pub first_offset: i64,
     /// The last offset.
     pub last_offset: i64,
-    /// What the records wait for.
+    /// The delivery state of the records.
     pub state: DeliveryState,
     /// How often they have been delivered.
     pub deliveries: i16,
@@ -56,11 +57,11 @@ pub struct RecordsInFlight {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum DeliveryState {
-    /// A member has it.
+    /// A member holds the lock on the record.
     Acquired,
-    /// It has come back, and waits for its next delivery.
+    /// The record was delivered before, and is waiting to be redelivered.
     Available,
-    /// It was given up, and waits for its dead letter to be written.
+    /// The record will not be delivered again, and is waiting to be written to the dead-letter topic.
     Archiving,
 }
 

@@ -27,7 +27,9 @@ pub struct SeekArgs {
     /// The name of the group. The group does not have to exist yet.
     #[arg(add = completion::groups())]
     group: String,
-    /// Topics or patterns, or some of their partitions; by default, all partitions with a committed offset.
+    /// The topics; by default, all partitions that have a committed offset.
+    ///
+    /// Give names, or patterns such as 'orders-*'. Write orders:0,2 to select partitions.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     pub(super) partitions: Vec<TopicPartitions>,
     #[command(flatten)]

@@ -36,7 +36,7 @@ pub struct Tasks {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Subtopology {
-    /// The id, with which the names of its tasks start.
+    /// The id of the subtopology. The names of its tasks start with this id.
     pub id: String,
     /// The topics that it reads, including repartition topics.
     pub source_topics: Vec<String>,

@@ -4,15 +4,16 @@ use std::fmt;
 
 use serde::Serialize;
 
-/// Whether a finding stands in the way.
+/// Whether a finding prevents the migration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 #[cfg_attr(test, schemars(rename = "MigrationSeverity"))]
 pub enum Severity {
-    /// An Ottla node would not start or not serve some records, or the check could not find out.
+    /// An Ottla node would not start, or would not serve some records. A check that could not be completed is an
+    /// obstacle too.
     Obstacle,
-    /// An Ottla node would start, and behave differently in this respect.
+    /// An Ottla node would start, but would behave differently from Apache Kafka in this respect.
     Note,
 }
 

@@ -22,14 +22,16 @@ use crate::{input, units};
 pub struct CreateArgs {
     /// The name of the mirror.
     name: String,
-    /// Addresses of the source's brokers, as this cluster's brokers reach them.
+    /// The addresses of the source's brokers. This cluster's brokers must be able to reach them.
     #[arg(long, value_name = "HOST:PORT,...")]
     from: String,
-    /// A Kafka client properties file for the source, with `security.protocol`, `sasl.*`, `ssl.*` and `client.id`. The brokers get
-    /// these settings, and the contents of the stores that they name. --command-config is never used for the source.
+    /// A Kafka client properties file for connecting to the source.
+    ///
+    /// Its `security.protocol`, `sasl.*`, `ssl.*` and `client.id` are sent to this cluster's brokers, with the contents
+    /// of the key stores and trust stores that it names. --command-config is never used for the source.
     #[arg(long, value_name = "FILE")]
     from_config: Option<PathBuf>,
-    /// Copies the topics whose whole name matches; may be repeated. The default is all that do not start with `__`.
+    /// Copies the topics whose whole name matches; may be repeated. By default, all that do not start with `__`.
     #[arg(long, value_name = "REGEX")]
     topics: Vec<String>,
     /// Leaves out these topics; may be repeated.
@@ -41,29 +43,34 @@ pub struct CreateArgs {
     /// Leaves out these groups; may be repeated.
     #[arg(long, value_name = "REGEX")]
     exclude_groups: Vec<String>,
-    /// Also copies the ACLs of those topics and groups.
+    /// Also copies the ACLs of the selected topics and groups.
     #[arg(long)]
     acls: bool,
-    /// Does not compare a copy that may have missed tombstones with the source, so deleted keys may live on in it.
+    /// Skips the check for missed tombstones, so keys that were deleted at the source may remain here.
+    ///
+    /// Compaction at the source can remove a tombstone before it is copied. By default, the mirror then reads the
+    /// source's partition again, and drops the deleted keys.
     #[arg(long)]
     skip_deleted: bool,
-    /// The bytes per second that each broker may fetch, such as 10MB.
+    /// The most bytes per second that each broker may fetch from the source, such as 10MB.
     #[arg(long, value_name = "SIZE", value_parser = units::parse_size::<u64>)]
     throttle: Option<u64>,
-    /// The replication factor of the copies. The default is the source's or this cluster's, whichever is higher.
+    /// The replication factor of the copied topics.
+    ///
+    /// By default, that of the source's topic, capped at the number of brokers, but at least this cluster's default.
     #[arg(long, value_name = "N")]
     replication_factor: Option<i16>,
     /// How often new topics, configs and the groups' offsets are copied.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     refresh: i64,
-    /// Replaces all settings of a mirror that exists, and names the options that it drops.
+    /// Replaces all settings of an existing mirror, and lists the earlier options that no longer apply.
     #[arg(long)]
     replace: bool,
     /// With --replace, changes only --from and --from-config, for example for a new password.
     #[arg(long, requires = "replace", conflicts_with_all = ["topics", "exclude_topics", "groups", "exclude_groups"])]
     #[arg(conflicts_with_all = ["acls", "skip_deleted", "throttle", "replication_factor", "refresh"])]
     keep_options: bool,
-    /// Only shows what would be copied. Exits with code 1 if something could not be.
+    /// Only shows what would be copied. Exits with code 1 if something cannot be copied.
     #[arg(long)]
     dry_run: bool,
 }
@@ -76,13 +83,13 @@ pub struct MirrorPlan {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
     source_cluster_id: String,
-    /// The selected topics that the source's login may see.
+    /// The source's topics that match the selection, and that the mirror's login at the source may describe.
     topics: Vec<SourceTopic>,
-    /// The same for groups.
+    /// The source's groups that match the selection, and that the mirror's login at the source may describe.
     groups: Vec<String>,
-    /// What fails, apart from single topics.
+    /// The problems of the mirror as a whole. The problem of a single topic is in `topics`.
     problems: Vec<String>,
-    /// The options that were in force, and that `--replace` drops.
+    /// The options of the existing mirror that no longer apply after `--replace`.
     dropped_options: Vec<String>,
 }
 
@@ -92,7 +99,7 @@ pub struct MirrorPlan {
 struct SourceTopic {
     name: String,
     partitions: usize,
-    /// Why it cannot be copied.
+    /// Why the topic cannot be copied; null if it can.
     problem: Option<String>,
 }
 

@@ -29,8 +29,9 @@ pub struct DescribeArgs {
     /// Shows each partition.
     #[arg(long)]
     partitions: bool,
-    /// First waits until the topics have all that the source had when the command started. Exits with code 1 if one
-    /// is paused, has failed, or has the name of another topic here.
+    /// First waits until the mirror has copied all records that the source had when the command started.
+    ///
+    /// Exits with code 1 if a topic is paused, has failed, or cannot be copied because another topic here has its name.
     #[arg(long)]
     wait: bool,
     /// Stops waiting after this time, such as 10m, and exits with code 1.

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::escapes::shell_word;
 
-/// Offsets that the source has taken beyond the end of a copy.
+/// A range of offsets whose records exist only at the source, because the mirror stopped before it had copied them.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SourceRecords {
@@ -13,9 +13,12 @@ pub struct SourceRecords {
     partition: i32,
     first_offset: i64,
     last_offset: i64,
-    /// Below this offset, only the records of transactions that the stop has aborted are missing here; null if all are.
+    /// Set if the mirror's stop has aborted open transactions here, which the source may have committed later. Below
+    /// this offset, only the records of those transactions are missing; the other records are here already. Null if the
+    /// whole range is missing.
     repeats_below: Option<i64>,
-    /// The command that saves them in a file, which `ottla produce --from-json` reads. It may need `--command-config`.
+    /// A command that saves these records from the source in a file for `ottla produce --from-json`. Add
+    /// `--command-config` if the source needs TLS or a login.
     command: String,
 }
 

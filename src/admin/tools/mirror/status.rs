@@ -19,25 +19,27 @@ pub const NO_LEADER: &str = "no leader has answered";
 pub struct DescribedMirror {
     /// The name.
     pub name: String,
-    /// `mirroring`, `paused` or `stopped`. Only the first takes on new topics.
+    /// `mirroring`, `paused` or `stopped`. New topics of the source are picked up only in the state `mirroring`.
     pub state: &'static str,
-    /// The addresses of the source.
+    /// The addresses of the source cluster's brokers.
     pub source: String,
-    /// The id of the source.
+    /// The cluster id of the source.
     pub source_cluster_id: String,
-    /// The other options of `ottla mirror create` that are in force, without `--from-config`.
+    /// The mirror's settings, as options of `ottla mirror create`. `--from` and `--from-config` are left out.
     pub options: Vec<String>,
-    /// The sum over the topics that have not stopped; null if one is unknown, or there are none.
+    /// The total lag of the topics that have not stopped, in offsets; null if a lag is unknown, or if there is no such
+    /// topic.
     pub lag: Option<i64>,
-    /// The highest among those topics.
+    /// The highest `lag_ms` of the topics that have not stopped.
     pub lag_ms: Option<u64>,
     /// The time since the offsets of all groups were last copied; null if unknown.
     pub offsets_age_ms: Option<u64>,
-    /// What fails, apart from single partitions.
+    /// The problems of the mirror as a whole. The problem of a single partition is in `topics`.
     pub problems: Vec<String>,
-    /// What is not as at the source, although nothing fails.
+    /// The ways in which this cluster differs from the source, although nothing is failing.
     pub warnings: Vec<String>,
-    /// The records beyond the topics that have stopped; null if the source was not asked, or has not answered.
+    /// For the topics that have stopped, the records that exist only at the source; null if the source was not asked,
+    /// or has not answered.
     pub only_at_source: Option<Vec<SourceRecords>>,
     /// The topics, by name.
     pub topics: Vec<MirroredTopic>,
@@ -49,13 +51,13 @@ pub struct DescribedMirror {
 pub struct MirroredTopic {
     /// The name.
     pub name: String,
-    /// `mirroring`, `paused`, `stopping` or `stopped`. Only the last takes writes.
+    /// `mirroring`, `paused`, `stopping` or `stopped`. Producers can write to the topic only in the state `stopped`.
     pub state: &'static str,
-    /// The sum over the partitions; null if one is unknown.
+    /// The total lag of the partitions, in offsets; null if a lag is unknown.
     pub lag: Option<i64>,
-    /// The highest among the partitions.
+    /// The highest `lag_ms` of the partitions.
     pub lag_ms: Option<u64>,
-    /// The share of the source's offsets that the copy has; null unless it lacks more than 1 %.
+    /// The percentage of the source's offsets that is copied; null if it is unknown, or 99 or more.
     pub percent_copied: Option<i64>,
     /// The partitions, by index.
     pub partitions: Vec<MirroredPartition>,
@@ -69,17 +71,18 @@ pub struct MirroredPartition {
     pub partition: usize,
     /// The leader in this cluster; null if none has answered.
     pub leader: Option<i32>,
-    /// The offset up to which all in-sync replicas have the log.
+    /// The offset up to which all in-sync replicas in this cluster have the records.
     pub end_offset: Option<i64>,
-    /// The source's high watermark, when it last answered.
+    /// The source's high watermark, as of its last response.
     pub source_end_offset: Option<i64>,
-    /// The number of offsets between the two; null if unknown, or if the copying has ended.
+    /// `source_end_offset` minus `end_offset`; null if unknown, or if the copying has ended.
     pub lag: Option<i64>,
-    /// The time since the copy was known to be complete, or else since its leader began.
+    /// The time since this partition last had all of the source's records. If its leader has never caught up, this is
+    /// at least the age of the last copied record.
     pub lag_ms: Option<u64>,
     /// Why nothing is being copied.
     pub problem: Option<String>,
-    /// True if the copy does not fit the source, and cannot go on.
+    /// True if the partition has diverged from the source, so that the copying cannot continue.
     pub has_failed: bool,
     /// The number of offsets that the source has deleted before they were copied; null if no leader has answered.
     pub skipped: Option<i64>,

@@ -20,7 +20,7 @@ const NOT_PROMOTED: &str = "not promoted";
 pub struct PromoteArgs {
     #[command(flatten)]
     target: Target,
-    /// Starts no further attempt after this time, such as 10m, and exits with code 1.
+    /// Gives up after this time, such as 10m, and exits with code 1. An attempt that is under way is finished first.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     max_wait: Option<i64>,
     /// Only shows what the promotion would wait for, and its warnings. Exits with code 1 if it would have to wait.
@@ -33,10 +33,10 @@ pub struct PromoteArgs {
 pub struct FailoverArgs {
     #[command(flatten)]
     target: Target,
-    /// Exits with code 1 if the topics are not open after this time, such as 1m. The cluster still opens them.
+    /// Stops waiting after this time, such as 1m, and exits with code 1. The failover itself continues.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     max_wait: Option<i64>,
-    /// Only shows what may be missing.
+    /// Only shows which records may be missing after a failover.
     #[arg(long)]
     dry_run: bool,
 }
@@ -47,7 +47,7 @@ pub struct FailoverArgs {
 pub struct Promotion {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
-    /// The topics that take writes.
+    /// The topics that are now open to producers.
     topics: Vec<String>,
     warnings: Vec<String>,
     /// With `--dry-run`, what the promotion would wait for.
@@ -60,14 +60,14 @@ pub struct Promotion {
 pub struct Failover {
     /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
-    /// The topics that take writes.
+    /// The topics that are now open to producers.
     topics: Vec<String>,
     partitions: Vec<PossibleLoss>,
     /// The time since the offsets of all groups were last copied; null if unknown.
     offsets_age_ms: Option<u64>,
-    /// What failed before, such as a topic that was never copied.
+    /// The problems that the mirror had before the failover, such as a topic that was never copied.
     problems: Vec<String>,
-    /// What is not as at the source, such as a group that is ahead here.
+    /// The ways in which this cluster differs from the source, such as a group whose offsets are further ahead here.
     warnings: Vec<String>,
 }
 
@@ -77,13 +77,15 @@ pub struct Failover {
 struct PossibleLoss {
     topic: String,
     partition: usize,
-    /// The offset at which the copy ends.
+    /// The offset at which the copied records end.
     end_offset: Option<i64>,
-    /// The offsets that the source had beyond that when it last answered. It may have taken more since.
+    /// The number of offsets that the source had beyond `end_offset` at its last response. Producers may have written
+    /// more since.
     lag: Option<i64>,
-    /// The time since the copy was known to be complete, or else since its leader began.
+    /// The time since this partition last had all of the source's records. If its leader has never caught up, this is
+    /// at least the age of the last copied record.
     lag_ms: Option<u64>,
-    /// The transactions that were open at the end of the copy.
+    /// The number of transactions that were still open when the copying ended, and that the failover has aborted.
     aborted_transactions: Option<usize>,
 }
 

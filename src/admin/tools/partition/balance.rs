@@ -37,10 +37,12 @@ pub struct BalanceArgs {
     /// Brokers that neither get nor give up replicas. Brokers whose log directories are all cordoned are left out too.
     #[arg(long, value_name = "ID,...", value_delimiter = ',')]
     exclude: Vec<i32>,
-    /// Replicas are moved for disk use alone only if a broker is further from the average than this, and than 256 MiB.
+    /// How far a broker's disk use may differ from the average before replicas are moved just to even it out.
+    ///
+    /// A difference of up to 256 MiB is always tolerated.
     #[arg(long, value_name = "PERCENT", default_value_t = Tolerance::DEFAULT.percent)]
     disk_tolerance: u16,
-    /// Evens out the bytes per second that brokers exchange with clients, instead of counts and disk use.
+    /// Evens out the bytes per second that brokers exchange with clients, instead of replica counts and disk use.
     #[arg(long, conflicts_with = "disk_tolerance")]
     traffic: bool,
     #[command(flatten)]
@@ -90,9 +92,9 @@ pub struct BrokerLoad {
     pub replicas: usize,
     /// The number of partitions that it leads.
     pub leaders: usize,
-    /// The size of its partitions in bytes, each taken at the size of its largest replica.
+    /// The total size of the broker's partitions in bytes. Each partition counts with the size of its largest replica.
     pub bytes: i64,
-    /// The bytes per second to and from clients; missing unless all brokers report theirs.
+    /// The bytes per second to and from clients; absent if any broker has not reported its traffic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<i64>,
 }
@@ -108,10 +110,12 @@ pub struct Balanced {
     elections: usize,
     /// The partitions whose preferred leader could not be elected, each with the reason.
     failed_elections: Vec<String>,
-    /// With `--traffic`, the number of partitions that stay put because their rates are too young to trust.
+    /// With `--traffic`, the number of partitions that are not moved because their rates have been measured for less
+    /// than a minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     too_young: Option<usize>,
-    /// With `--traffic`, the partitions that alone make a broker hot.
+    /// With `--traffic`, the partitions that are too busy for any plan: each alone has far more traffic than the
+    /// average broker.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     too_hot: Vec<String>,
     #[serde(flatten)]

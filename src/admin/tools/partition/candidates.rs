@@ -16,18 +16,19 @@ pub struct Candidate {
     topic: String,
     partition: i32,
     broker: i32,
-    /// True for the most complete replica. None has this if a broker cannot report its log.
+    /// True for the replica that would be elected, which is the most complete one. False for all replicas if a broker's
+    /// release cannot report its log.
     is_elected: bool,
-    /// The leader epoch of its last record.
+    /// The leader epoch of the replica's last record.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_epoch: Option<i32>,
-    /// The offset after its last record.
+    /// The replica's log end offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     end_offset: Option<i64>,
-    /// The records that it would drop, because the new leader lacks them.
+    /// The offsets that this replica would truncate, because the new leader lacks them.
     #[serde(skip_serializing_if = "Option::is_none")]
     would_lose: Option<Offsets>,
-    /// Why its log is unknown. It would lose all that the new leader lacks.
+    /// Why the state of this replica's log is unknown. The replica would lose any records that the new leader lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<ErrorReport>,
 }

@@ -23,7 +23,7 @@ use crate::rights;
 pub struct ElectArgs {
     #[command(flatten)]
     pub(super) selection: Selection,
-    /// For partitions without a leader, elects the most complete replica that runs. This may lose records.
+    /// For partitions without a leader, elects the most complete replica on a running broker. This may lose records.
     #[arg(long, requires = "topic")]
     unclean: bool,
     /// Only shows which partitions would get another leader; with --unclean, also what each replica would lose.

@@ -38,8 +38,9 @@ pub struct MoveArgs {
     /// Cancels moves in progress: all of them, or those selected by `--topic` or `--reassignment-json-file`.
     #[arg(long, conflicts_with_all = ["broker_list", "replication_factor", "wait"])]
     cancel: bool,
-    /// Waits for the moves already in progress, then removes the throttles that `--throttle` has set. To change
-    /// their throttle, give `--throttle` with this option, or alone.
+    /// Waits for the moves in progress, then removes the throttles that `--throttle` has set.
+    ///
+    /// To change the throttle of moves in progress, give `--throttle`, with or without `--wait`.
     #[arg(long, conflicts_with_all = ["topic", "reassignment_json_file", "dry_run", "no_wait"])]
     wait: bool,
     #[command(flatten)]

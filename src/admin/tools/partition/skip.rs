@@ -17,7 +17,7 @@ use crate::rights;
 pub struct SkipArgs {
     #[command(flatten)]
     pub(super) selection: Selection,
-    /// Only shows which offsets would be given up.
+    /// Only shows which offsets would be skipped.
     #[arg(long)]
     dry_run: bool,
 }

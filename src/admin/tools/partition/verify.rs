@@ -28,7 +28,8 @@ const REPAIR_PATIENCE_MS: u64 = 60_000;
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Verified {
-    /// True if no replica is damaged now, none differs, and only those that cannot be checked were left out.
+    /// True if all is well: each replica is undamaged or repaired, and no replicas differ. Replicas in the state
+    /// `unsupported` are ignored, but each partition needs at least one replica that was checked.
     is_whole: bool,
     partitions: Vec<VerifiedPartition>,
 }
@@ -40,9 +41,10 @@ struct VerifiedPartition {
     topic: String,
     partition: i32,
     replicas: Vec<VerifiedReplica>,
-    /// False for a compacted topic, whose replicas may differ, and with fewer than two whole replicas.
+    /// True if the replicas were compared with each other. That needs at least two undamaged replicas. Compacted topics
+    /// are not compared, because their replicas may differ.
     is_compared: bool,
-    /// The ranges within which the replicas have different batches.
+    /// The offset ranges within which the replicas have different batches.
     differences: Vec<Offsets>,
 }
 
@@ -52,11 +54,11 @@ struct VerifiedPartition {
 struct VerifiedReplica {
     broker: i32,
     state: ReplicaState,
-    /// The size of what was checked.
+    /// The number of bytes that were checked.
     bytes: i64,
-    /// The offsets whose records it lacks.
+    /// The offsets whose records the replica lacks because of damage.
     missing: Vec<Offsets>,
-    /// Why it was not checked.
+    /// Why the replica was not checked.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<ErrorReport>,
 }
@@ -66,15 +68,15 @@ struct VerifiedReplica {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 enum ReplicaState {
-    /// No damage.
+    /// The replica has no damage.
     Whole,
-    /// Damage that is repaired now.
+    /// The replica was damaged, and has been repaired.
     Repaired,
-    /// Damage that is not repaired yet.
+    /// The replica is damaged, and not repaired yet.
     Damaged,
-    /// Damage of which no replica has a good copy.
+    /// The replica is damaged, and no other replica has the damaged records.
     Lost,
-    /// The broker cannot check its replicas.
+    /// The broker's release cannot check replicas.
     Unsupported,
     /// The check has failed.
     Unchecked,

@@ -25,22 +25,22 @@ pub struct SubjectArgs {
     /// Reads values as JSON, and encodes them with the schema of this subject, such as orders-value.
     #[arg(long, value_name = "SUBJECT")]
     value_subject: Option<String>,
-    /// The version of that subject; the latest by default.
+    /// The version of --value-subject; the latest by default.
     #[arg(long, value_name = "NUMBER", requires = "value_subject", value_parser = version::number)]
     value_version: Option<i32>,
-    /// The Protobuf message of the values; the schema's first by default.
+    /// The Protobuf message type of the values; by default, the first message in the schema.
     #[arg(long, value_name = "NAME", requires = "value_subject")]
     value_message: Option<String>,
     /// Reads keys as JSON, and encodes them with the schema of this subject.
     #[arg(long, value_name = "SUBJECT", requires = "keys")]
     key_subject: Option<String>,
-    /// The version of that subject; the latest by default.
+    /// The version of --key-subject; the latest by default.
     #[arg(long, value_name = "NUMBER", requires = "key_subject", value_parser = version::number)]
     key_version: Option<i32>,
-    /// The Protobuf message of the keys; the schema's first by default.
+    /// The Protobuf message type of the keys; by default, the first message in the schema.
     #[arg(long, value_name = "NAME", requires = "key_subject")]
     key_message: Option<String>,
-    /// The registry that has the subjects; the cluster's own by default.
+    /// The schema registry that has the subjects; by default, the cluster's built-in registry.
     #[arg(long, value_name = "URL", requires = "subjects", value_parser = url)]
     schema_registry: Option<String>,
 }

@@ -3,16 +3,17 @@
 use client::producer::Delivery;
 use serde::Serialize;
 
-/// The lines that are not known to be written; all others are. A range is its first and its last line.
+/// The input lines that were not written, or may not have been. All other lines were written. A range of lines is given
+/// as its first and its last line number.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "UnwrittenLines"))]
 pub struct Rest {
-    /// No line from this one on is written.
+    /// This line and all later lines were not written.
     from_line: u64,
-    /// The earlier lines that are not written.
+    /// The ranges of lines before `from_line` that were not written.
     unwritten: Vec<[u64; 2]>,
-    /// The lines that were sent without a clear answer, and may be written.
+    /// The ranges of lines that were sent without a clear answer. They may or may not have been written.
     unconfirmed: Vec<[u64; 2]>,
 }
 

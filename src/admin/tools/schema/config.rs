@@ -14,7 +14,7 @@ const LEVELS: [&str; 7] =
 /// The options of `ottla schema config`.
 #[derive(Debug, clap::Args)]
 pub struct ConfigArgs {
-    /// The subject, which need not exist, or a context such as :.east:. By default, the default context.
+    /// The subject, which need not exist, or a context such as `:.east:`. If omitted, the default context is used.
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     subject: Option<String>,
     /// Sets the compatibility level: NONE, BACKWARD, FORWARD or FULL; the last three also with _TRANSITIVE.
@@ -23,7 +23,7 @@ pub struct ConfigArgs {
     /// Sets the mode: READWRITE, READONLY, READONLY_OVERRIDE or IMPORT.
     #[arg(long)]
     mode: Option<String>,
-    /// Removes its own config and mode, so that it inherits them.
+    /// Removes the config and mode of the subject or context, so that it inherits them again.
     #[arg(long, conflicts_with_all = ["compatibility", "mode"])]
     reset: bool,
 }
@@ -34,9 +34,9 @@ pub struct ConfigArgs {
 pub struct SchemaConfig {
     /// The subject or the context; null for the default context.
     subject: Option<String>,
-    /// The compatibility level that it has or inherits, if the registry tells.
+    /// The compatibility level in effect, whether set or inherited; null if the registry does not report it.
     compatibility: Option<String>,
-    /// The mode that it has or inherits, if the registry tells.
+    /// The mode in effect, whether set or inherited; null if the registry does not report it.
     mode: Option<String>,
 }
 

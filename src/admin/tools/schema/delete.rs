@@ -18,10 +18,10 @@ pub struct DeleteArgs {
     /// Deletes only this version.
     #[arg(long, value_name = "NUMBER", value_parser = number)]
     version: Option<i32>,
-    /// Deletes for good. Records cannot be decoded once no subject has their schema.
+    /// Deletes permanently. Once no subject has a schema any more, the records that use it cannot be decoded.
     #[arg(long)]
     permanent: bool,
-    /// Only checks that the versions exist, and that no schema refers to them.
+    /// Only checks that the versions exist, and that no other schema refers to them.
     #[arg(long)]
     dry_run: bool,
 }

@@ -45,16 +45,16 @@ pub struct DiffLine {
     text: String,
 }
 
-/// Which versions have a line.
+/// Which of the two versions contain a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LineChange {
-    /// Both.
+    /// The line is in both versions.
     Kept,
-    /// The old one.
+    /// The line is only in the old version.
     Removed,
-    /// The new one.
+    /// The line is only in the new version.
     Added,
 }
 

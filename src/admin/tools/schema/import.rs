@@ -22,7 +22,8 @@ const IMPORT: &str = "IMPORT";
 pub struct ImportArgs {
     /// The output of `ottla schema export`, or `-` for stdin.
     file: PathBuf,
-    /// Only lists what would be imported, and checks that no id or version has another schema.
+    /// Only lists what would be imported, and checks that the registry does not use an id or version for another
+    /// schema.
     #[arg(long)]
     dry_run: bool,
 }

@@ -46,7 +46,7 @@ pub struct ListedSubject {
     pub versions: Vec<i32>,
     /// The soft-deleted versions, in ascending order.
     pub deleted_versions: Vec<i32>,
-    /// The compatibility level that applies to it, if the registry tells.
+    /// The compatibility level in effect for the subject; null if the registry does not report it.
     pub compatibility: Option<String>,
 }
 

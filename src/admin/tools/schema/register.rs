@@ -22,14 +22,16 @@ pub struct FileArgs {
     subject: String,
     /// The file with the schema, or `-` for stdin.
     file: PathBuf,
-    /// The type of the schema, unless the file ends in .avsc, .proto or .json.
+    /// The type of the schema. Not needed if the file name ends in .avsc, .proto or .json.
     #[arg(long = "type", value_name = "TYPE", value_enum, ignore_case = true)]
     schema_type: Option<SchemaType>,
-    /// The subject that has an Avro type, a Protobuf import or a `$ref`; may be repeated. The default version is the
-    /// latest.
+    /// A reference to another subject's schema; may be repeated.
+    ///
+    /// NAME is the Avro type, the Protobuf import or the `$ref` that this schema uses. VERSION is the latest by
+    /// default.
     #[arg(long = "reference", value_name = "NAME=SUBJECT[:VERSION]", value_parser = options::key_value)]
     references: Vec<(String, String)>,
-    /// Has the registry bring the schema into its normal form.
+    /// Asks the registry to normalize the schema.
     #[arg(long)]
     normalize: bool,
 }
@@ -49,7 +51,7 @@ pub struct RegisterArgs {
 pub struct CheckArgs {
     #[command(flatten)]
     schema: FileArgs,
-    /// Compares with this version, instead of those that the subject's compatibility level names.
+    /// Checks against this version only. By default, the subject's compatibility level decides which versions count.
     #[arg(long, value_name = "NUMBER", value_parser = number)]
     version: Option<i32>,
 }
@@ -67,7 +69,7 @@ enum SchemaType {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RegisteredSchema {
     subject: String,
-    /// Null for a new schema in a dry run, as is the id.
+    /// The version number. In a dry run with a new schema, `version` and `id` are null.
     version: Option<i32>,
     id: Option<i32>,
     /// True if `--dry-run` was given, so nothing was changed.
@@ -81,7 +83,7 @@ pub struct RegisteredSchema {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SchemaCheck {
     is_compatible: bool,
-    /// Why it is not.
+    /// The reasons why the schema is not compatible.
     #[serde(alias = "messages", default)]
     reasons: Vec<String>,
 }

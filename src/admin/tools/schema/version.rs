@@ -22,7 +22,7 @@ pub struct GetArgs {
     /// The version, which may be soft-deleted; the latest by default.
     #[arg(long, value_name = "NUMBER", value_parser = number)]
     version: Option<i32>,
-    /// Finds the schema by the id that records have. A subject then only chooses the context.
+    /// Looks the schema up by its schema id. If a subject is given too, it only selects the context.
     #[arg(long, conflicts_with = "version", value_parser = number)]
     id: Option<i32>,
 }
@@ -35,7 +35,7 @@ pub struct SchemaVersion {
     pub subject: String,
     /// The number of the version.
     pub version: i32,
-    /// The id that records have.
+    /// The schema id, by which records refer to the schema.
     pub id: i32,
     /// AVRO, PROTOBUF or JSON.
     #[serde(alias = "schemaType", default = "avro")]
@@ -56,13 +56,13 @@ pub struct SchemaVersion {
     pub is_deleted: bool,
 }
 
-/// A version that a schema uses.
+/// A reference from a schema to a version of another subject.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SchemaReference {
     /// The name of the Avro type, the path of the Protobuf import, or the URI in a `$ref`.
     pub name: String,
-    /// The subject, which is in the same context unless it names another.
+    /// The referenced subject. Without a context prefix, it is in the same context as the schema that refers to it.
     pub subject: String,
     /// The number of the version.
     pub version: i32,

@@ -57,7 +57,7 @@ pub struct DescribedTopic {
     pub id: String,
     /// The configurations that are not Kafka's defaults. Secret values are null.
     pub configs: BTreeMap<String, Option<String>>,
-    /// Its cleanup policy, retention and protection.
+    /// The topic's cleanup policy and retention, and the rules that protect it from deletion.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention: Option<TopicRetention>,
     /// The partitions, sorted.

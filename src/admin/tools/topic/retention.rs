@@ -17,7 +17,7 @@ pub struct TopicRetention {
     pub ms: i64,
     /// `retention.bytes`; -1 for no limit.
     pub bytes: i64,
-    /// The rules that protect it; null if the client may not read the rules.
+    /// The rules that protect the topic from deletion; null if the client may not read the rules.
     pub protected_by: Option<Vec<String>>,
 }
 

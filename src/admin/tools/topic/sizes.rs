@@ -31,7 +31,7 @@ pub struct RemotePart {
     pub size_bytes: Option<i64>,
     /// The first offset on the leader's disk. Earlier records are read from remote storage.
     pub local_start_offset: i64,
-    /// The size of the sealed segments that are not copied yet.
+    /// The size of the rolled segments that are not yet copied to remote storage.
     pub copy_lag_bytes: i64,
 }
 

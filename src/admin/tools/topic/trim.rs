@@ -30,7 +30,7 @@ const HIGH_WATERMARK: i64 = -1;
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("end").args(["to_offset", "all", "offset_json_file"]).required(true))]
 pub struct TrimArgs {
-    /// Topics or patterns, or some of their partitions.
+    /// The topics, by name or by a pattern such as 'orders-*'. Write orders:0,2 to select partitions.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics(), required_unless_present = "offset_json_file")]
     pub(super) partitions: Vec<TopicPartitions>,
     /// Deletes the records before this offset.

@@ -21,7 +21,7 @@ use crate::time::format_datetime;
 /// The options of `ottla txn blocking`.
 #[derive(Debug, clap::Args)]
 pub struct BlockingArgs {
-    /// Topics or patterns, or some of their partitions; all topics by default.
+    /// The topics, by name or by a pattern such as 'orders-*'; all by default. Write orders:0,2 to select partitions.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     pub(super) partitions: Vec<TopicPartitions>,
 }

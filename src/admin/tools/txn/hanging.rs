@@ -19,7 +19,7 @@ pub const MIN_AGE_MS: i64 = 15 * 60 * 1000;
 /// The options of `ottla txn hanging`.
 #[derive(Debug, clap::Args)]
 pub struct HangingArgs {
-    /// Topics or patterns, or some of their partitions; all topics by default.
+    /// The topics, by name or by a pattern such as 'orders-*'; all by default. Write orders:0,2 to select partitions.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     pub(super) partitions: Vec<TopicPartitions>,
     /// Ignores transactions that wrote a record within this time. Should match `transaction.max.timeout.ms`.

@@ -22,7 +22,7 @@ use crate::time::format_datetime;
 /// The options of `ottla txn producers`.
 #[derive(Debug, clap::Args)]
 pub struct ProducersArgs {
-    /// Topics or patterns, or some of their partitions.
+    /// The topics, by name or by a pattern such as 'orders-*'. Write orders:0,2 to select partitions.
     #[arg(required = true, value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     pub(super) partitions: Vec<TopicPartitions>,
 }

@@ -16,17 +16,18 @@ pub struct GroupWarning {
     pub group: String,
     /// `stalled`, `rebalancing`, `poll_timeout`, `retention` or `lost`. Later releases may add kinds.
     pub kind: String,
-    /// The topic of the worst partition; null if the warning is about a member.
+    /// The topic of the most affected partition; null if the warning is about a member.
     pub topic: Option<String>,
-    /// The number of that partition.
+    /// The number of the most affected partition.
     pub partition: Option<i32>,
-    /// The group's committed offset in it.
+    /// The group's committed offset in that partition.
     pub offset: Option<i64>,
     /// The `client.id` of the member; null if there is none.
     pub client_id: Option<String>,
     /// The address of the member.
     pub host: Option<String>,
-    /// True if the group is idle, and its coordinator has not seen it in lasting use.
+    /// True if the group seems to be left over from a tool or a one-off job: it is idle, and its coordinator has never
+    /// seen it in use over a longer time.
     pub is_abandoned: bool,
     /// The warning in words.
     #[serde(skip)]

@@ -14,16 +14,17 @@ use crate::time::format_datetime;
 /// The number of ranges of offsets that a problem names.
 const NAMED: usize = 10;
 
-/// The repairs on a broker since it started. They are no problem, but many point to a failing disk.
+/// The repairs of damaged replicas on a broker since it started. A repair needs no action, but many repairs point to a
+/// failing disk.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Repairs {
     broker: i32,
     /// The number of repairs.
     count: i64,
-    /// The partition of the last one.
+    /// The partition that was repaired last.
     last_partition: String,
-    /// Its time, in milliseconds since 1970.
+    /// The time of the last repair, in milliseconds since 1970.
     last_timestamp: i64,
 }
 

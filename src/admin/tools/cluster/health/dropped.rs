@@ -11,18 +11,18 @@ use wire::own_fields;
 use super::problem::{Problem, Severity, problem};
 use crate::time::format_datetime;
 
-/// Committed records that were dropped in the last 24 hours.
+/// Committed records that a partition has lost in the last 24 hours, for example in an unclean election.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DroppedRecords {
     topic: String,
     partition: i32,
-    /// The first offset.
+    /// The first lost offset.
     first: i64,
-    /// The last offset that is known to have been committed; missing if no running broker knows of one.
+    /// The last lost offset that is known to have been committed; absent if no running broker knows of one.
     #[serde(skip_serializing_if = "Option::is_none")]
     last: Option<i64>,
-    /// When they were dropped, in milliseconds since 1970.
+    /// When the records were lost, in milliseconds since 1970.
     timestamp: i64,
 }
 

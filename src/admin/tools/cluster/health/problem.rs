@@ -16,7 +16,7 @@ pub struct Problem {
     pub advice: String,
     /// How bad it is.
     pub severity: Severity,
-    /// The brokers that are down and cause this problem. Their own problems sum it up.
+    /// The brokers that cause this problem by being down. Each of them has its own entry, which summarizes its effects.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub caused_by: Vec<i32>,
 }

@@ -23,18 +23,18 @@ pub enum Command {
     AddController {
         /// The node id of the controller.
         controller: i32,
-        /// The address of its controller listener. Only Apache Kafka's controllers need it.
+        /// The address of the new voter's controller listener. Needed only if it runs Apache Kafka.
         #[arg(long, value_name = "HOST:PORT", value_parser = address)]
         address: Option<(String, u16)>,
         /// Only checks that the controller is an observer of a dynamic quorum.
         #[arg(long)]
         dry_run: bool,
     },
-    /// Removes a voter, whether it is running or not. An active controller hands over first.
+    /// Removes a voter, whether it is running or not. If it is the active controller, it hands over its leadership.
     RemoveController {
         /// The node id of the controller.
         controller: i32,
-        /// Also removes its registration, which would hold back upgrades of features. Needs metadata.version 4.4.
+        /// Also unregisters the controller, so that it cannot block feature upgrades. Needs metadata.version 4.4.
         #[arg(long)]
         unregister: bool,
         /// Only checks that the controller is a voter of a dynamic quorum.

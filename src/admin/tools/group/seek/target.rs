@@ -42,10 +42,10 @@ pub struct Target {
     /// Moves to the offsets in a file with lines of TOPIC,PARTITION,OFFSET.
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
-    /// Moves to these offsets, as the audit log has them: 'TOPIC,PARTITION,OFFSET TOPIC,PARTITION,OFFSET ...'.
+    /// Moves to these offsets, given in the audit log's format: 'TOPIC,PARTITION,OFFSET TOPIC,PARTITION,OFFSET ...'.
     #[arg(long, value_name = "OFFSETS")]
     to_offsets: Option<String>,
-    /// Moves to the offsets of another group, which may be of another type.
+    /// Moves to the offsets of another group. One may be a consumer group, and the other a share group.
     #[arg(long, value_name = "GROUP")]
     from_group: Option<String>,
 }
