@@ -26,8 +26,8 @@ use wire::{ApiKey, Context, ThrottleTime};
 
 pub use request_time::RequestTimer;
 
-/// The number of shards of the measured rates. Two clients compete for a lock only if their rates are in the same
-/// shard.
+/// The clients' measured rates are split into this many shards, each with its own lock. Two clients compete for a lock
+/// only if their rates are in the same shard.
 const SHARDS: usize = 16;
 
 /// Quotas of one type.
@@ -122,9 +122,10 @@ impl QuotaManagers {
         self.version.load(Acquire)
     }
 
-    /// Returns a function that computes the client's throttle time. A produce request is charged its `size` at once,
-    /// not when it is answered. Returns `None` if no client has a quota of the relevant type, or the request is
-    /// exempt. Fetch requests are throttled by [`QuotaManagers::record_fetch`] instead.
+    /// Returns a function that computes the client's throttle time for this request. The `size` of a Produce request is
+    /// charged to the quota right here, and not when the response is sent. Returns `None` if the request is exempt, or
+    /// if no client has a quota that could apply to it. Fetch requests are throttled by [`QuotaManagers::record_fetch`]
+    /// instead.
     pub fn throttle_time(self: &Arc<Self>, context: &Context, size: usize) -> Option<ThrottleTime> {
         let is_produce = context.key() == ApiKey::Produce;
         if !(self.request.is_enabled() || is_produce && self.produce.is_enabled())
@@ -172,9 +173,9 @@ impl QuotaManagers {
         Some(time)
     }
 
-    /// Charges a ShareFetch response to the consumer's quota, and returns the throttle time. The records are sent even
-    /// if the consumer is throttled. They have already been acquired, so otherwise nobody could receive them until
-    /// their locks expire.
+    /// Charges a ShareFetch response to the consumer's quota, and returns the throttle time. Unlike in a Fetch
+    /// response, the records are sent even if the consumer is throttled. They are already locked for this consumer, so
+    /// if they were held back, nobody could receive them until the locks expire.
     pub fn record_share_fetch(&self, context: &Context, bytes: usize) -> Duration {
         self.fetch.record(context, bytes as f64)
     }

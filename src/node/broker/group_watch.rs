@@ -1,7 +1,8 @@
-//! Watches the groups that this broker coordinates, for health, the console and the metrics.
+//! Watches the groups that this broker coordinates, and warns of those that are stuck or lose unread records. The
+//! warnings appear in `ottla cluster health`, the console and the metrics.
 //!
-//! The decisions are made in [`groups::watch`]. In each round, this module gives it the state of the coordinators, and
-//! asks the partition leaders what follows each committed offset. `leader.rs` has the leaders' side.
+//! [`groups::watch`] makes the decisions. This module periodically gives it the state of the group coordinators, and
+//! asks the partition leaders which records follow each committed offset. `leader.rs` answers those queries.
 
 mod leader;
 
@@ -152,7 +153,8 @@ impl GroupWatch {
         groups
     }
 
-    /// Asks all leaders in parallel. A leader that runs Apache Kafka or an earlier release of Ottla gives no answer.
+    /// Asks the partition leaders, in parallel, which records follow the groups' committed offsets. A leader that runs
+    /// Apache Kafka or an earlier release of Ottla gives no answer.
     async fn ask(&self, questions: BTreeSet<Question>) -> BTreeMap<Question, UnreadAnswer> {
         let metadata = &self.replicas.metadata;
         let published = metadata.published();

@@ -45,11 +45,11 @@ pub use restarted_peers::RestartedPeers;
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The heartbeat interval while some other broker has not reached this broker yet.
 const AWAIT_PEERS_INTERVAL: Duration = Duration::from_millis(100);
-/// How long to wait for the controller. If no other broker needs this broker, a controlled shutdown is abandoned after
-/// this long without a response. The broker also logs a warning if being unfenced takes this long.
+/// How long a controlled shutdown waits for a response from the controller if no other broker depends on this one. At
+/// startup, the broker also logs a warning if it has not been unfenced after this time.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
-/// How long a controlled shutdown waits for a response while other brokers need this broker. The time is long enough
-/// for a controller to restart.
+/// How long a controlled shutdown waits for a response from the controller while other brokers depend on this one, as
+/// their leader or as an in-sync follower. The time is long enough for a controller to restart.
 const NEEDED_FOR: Duration = Duration::from_secs(30);
 /// How often a controlled shutdown that gets no responses checks whether the broker is still needed.
 const NEED_CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -76,8 +76,8 @@ pub struct HeartbeatResponse {
     pub fenced: bool,
     /// The broker leads no partition any more and may exit.
     pub should_shut_down: bool,
-    /// The controller acts on doubts: it takes replicas that have lost records out of the ISR. Apache Kafka and earlier
-    /// releases do not.
+    /// True if the controller acts on *doubts*, a broker's reports that a replica has lost records. It then removes
+    /// such replicas from the ISR. The controllers of Apache Kafka and of earlier Ottla releases ignore these reports.
     pub hears_doubts: bool,
 }
 
@@ -143,8 +143,9 @@ impl BrokerLifecycle {
     /// Requests a controlled shutdown, and returns when partition leadership has moved to other brokers. Gives up after
     /// 60 s, or when the controller stops responding.
     ///
-    /// While `is_needed` returns true, waits longer for the controller. Without a controller no other broker could take
-    /// over, and this broker still serves its clients in the meantime.
+    /// `is_needed` says whether other brokers still replicate from this one, or have it in an ISR. If so, we wait
+    /// longer for a controller that does not respond. Without a controller no other broker can take over, so it is
+    /// better that this broker keeps serving its clients.
     pub async fn shut_down(&self, is_needed: impl Fn() -> bool) {
         self.stopping.store(true, Ordering::Release);
         let mut response = self.response.subscribe();
@@ -241,8 +242,8 @@ impl HeartbeatSender {
         let session_ms = self.metadata.config().kraft.broker_session_timeout_ms;
         let pings = Arc::new(pings::Pings { metadata: self.metadata.clone(), contacts: self.contacts.clone() });
         Worker::essential(tasks, "heartbeats", |stop| async move {
-            // Stop the heartbeats if another process registers with this broker's id. The publisher checks for that
-            // too, but a slow disk may hold it up.
+            // Stop the heartbeats if another process registers with this broker's id. The metadata publisher also
+            // checks for that, but a slow disk may delay its check.
             let is_replaced = |image: &Image| self.lifecycle.replacement.check(&self.metadata, image);
             tokio::select! {
                 biased;
@@ -255,8 +256,9 @@ impl HeartbeatSender {
         })
     }
 
-    /// Returns true if a replica that has lost records is still eligible to lead, and the controller does not act on
-    /// doubts. Only an unclean registration can then make the replica ineligible.
+    /// Returns true if the broker must register again as if it had crashed. That is necessary if one of its replicas
+    /// has lost records but is still eligible to lead, and the controller ignores reports of lost records, as Apache
+    /// Kafka's does. Registering as after a crash is then the only way to make the replica ineligible.
     pub async fn must_register_as_unclean(&self) -> bool {
         let is_eligible = self.metadata.published().image.has_elr() && !self.doubts.trusted_but_short().is_empty();
         is_eligible && !self.lifecycle.hears_doubts().await

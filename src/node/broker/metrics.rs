@@ -189,8 +189,9 @@ async fn first_address(address: &config::HostPort) -> std::io::Result<SocketAddr
     Ok(addresses.first().copied().ok_or(std::io::ErrorKind::NotFound)?)
 }
 
-/// Answers the health probes on the control plane, so that an orchestrator does not restart a node that is merely busy.
-/// The other pages count as work for clients, and are built on the data plane.
+/// Answers the health probes on the control plane, a separate runtime that client requests cannot delay. So an
+/// orchestrator does not restart a node that is merely busy. All other pages are built on the data plane, the runtime
+/// that handles client requests.
 struct ProbesFirst(Arc<NodePages>);
 
 impl web::Pages for ProbesFirst {
@@ -228,16 +229,17 @@ impl web::Pages for NodePages {
                     let content_type = "text/plain; version=0.0.4; charset=utf-8";
                     Some(web::Page::new(StatusCode::OK, content_type, self.collect().await))
                 }
-                // A replaced broker always reports itself as healthy. Otherwise it would be restarted, and the new
-                // process could take the id back.
+                // Do not report stuck threads if another process has taken over this broker's id. The orchestrator
+                // would restart this broker, which could then take the id back.
                 "/healthy" | "/ready" if self.sources.is_stuck() && !self.sources.is_replaced() => {
                     Some(web::Page::text(StatusCode::SERVICE_UNAVAILABLE, "the threads that handle requests are stuck"))
                 }
                 // After a fatal error the process would have exited.
                 "/healthy" => Some(web::Page::text(StatusCode::OK, "healthy")),
                 "/ready" => Some(match self.sources.missing() {
-                    // Check this only if the probe asks for it. Where traffic is routed only to ready brokers, the
-                    // brokers would otherwise wait for each other.
+                    // Require that the other brokers have reached this one only if the probe asks for that. Some
+                    // networks route traffic only to ready brokers. There, this broker could not be reached until it is
+                    // ready, and would never become ready.
                     None if request.parameter("reached") == Some("true") && !self.sources.is_reached() => {
                         web::Page::text(StatusCode::SERVICE_UNAVAILABLE, "other brokers cannot reach this one yet")
                     }
@@ -296,8 +298,8 @@ impl NodePages {
         }
         let (Some((broker, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
         if self.sources.is_replaced() {
-            // Report no partitions for a replaced broker. Its outdated view would be counted in addition to the metrics
-            // of the real leaders.
+            // If another process has taken over this broker's id, report no partitions. Dashboards would add this
+            // broker's outdated values to those of the real leaders.
             return page.into_text();
         }
         share_groups::write(&mut page, &broker.groups, &broker.share.coordinators).await;

@@ -58,15 +58,15 @@ pub struct Node {
 pub struct Fetches {
     /// The fetch sessions (KIP-227).
     pub sessions: Arc<FetchSessions>,
-    /// The alarm of each fetch session, by session id. An idle partition that is left out of the session's fetches
-    /// rings the alarm when it changes.
+    /// The alarm of each fetch session, by session id. Idle partitions are left out of a session's fetches. When such a
+    /// partition changes, it notifies the alarm, so that the session reads the partition again.
     pub alarms: Sharded<Mutex<BTreeMap<i32, Arc<Alarm>>>>,
     /// The limit on fetches that are parked while they wait for records.
     pub delayed_limit: DelayedFetchLimit,
 }
 
-/// Limits on the total size of large requests in flight. They are separate, so that waiting for the controller does not
-/// delay other requests.
+/// Limits on the total size of large requests in flight. Requests that may be forwarded to the controller have a limit
+/// of their own, so that a slow controller does not hold up other requests.
 #[derive(Default)]
 struct Admissions {
     forwarded: Admission,

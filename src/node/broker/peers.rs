@@ -18,8 +18,8 @@ use wire::own_fields::InterBrokerLogin;
 /// working responds sooner than this, so an ordinary election does not cause a request to be repeated.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A callback that returns true if, according to the metadata, a request should now go to another broker. The same goes
-/// for a request that is queued behind it.
+/// A callback that checks the metadata while we wait for a broker's response. It returns true if the request, or one
+/// that is queued behind it, should now go to another broker.
 pub type HasMoved<'a> = &'a (dyn Fn(&Image) -> bool + Sync);
 
 /// Returns true if a broker leads a partition.
@@ -94,8 +94,8 @@ impl Connector {
 pub enum PeerError {
     /// The broker is fenced, is stopping, or has no inter-broker listener.
     Absent,
-    /// The broker was fenced or lost a leadership before it responded, and the request may still reach it. The future
-    /// completes when the request is answered or times out. Dropping the future closes the connection.
+    /// We stopped waiting because the broker was fenced or lost a leadership. The request may still reach that broker.
+    /// The future completes when the request is answered or times out. Dropping the future closes the connection.
     Replaced(BoxFuture<'static, ()>),
     Unreachable(io::Error),
 }

@@ -12,8 +12,8 @@ pub struct Probe {
     pub replicas: Weak<ReplicaManager>,
     /// The newest committed metadata that the node has stored.
     pub images: watch::Receiver<AppliedImage>,
-    /// The metadata that the node's broker receives. It can be ahead of `images`, because it does not wait for a slow
-    /// disk.
+    /// The metadata that this node passes to its broker role. It can be ahead of `images`, because it is passed on
+    /// without waiting until it is stored on disk.
     pub newest: watch::Receiver<AppliedImage>,
     /// The quorum, as the node sees it.
     pub status: watch::Receiver<Status>,

@@ -1,5 +1,6 @@
-//! Runs the schema registry. Each broker answers from its [`SchemasCopy`] of `_schemas`. A request that must write
-//! records is forwarded to that partition's leader, which decides on it again with the state at the end of its log.
+//! Runs the schema registry. Each broker answers from its [`SchemasCopy`], the state that it has read from the topic
+//! `_schemas`. A request that must write to the topic is forwarded to the topic's leader. The leader evaluates the
+//! request again, against the state that includes every record in its log.
 
 mod audit;
 mod copy;
@@ -44,12 +45,12 @@ const TOPIC: &str = InternalTopic::Schemas.name();
 const PATIENCE: Duration = Duration::from_secs(20);
 /// The time limit for one decision, and for one call to the leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// After this time, a request may be answered from this broker's possibly stale copy, provided that the answer is a
-/// success.
+/// How long a request waits for an up-to-date answer. After that, this broker may answer from the schemas that it has
+/// in memory, although they may be stale. Only a successful answer is given this way, never an error.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);
-/// The maximum number of requests that are decided on at once, each on its own thread.
+/// The maximum number of requests that are evaluated at once, each on its own thread.
 const MAX_DECIDING: usize = 16;
 /// The maximum number of requests that are attempted at once. Each may hold parsed schemas, and a connection to the
 /// leader.
@@ -61,8 +62,8 @@ fn too_large() -> Error {
     Code::TooLarge.with(format!("a request may have {MAX_BODY_BYTES} bytes"))
 }
 
-/// Decides on a request with the state in `view`. Returns the answer only if it is a success and needs no records to be
-/// written.
+/// Evaluates a request against the registry state in `view`. Returns the answer if the request succeeds without writing
+/// to `_schemas`, and `None` otherwise.
 async fn answer_from(job: &Arc<Job>, view: View) -> Option<RegistryAnswer> {
     let decision = job.decide(view.state).await.ok()?;
     decision.records.is_empty().then(|| success(decision.answer))
@@ -138,8 +139,8 @@ impl SchemaRegistry {
             };
             answer_from(&job, view).await
         };
-        // If this broker is cut off from all others, answer from its copy or fail quickly. Clients try their next URL
-        // only after an error.
+        // If this broker is cut off from all others, answer from the schemas in its memory, or fail quickly. Do not
+        // keep the client waiting, because it tries its next registry URL only after an error.
         let alone = async {
             host::task::sleep(FOLLOW_INTERVAL).await;
             while !self.contacts.is_alone() {
@@ -219,8 +220,9 @@ impl SchemaRegistry {
             job.check_not_lost(&end.view)?;
             let mut decision =
                 if end.view.is_same(&view) { decision } else { job.decide_at_once(job.state_in(&end.view)).await? };
-            // Store the highest ids that a broker still remembers. Even if the operator gives up the lost schemas,
-            // their ids must not be reused, or old records would be read with new schemas.
+            // The topic is empty, and an operator who sets the mode confirms that the registry should continue without
+            // any lost schemas. If another broker still has those schemas in memory, store their highest ids. The ids
+            // must not be reused, or old records would be decoded with new schemas.
             if end.view.is_blank()
                 && job.sets_registry_mode()
                 && let Some(keeper) = self.find_keeper().await
@@ -236,8 +238,8 @@ impl SchemaRegistry {
         } else {
             self.forward(job, source.leader, source).await?
         };
-        // Bring the copy up to date before answering. Some reads are answered from the copy as it is, and a client
-        // should see its own delete.
+        // After a delete, read `_schemas` to its end before answering. Some reads are answered from memory without
+        // asking the leader, and the client must not be given the schema that it has just deleted.
         if !job.is_repeatable() {
             let _ = host::task::timeout(STALE_AFTER, self.copy.current()).await;
         }
@@ -256,7 +258,8 @@ impl SchemaRegistry {
         Some(Address { node, host, port })
     }
 
-    /// Keeps the copy up to date, so that it can answer while the topic has no leader. Never returns.
+    /// Keeps reading `_schemas`, so that this broker can answer from memory while the topic has no leader. Never
+    /// returns.
     async fn follow(&self) {
         let (mut healthy_at, mut loss) = (host::clock::monotonic(), None);
         loop {

@@ -54,7 +54,8 @@ impl Security {
         self.metadata.with_image(|image| Authorization::new(self.authorizer.as_ref(), image, context))
     }
 
-    /// Returns the permissions of a client of the schema registry. The audit log names the API that forwards its requests.
+    /// Returns the permissions of a client of the schema registry. The audit log attributes the checks to
+    /// DescribeCluster, because that API carries registry requests between brokers.
     pub fn registry_authorization(&self, session: &Session) -> Authorization {
         let authorizer = self.authorizer.as_ref();
         self.metadata

@@ -23,8 +23,8 @@ use crate::groups::GroupCoordinators;
 pub use producer_ids::ProducerIds;
 
 const TICK: Duration = Duration::from_secs(1);
-/// How many clients of each kind are listed in the metrics and the console, and (below) how many are named in a
-/// warning.
+/// For each kind of resource that clients create, the number of the busiest clients that the metrics and the console
+/// list. `NAMED` is the number of clients that a warning names.
 const LISTED: usize = 10;
 const NAMED: usize = 3;
 
@@ -85,14 +85,15 @@ impl Storms {
     }
 
     /// Counts a producer id that was handed out, or that is new to a partition. Returns true if the client is causing a
-    /// storm of producer ids.
+    /// storm, that is, has used at least 1,000 new producer ids in the last ten minutes.
     pub fn count_producer(&self, context: &Context, id: ProducerId) -> bool {
         let is_new = self.producer_ids.note(id);
         self.count(Created::ProducerIds, context, is_new.into()) >= Created::ProducerIds.storm()
     }
 
-    /// Delays a batch whose producer is new to the partition, if its client is causing a storm. Call it only while
-    /// [`ProducerIds::is_tight`].
+    /// Slows down a client that creates producer ids by the thousand, by delaying each of its batches whose producer is
+    /// new to the partition. Call it only while the budget of producer ids is nearly used up
+    /// ([`ProducerIds::is_tight`]).
     ///
     /// # Errors
     /// NOT_ENOUGH_REPLICAS if too many such batches are waiting. All clients retry after that error, and keep their
@@ -109,8 +110,8 @@ impl Storms {
     /// Counts a group that a request is about to create. Does nothing if the group exists.
     ///
     /// # Errors
-    /// POLICY_VIOLATION if the broker has reached `ottla.max.groups.per.broker`. If that limit is set, also the error
-    /// of any coordinator that cannot count its groups. Clients retry after those errors.
+    /// POLICY_VIOLATION if the broker has reached `ottla.max.groups.per.broker`. While that limit is set, this also
+    /// fails if a coordinator cannot count its groups. The error is then the coordinator's, and clients retry after it.
     pub async fn admit_group(
         &self,
         context: &Context,

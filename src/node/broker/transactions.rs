@@ -107,19 +107,21 @@ impl TransactionCoordinators {
     /// sent. A reply may have to wait until a write to `__transaction_state` is replicated.
     pub fn send<C: Call<Request, Response>>(&self, id: &str, request: C) -> PendingTransactionReply<C> {
         let coordinator = self.coordinator(id)?;
-        // A cut-off coordinator cannot end a transaction. Answer NOT_COORDINATOR, because a producer that kept getting
-        // CONCURRENT_TRANSACTIONS would never look for the new coordinator.
+        // A coordinator that is cut off from the cluster cannot end a transaction, and would keep answering
+        // CONCURRENT_TRANSACTIONS. After that error, a producer retries at the same broker. Answer NOT_COORDINATOR, so
+        // that it looks for the new coordinator.
         if coordinator.partition().is_cut_off() {
             return Err(ErrorCode::NotCoordinator);
         }
         coordinator.call(request)
     }
 
-    /// Adds partitions for a client, and waits briefly for the markers of its previous transaction.
+    /// Adds partitions to a client's transaction. If the markers of the client's previous transaction are still being
+    /// written, waits briefly for them instead of returning CONCURRENT_TRANSACTIONS at once.
     ///
-    /// librdkafka considers its transaction begun even after CONCURRENT_TRANSACTIONS. If it aborts before its retry, it
-    /// seems to abort the previous, committed transaction, and gets the fatal INVALID_TXN_STATE. So await this call
-    /// before handling the connection's next request, which may be that abort.
+    /// Await this call before handling the connection's next request, which may be an abort. librdkafka considers its
+    /// transaction begun even after CONCURRENT_TRANSACTIONS. If it aborts before the partitions are added, the
+    /// coordinator sees an abort of the previous, committed transaction, and returns the fatal INVALID_TXN_STATE.
     pub async fn add_for_client(&self, request: Partitions, mut retries: Retries) -> ErrorCode {
         loop {
             let reply = self.send(&request.id, AddPartitions(request.clone()));

@@ -6,8 +6,8 @@ use telemetry::{Page, metrics};
 
 use super::QuotaManagers;
 
-/// The maximum number of clients that are reported for each kind of quota. A limit is needed because clients choose
-/// their own labels.
+/// The maximum number of clients in the metrics for each kind of quota. Clients choose their own client ids, so without
+/// a limit they could create any number of series.
 const MAX_CLIENTS: usize = 100;
 
 impl QuotaManagers {

@@ -9,8 +9,8 @@ use storage::log::{ReadError, Unread};
 use tokio::sync::Semaphore;
 use wire::own_fields::{UnreadAnswer, UnreadPosition, UnreadQuery, UnreadReport};
 
-/// The maximum number of searches on disk for one query. The coordinator asks again for the remaining positions in its
-/// next round.
+/// The maximum number of committed offsets in one query for which the next record is looked up on disk. The group
+/// coordinator asks about the remaining offsets again in its next query.
 const MAX_SEARCHES: usize = 500;
 /// The time for a query, including the wait for earlier ones.
 const TIMEOUT: Duration = Duration::from_millis(2_500);

@@ -7,8 +7,9 @@ use groups::streams::StreamsSettings;
 use groups::{ClusterView, GroupConfig, Topic};
 use metadata::{ConfigResource, Delta, Image, ResourceType};
 
-/// Builds the view from the node's configuration and from `image`, whose metadata offset is `offset`. Returns `None` if
-/// the view equals `before`. Without a `delta`, all topics and group configurations are read again.
+/// Builds the group coordinators' view of the cluster from the node's configuration and from `image`, the metadata as
+/// of `offset`. Returns `None` if the new view equals `before`. `delta` says what has changed in the metadata; without
+/// it, all topics and group configurations are read again.
 pub fn update(
     before: &ClusterView,
     node: &NodeConfig,

@@ -41,9 +41,9 @@ impl Services {
         refreshed.inspect_err(|error| tracing::error!(%error, "regular expressions could not be refreshed")).ok()
     }
 
-    /// Makes the change in the share coordinators, but gives up once the group coordinator of this `epoch` is replaced.
-    /// A deletion carries no epoch. If it were retried for longer, it could remove the state that the next group
-    /// coordinator has initialized.
+    /// Asks the share coordinators to initialize or delete a group's state. Gives up as soon as the metadata shows a
+    /// group coordinator with a later epoch than `epoch`. A delete request carries no epoch, so the share coordinators
+    /// cannot fence it. If we kept retrying, it could delete state that the new group coordinator has just initialized.
     async fn change_share_state(&self, change: StateChange, epoch: LeaderEpoch) -> Option<Event> {
         let group = change.group.clone();
         let has_moved = |image: &Image| leader_epoch_for(image, GroupShard::TOPIC, &group) > Some(epoch);

@@ -1,16 +1,19 @@
-//! Makes the clients of a cut-off leader ask another broker.
+//! Makes the clients of a cut-off leader ask another broker. A leader is *cut off* if it has lost contact with both the
+//! controllers and an in-sync follower.
 //!
-//! This broker's metadata still names it as the leader, and a client may never ask any other broker. Kafka lets a write
-//! wait until the client gives up on the connection, but our quick refusals keep that from happening. So we close the
-//! connection ourselves. A new connection is served again, because this broker may just as well be the last one that
-//! runs.
+//! The partition may have a new leader by now. But this broker's metadata still names this broker, and a client may
+//! never ask any other. On Kafka, a write would hang until the client gave up on the connection. Ottla refuses the
+//! write quickly, so the client never gives up. We therefore close the connection ourselves. If the client reconnects,
+//! it is served again, because this broker may be the only one that is still running.
 //!
-//! A request is *in vain* if it goes to a cut-off partition, which refuses it or has nothing to read.
+//! A request is *in vain* if it goes to a cut-off partition, which refuses it or has no records to return. A connection
+//! is closed when its requests have been in vain for three seconds. The details depend on whether this broker is
+//! *alone*, which means that no other broker fetches from it:
 //!
-//! | the broker | closes a connection |
-//! |---|---|
-//! | is alone: no broker fetches from it | at a refused producer's next Metadata request, or after a wait in vain |
-//! | is not alone | after a wait in vain in which the client has neither written nor read a record of any partition |
+//! - If the broker is alone, it also closes the connection of a refused producer at that producer's next Metadata
+//!   request.
+//! - If the broker is not alone, it keeps a connection open as long as the client writes or reads records of any
+//!   partition on it.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -22,13 +25,14 @@ use wire::Context;
 use crate::node::Node;
 use crate::share::delivery::ShareFetch;
 
-/// How long a client may wait in vain before its connection is closed. A tool that only reads up to the end, or
-/// describes a group, has disconnected by then.
+/// How long a client may keep sending requests that a cut-off leader cannot serve, before its connection is closed.
+/// This is long enough for a tool that only reads a topic to its end, or describes a group, to finish and disconnect.
 const PATIENCE_MS: i64 = 3_000;
 
 impl Node {
-    /// Notes that a connection has written or read records. This does not count if the broker is alone, because it then
-    /// sends the client away anyway.
+    /// Notes that a connection has written or read records, which is a reason to keep it open although other partitions
+    /// are cut off. Does nothing if no other broker fetches from this one, because the client should then move to
+    /// another broker in any case.
     pub(crate) fn note_served(&self, context: &Context) {
         if !self.replicas.contacts().is_alone() {
             context.session().stale_leader.note_served();
@@ -49,8 +53,9 @@ impl Node {
         !self.replicas.contacts().is_alone() && self.has_waited_enough(context)
     }
 
-    /// Returns true if the connection should be closed, because a Metadata response would only send a refused producer
-    /// back to this broker.
+    /// Returns true if a Metadata request should be answered by closing the connection. That is so if this broker is
+    /// cut off from the cluster and has refused the producer: its stale metadata would just name this broker as the
+    /// leader again.
     pub(crate) fn sends_producer_away(&self, context: &Context) -> bool {
         if self.replicas.contacts().is_alone() {
             return context.session().stale_leader.was_refused.load(Relaxed);
@@ -58,7 +63,8 @@ impl Node {
         self.has_waited_enough(context)
     }
 
-    /// Returns true if a consumer has read all that the cut-off partitions have, and has waited for more in vain.
+    /// Returns true if a consumer's connection should be closed. That is so if the consumer has read all records of the
+    /// partitions whose leader is cut off from the cluster, and has waited [`PATIENCE_MS`] for more.
     pub(crate) fn sends_consumer_away(&self, context: &Context, requested: &[FetchPartition]) -> bool {
         if !self.replicas.contacts().has_cut_off_partitions() {
             return false;
@@ -83,16 +89,18 @@ impl Node {
         partitions.any(|partition| partition.is_cut_off()) && self.keeps_waiting_in_vain(context)
     }
 
-    /// Returns true if a group member has kept sending heartbeats to a coordinator that is cut off. Heartbeats need no
-    /// write, so they would keep succeeding here while the member's session expires at the new coordinator.
+    /// Returns true if a group member's connection should be closed, because the member keeps sending heartbeats to a
+    /// coordinator that is cut off from the cluster. Heartbeats write nothing to the log, so they would keep succeeding
+    /// here while the member's session expires at the new coordinator.
     pub(crate) fn sends_member_away(&self, context: &Context, group: &str) -> bool {
         self.replicas.contacts().has_cut_off_partitions()
             && self.groups.led_partition_of(group).is_ok_and(|partition| partition.is_cut_off())
             && self.keeps_waiting_in_vain(context)
     }
 
-    /// Returns true if a client has kept asking for a coordinator, and would again be sent to this cut-off broker.
-    /// `partition` is the coordinator's partition, if the coordinator runs here.
+    /// Returns true if a client's connection should be closed, because the client keeps asking for its coordinator, and
+    /// the answer would again be this broker, which is cut off from the cluster. If the coordinator runs on this
+    /// broker, `partition` is its partition of the internal topic.
     pub(crate) fn sends_coordinated_client_away(
         &self,
         context: &Context,
@@ -103,7 +111,7 @@ impl Node {
         coordinator == self.metadata.id() && is_stale && self.keeps_waiting_in_vain(context)
     }
 
-    /// Notes a request that is in vain. Returns true if the connection should be closed.
+    /// Notes a request that a cut-off partition cannot serve. Returns true if the connection should be closed.
     fn keeps_waiting_in_vain(&self, context: &Context) -> bool {
         self.note_in_vain(context);
         self.has_waited_enough(context)
@@ -115,8 +123,8 @@ impl Node {
         }
     }
 
-    /// Returns true if the requests of a connection have been in vain for [`PATIENCE_MS`] since this broker was cut
-    /// off.
+    /// Returns true if a connection has spent [`PATIENCE_MS`] on requests that this broker cannot serve because it is
+    /// cut off from the cluster. A wait that began before the broker was last cut off does not count.
     fn has_waited_enough(&self, context: &Context) -> bool {
         let met = &context.session().stale_leader;
         let Some(in_vain_since) = met.in_vain_since() else { return false };

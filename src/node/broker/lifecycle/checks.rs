@@ -6,11 +6,12 @@ use model::{ErrorCode, NodeId};
 use quorum::REBUILD;
 use storage::manager::LogManager;
 
-/// Fails if the controllers seem to have lost their metadata: they know neither this broker's directories nor the topic
-/// of any of its logs. Loading the logs would then set them all aside as stray.
+/// Fails if the controllers seem to have lost their metadata, because they know neither this broker's directories nor
+/// the topic of any of its logs. If the broker started anyway, it would treat all its logs as stray (not assigned to
+/// it), and rename them.
 ///
-/// Call it before the broker registers. Nothing has changed at that point, so the next start fails in the same way.
-/// Blocks on the disk.
+/// Call this before the broker registers. A registration would make the directories known to the controllers, and the
+/// check would wrongly pass at the next start. Blocks on the disk.
 pub(super) fn require_remembered(image: &Image, broker: NodeId, logs: &LogManager) -> anyhow::Result<()> {
     let own = logs.online_ids();
     // Registrations list directories only since metadata.version 3.7-IV2.
@@ -19,8 +20,8 @@ pub(super) fn require_remembered(image: &Image, broker: NodeId, logs: &LogManage
         return Ok(());
     }
     let mut unknown = logs.logs_on_disk();
-    // Topic ids are random. So if the controllers know one of these ids, they have kept their metadata, and have only
-    // unregistered this broker.
+    // If the controllers know the topic id of any log, they still have their metadata, because topic ids are random and
+    // cannot match by chance. In that case this broker has merely been unregistered.
     if unknown.iter().any(|(_, id)| id.is_some_and(|id| image.topic_by_id(id).is_some())) {
         return Ok(());
     }

@@ -1,5 +1,5 @@
-//! Connects the pings to the voters, which the controller channel sends, with the replicas, whose lease depends on the
-//! responses.
+//! Fills in this broker's pings to the controllers, and passes their responses on to the broker's lease. The lease
+//! decides whether a leader may acknowledge an acks=1 write that its followers do not have yet.
 
 use std::sync::Arc;
 
@@ -26,8 +26,9 @@ impl PingSender for Pings {
     fn on_pong(&self, voter: NodeId, sent_at: Timestamp, pong: Option<&Pong>) {
         let answer = match pong {
             None | Some(Pong { silence_timeout_ms: ..0, .. }) => Answer::ReportsNoSilence,
-            // This voter runs an earlier release, which does not know of claims (a broker's notice that a topic gets
-            // acks=1 writes). Its grant only bounds how many such writes can be lost.
+            // This controller runs an earlier release, which does not track the topics that get acks=1 writes. Its
+            // answer only promises not to report this broker as silent for a short time. That limits how many acks=1
+            // writes a failover can lose, but does not prevent the loss.
             Some(Pong { silence_timeout_ms: 0, .. }) => Answer::Grant {
                 timeout_ms: self.metadata.config().kraft.broker_silence_timeout_ms,
                 version: i64::MAX,

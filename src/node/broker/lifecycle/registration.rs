@@ -82,8 +82,8 @@ pub async fn register(
     registration: BrokerRegistration,
 ) -> anyhow::Result<()> {
     let published = register_incarnation(metadata, controllers, logs, replacement, registration).await?;
-    // If another process has taken the id, the logs must not be loaded according to that process's assignment. Fail the
-    // start, as if the other process had registered first.
+    // Another process may have registered with the same id just after us. The metadata then has that process's replica
+    // assignment, which must not be applied to our logs. Fail the start, as if the other process had registered first.
     if replacement.check(metadata, &published.image) {
         bail!("another process has registered as broker {} while this one was starting", metadata.id());
     }
@@ -91,8 +91,9 @@ pub async fn register(
     Ok(())
 }
 
-/// Registers again, as after a crash, which makes all of this broker's replicas ineligible. The heartbeats must have
-/// stopped, so that the first session can expire. The metadata publisher applies the result.
+/// Registers this broker again as if it had crashed, so that the controller removes its replicas from the eligible
+/// leader replicas (ELR). Stop the heartbeats first, because the controller accepts the new registration only after the
+/// old session has expired. The metadata publisher applies the resulting metadata.
 ///
 /// # Errors
 /// As [`register`].

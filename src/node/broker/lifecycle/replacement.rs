@@ -1,17 +1,18 @@
-//! Notices that this broker's id has gone to another process, its *successor*.
+//! Detects that another process has registered with this broker's id. That process is called the *successor*.
 //!
-//! The metadata gives roles to ids, not to processes. So a replaced broker must never apply an image that has its
-//! successor's registration. Otherwise it would lead the successor's partitions with its own logs, and delete its own
-//! replicas when the successor's replicas are moved. The publisher checks each image before it applies the image. Once
-//! a successor is found, the broker stays replaced.
+//! The metadata assigns partitions to broker ids, not to processes. So a replaced broker must never apply metadata that
+//! includes its successor's registration. Otherwise it would lead the successor's partitions with its own logs, and
+//! delete its own replicas when the successor's replicas are moved. The metadata publisher therefore checks for a
+//! successor before it applies any metadata. Once a successor is found, the broker stays replaced.
 //!
-//! A registration is a successor's if its epoch is higher than this broker's, and this process has not sent it:
+//! A registration belongs to a successor if its broker epoch is higher than this broker's, and this process did not
+//! send it. These cases are not mistaken for a successor:
 //!
-//! | the metadata has | it is no successor, because |
-//! |---|---|
-//! | the predecessor, while this broker starts | this broker has no epoch yet, or a higher one |
-//! | this broker's second registration, before the response has arrived | the incarnation id is this process's |
-//! | no registration | nobody else has the id |
+//! - While this broker starts, the metadata still has the previous process's registration. But this broker has no epoch
+//!   yet, or has a higher one.
+//! - This broker registers a second time, and sees the new registration before it gets the response. But the
+//!   registration has an incarnation id of this process.
+//! - The metadata has no registration for the id, so no other process has taken it.
 
 use client::protocol::joined;
 use host::task::Failure;

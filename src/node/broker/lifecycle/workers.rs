@@ -10,8 +10,9 @@ use replicas::Contacts;
 use super::BrokerLifecycle;
 
 const TICK: Duration = Duration::from_secs(1);
-/// The minimum number of ticks after which the workers count as stuck. It matches the default of
-/// `broker.session.timeout.ms`. With fewer ticks, workers that are merely busy could be mistaken for stuck ones.
+/// The minimum number of one-second ticks without progress after which the worker threads count as stuck. It matches
+/// the default of `broker.session.timeout.ms`. With fewer ticks, threads that are merely busy could be mistaken for
+/// stuck ones.
 const MIN_TICKS: i32 = 9;
 
 impl BrokerLifecycle {
@@ -24,8 +25,9 @@ impl BrokerLifecycle {
     /// Runs on the control plane, until the future is dropped.
     pub(super) async fn watch_workers(&self, contacts: &Contacts, session_ms: i32) {
         loop {
-            // Require several good ticks in a row before the lease is used again. After the workers were stuck, they
-            // need this time to learn which brokers have taken over the leaderships.
+            // While the worker threads are stuck, the broker gives up its lease, which is its right to acknowledge
+            // acks=1 writes without waiting for followers. Take the lease up again only after several ticks in a row
+            // without a stall. The workers need that time to learn which partitions have got new leaders meanwhile.
             let mut good_ticks = 0;
             while good_ticks < MIN_TICKS {
                 sleep_about(TICK).await;

@@ -10,8 +10,8 @@ use wire::Session;
 
 use super::rates::Rate;
 
-/// The limits on the number of client libraries per listener, and on the length of their labels. Clients choose these
-/// labels.
+/// The limits on the number of client libraries that are reported per listener, and on the length of their names and
+/// versions. Limits are needed because clients can send any name and version.
 const MAX_SOFTWARE: usize = 100;
 const MAX_LABEL_BYTES: usize = 64;
 

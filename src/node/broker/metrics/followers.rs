@@ -1,8 +1,8 @@
-//! The lag of this broker's followers (`FetcherLagMetrics`).
+//! The lag of this broker's follower replicas (`FetcherLagMetrics`).
 //!
 //! A follower that is throttled or stuck does not hear of new records, so it cannot tell its own lag. At each scrape,
-//! we therefore ask the leaders for the end offsets of the followers that are outside the ISR. A follower in the ISR
-//! has all committed records, so its lag is 0.
+//! we therefore ask the leaders for their end offsets. We ask only about partitions whose replica on this broker is
+//! outside the ISR. A follower in the ISR has all committed records, so its lag is reported as 0.
 
 use std::sync::Arc;
 use std::time::Duration;

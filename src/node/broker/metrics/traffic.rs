@@ -6,8 +6,8 @@ use replicas::ReplicaManager;
 use requests::Authorization;
 use wire::own_fields::{ProducerBytes, ReplicaRates, TopicRates, TrafficQuery, TrafficReport};
 
-/// The maximum number of producers in a report. It is far more than a tool shows, because the tool first adds up the
-/// reports of all brokers.
+/// The maximum number of producers in a broker's traffic report. It is far more than a tool shows, because the tool
+/// adds up the reports of all brokers first. A producer that ranks low on each broker may still rank high in total.
 const MAX_PRODUCERS: usize = 100;
 
 /// Answers a query, as far as the client's rights allow.
@@ -40,8 +40,8 @@ pub fn report(replicas: &ReplicaManager, query: &TrafficQuery, rights: &Authoriz
                 });
             }
         }
-        // A topic that the client may not describe still counts towards the totals of its producers. But leave it out
-        // if the query names that topic, because the answer would reveal that it exists.
+        // In a query for all topics, the producers' totals also include the topics that the client may not describe. In
+        // a query for one such topic, report no producers, because they would reveal that the topic exists.
         if has_totals && (query.has_all_topics || is_listed) {
             let name = is_listed.then_some(topic.name.as_str());
             let producers = partitions[0].metrics.producers.list(now);

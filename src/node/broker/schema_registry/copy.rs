@@ -20,8 +20,8 @@ use crate::internal_topics::controller;
 use crate::peers::Connector;
 
 const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
-/// A copy that has not caught up with the leader for this long is rebuilt from the start of the log, because compaction
-/// may have removed tombstones that the copy has not seen.
+/// If this broker has not caught up with the leader of `_schemas` for this long, it rebuilds its state from the start
+/// of the log. Compaction may have removed tombstones meanwhile, so just reading on could miss deletions.
 const MAX_AGE_MS: u64 = 600_000;
 
 /// The state at one position of the log.
@@ -114,8 +114,8 @@ impl SchemasCopy {
         }
     }
 
-    /// Like [`Self::current`], but first catches up with the controller. So the view is current even if this broker was
-    /// cut off, and knew only of a former leader or of no topic.
+    /// Like [`Self::current`], but first fetches the latest metadata from the controller. So the result is up to date
+    /// even if this broker's metadata was stale, and named a former leader or lacked the topic.
     pub async fn confirmed(&self) -> Result<View, Failure> {
         controller::catch_up(&self.connector.controllers).await.map_err(Failure::unavailable)?;
         self.current().await
@@ -128,8 +128,8 @@ impl SchemasCopy {
     async fn read_to_end(&self, source: Source) -> Result<View, Failure> {
         let end = self.reader.offset(source, Bound::End).await.map_err(Failure::unavailable)?;
         let mut view = self.reading.lock().await;
-        // Check that the leader has not changed while we waited. The view may already have records from a new leader,
-        // which the former leader lacks.
+        // Check that the leader has not changed while we waited. Another task may meanwhile have read records from the
+        // new leader into `view`, and we must not continue from there on the former leader, which lacks them.
         if self.connector.metadata.with_image(self::source)? != Some(source) {
             return Err(Failure::unavailable("its leader has changed"));
         }
@@ -146,8 +146,8 @@ impl SchemasCopy {
         Ok(self.publish(&mut view))
     }
 
-    /// Returns the view for when the topic does not exist. It may have existed before, because an Apache Kafka
-    /// controller allows it to be deleted while a registry uses it.
+    /// Returns the registry's state while `_schemas` does not exist. That state may still have schemas from before the
+    /// topic was deleted: an Apache Kafka controller allows the deletion even while a registry uses the topic.
     async fn without_topic(&self) -> Result<View, Failure> {
         if self.loaded.lock().is_none() {
             return Ok(View::default());
@@ -160,8 +160,8 @@ impl SchemasCopy {
         Ok(self.publish(&mut view))
     }
 
-    /// Publishes a view that has reached the end of the log. Returns the view to answer requests from, which has the
-    /// former state if the topic has lost its schemas.
+    /// Makes `read`, the state after reading the log to its end, the one that requests are answered from, and returns
+    /// it. If the topic turns out to have lost its schemas, the previous state is kept and returned instead.
     fn publish(&self, read: &mut View) -> View {
         let was_read_anew = std::mem::take(&mut read.is_read_anew);
         read.current_at = Some(monotonic());

@@ -1,10 +1,11 @@
 //! Forwards a client's request to another broker, and answers such forwarded requests.
 //!
-//! A forwarded call names the client, and the receiver trusts the sender to name it correctly. So a broker accepts such
-//! a call only on its own inter-broker listener, and sends it only over that listener. While
-//! `inter.broker.listener.name` changes in a rolling restart, two brokers name different listeners, and the receiver
-//! ignores the call. Without an authorizer the client's name decides nothing, so the sender then repeats the call in
-//! its own name, as a tool would send it.
+//! A forwarded request names the client, and the receiver trusts that name. So brokers send and accept such requests
+//! only on their inter-broker listener.
+//!
+//! During a rolling restart that changes `inter.broker.listener.name`, two brokers may disagree on which listener that
+//! is. The receiver then ignores the request. If neither broker has an authorizer, the client's name does not matter,
+//! so the sender repeats the request without that name, like any tool.
 
 use client::Address;
 use host::task::BoxFuture;
@@ -20,8 +21,9 @@ use super::job::{Failure, Job};
 use super::{SchemaRegistry, TIMEOUT, TOPIC, keeper};
 
 impl SchemaRegistry {
-    /// Answers another broker, which either believes that this broker is the leader, or has found the topic empty.
-    /// Returns the tagged fields for the response.
+    /// Answers a registry request from another broker, and returns the tagged fields for the response. The sender
+    /// either believes that this broker leads `_schemas`, or has found the topic empty and needs the schemas that this
+    /// broker may still have in memory.
     pub fn answer_broker<'a>(&'a self, call: RegistryCall, context: &'a Context) -> BoxFuture<'a, TaggedFields> {
         Box::pin(async move {
             let has_authorizer = self.security.has_authorizer();
@@ -29,9 +31,9 @@ impl SchemaRegistry {
             if !self.security.authorization(context).cluster(AclOperation::ClusterAction) {
                 return own_fields::with(&ignored);
             }
-            // The questions about kept schemas are not asked in a client's name, so accept them on any listener. If
-            // they were ignored, the sender would conclude that this broker has no schemas, and would give out their
-            // ids again.
+            // A broker that finds `_schemas` empty asks the others which schemas they still have in memory. These
+            // questions carry no client's name, so accept them on any listener. If we ignored them, the sender would
+            // conclude that no schemas were lost, and would give out their ids again.
             if call.target == keeper::TARGET {
                 return own_fields::with(&self.tell_highest_ids());
             }
@@ -67,7 +69,8 @@ impl SchemaRegistry {
         }
     }
 
-    /// Sends a call, and repeats it without the client's name if that is safe. Returns the fields of the last response.
+    /// Forwards a request to another broker, and returns the tagged fields of the response. If the receiver ignores the
+    /// request and neither broker has an authorizer, sends it again without the client's name.
     async fn call_broker(&self, address: &Address, call: &RegistryCall) -> std::io::Result<TaggedFields> {
         let fields = self.send(address, call).await?;
         let is_answered = own_fields::is_requested::<RegistryAnswer>(&fields);

@@ -25,15 +25,15 @@ use super::{MAX_BODY_BYTES, SchemaRegistry, too_large};
 
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// An answer up to this size is sent even if the memory budget is exhausted. Otherwise a change that has been made
-/// could be reported as refused.
+/// An answer up to this size is sent even if the memory budget for answers is used up. Otherwise a client whose change
+/// has already been written could get an error instead of the confirmation.
 const SHORT_ANSWER_BYTES: usize = 4 << 10;
 /// The time for which a connection's password is not checked again. A SCRAM check takes milliseconds, which is too slow
 /// for every request.
 const LOGIN_MS: u64 = 5_000;
 
-/// The registry's port, bound but not yet listening. It refuses connections until the broker has started, because
-/// clients try their next URL only after an error.
+/// The registry's port, bound but not yet listening. Until the broker has started, connections are refused instead of
+/// being left to wait, because a client tries its next registry URL only after an error.
 pub struct BoundRegistry {
     registry: Arc<SchemaRegistry>,
     socket: BoundSocket,
@@ -94,7 +94,8 @@ impl RegistryListener {
     }
 
     async fn run(self: Arc<Self>) {
-        // Follow the topic in a separate task, because a write to a stalled disk blocks the whole task that makes it.
+        // Keep up with `_schemas` in a separate task. That work may write to the topic, and if the disk stalls, the
+        // write would block this task and keep it from accepting connections.
         let (mut following, registry) = (host::task::JoinSet::new(), self.registry.clone());
         following.spawn(async move { host::task::restart_on_panic("schema registry", || registry.follow()).await });
         web::api::accept(&self.socket, &|stream, slot| Box::pin(self.clone().serve(stream, slot))).await;

@@ -106,14 +106,15 @@ impl Job {
         self.call.method != "DELETE"
     }
 
-    /// Returns true if the request sets the mode of the whole registry. That is how an operator confirms that the
-    /// registry should continue with an emptied topic.
+    /// Returns true if the request sets the mode of the whole registry. After `_schemas` has lost its records, the
+    /// registry is read-only until an operator sets the mode to confirm that it should continue.
     pub fn sets_registry_mode(&self) -> bool {
         self.request.sets_registry_mode()
     }
 
-    /// Returns the state to decide on. If the topic was emptied and the request sets the mode, the schemas that are
-    /// kept in memory are left out. Otherwise they would prevent the mode IMPORT, which is refused where schemas exist.
+    /// Returns the registry state to evaluate the request against. After `_schemas` has lost its records, `view` still
+    /// has the old schemas in memory. A request that sets the registry's mode gets a state without them, because the
+    /// mode IMPORT, which is needed to restore schemas, is refused while any schemas exist.
     pub fn state_in(&self, view: &View) -> State {
         if view.is_kept && self.sets_registry_mode() { view.state.emptied() } else { view.state.clone() }
     }
@@ -128,10 +129,10 @@ impl Job {
         Ok(())
     }
 
-    /// Returns true if the request may get a successful answer from a copy that may be out of date.
+    /// Returns true if the request may get a successful answer from a registry state that may be out of date.
     pub fn may_be_stale(&self, view: &View, is_leaderless: bool) -> bool {
-        // Limit the age of the copy for a POST. Otherwise producers could for ever be given ids that have since been
-        // deleted.
+        // Do not answer a POST from a state that was last up to date over ten minutes ago. Otherwise producers could
+        // keep getting the ids of schemas that have since been deleted.
         self.request.may_be_stale(&view.state, is_leaderless) && !(self.call.method == "POST" && view.is_outdated())
     }
 
@@ -146,8 +147,8 @@ impl Job {
         self.request.constant_answer(self).or_else(|| self.request.settled_answer(&view?.state, self).map(Ok))
     }
 
-    /// Decides on the request in a separate thread. If the decision lacks memory, waits until there is enough and
-    /// starts again.
+    /// Evaluates the request on a separate thread. If the evaluation needs more memory than the budget can give it,
+    /// waits until enough is free, and starts again.
     pub async fn decide(self: &Arc<Self>, state: State) -> Result<Decision, Error> {
         let deadline = monotonic().plus(MEMORY_WAIT);
         loop {
@@ -158,9 +159,9 @@ impl Job {
         }
     }
 
-    /// Like [`Job::decide`], but for the holder of the writer's lock. The holder must not wait for memory, because the
-    /// jobs that are queued for the lock keep their memory while they wait. So this fails instead, and the next attempt
-    /// waits for the memory.
+    /// Like [`Job::decide`], but fails instead of waiting for memory. Use it while holding the lock for writes to
+    /// `_schemas`. Waiting there could deadlock, because the requests that wait for the lock do not release their
+    /// memory. The request is then retried, and waits for the memory before it takes the lock.
     pub async fn decide_at_once(self: &Arc<Self>, state: State) -> Result<Decision, Failure> {
         match self.decide_once(state).await? {
             (decided, None) => Ok(decided?),
@@ -224,8 +225,8 @@ impl Caller for Job {
         let has_room = !needs_lane && share.grow_to(bytes);
         if !has_room {
             share.give_up();
-            // Ask for twice as much, to leave room for a stored version of the same size. Otherwise the decision might
-            // have to start a third time.
+            // The request will be evaluated again once it has the memory. Ask for twice as much, because it may also
+            // have to parse a stored schema of the same size, and would then run out of memory a second time.
             *self.lacking.lock() = Some((2 * bytes).min(registry::MAX_REQUEST_BYTES));
         }
         has_room

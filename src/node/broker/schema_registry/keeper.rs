@@ -1,8 +1,9 @@
-//! Finds a *keeper*: a broker that has kept the schemas in memory after `_schemas` was emptied.
+//! Finds a *keeper*: a broker that has kept the schemas in memory after `_schemas` lost its records.
 //!
-//! A broker that has started with an empty topic cannot tell whether the topic is new or was emptied, and would give
-//! out the lost schemas' ids again. So it asks the other brokers before it answers from an empty topic, or refuses a
-//! record because the topic lacks its schema.
+//! A broker that starts and finds the topic empty cannot tell whether the topic is new or has lost its records. In the
+//! second case, it would give out the ids of the lost schemas again. So it first asks the other brokers for their
+//! schemas. It does that before it answers a request from the empty topic, and before it refuses a produced record
+//! whose schema it cannot find.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +17,11 @@ use super::{STALE_AFTER, SchemaRegistry};
 
 /// The request target that asks a broker for its highest schema ids. Only brokers may ask. Earlier releases answer 404.
 pub const TARGET: &str = "/ottla/highest-ids";
-/// The prefix of the request target that asks which schema tags are valid. The name of the topic follows the prefix,
-/// and the body has the tags.
+/// The start of the path with which a broker asks another whether records refer to valid schemas of a topic. The
+/// topic's name follows this prefix. The body lists the schema references (`SchemaTag`) that were found in the records.
 pub const VALID_TAGS_PREFIX: &str = "/ottla/valid-tags/";
-/// The client address in a call that has no client. Without an address, the call would count as coming from a tool.
+/// The placeholder for the client's address in a request that a broker makes on its own behalf. If the address were
+/// empty, the receiver would treat the request as coming from a tool.
 const NO_CLIENT: &str = "0.0.0.0";
 
 /// A broker that has schemas in memory.

@@ -1,7 +1,8 @@
-//! The thread for the decisions that need much memory.
+//! A dedicated thread for the registry requests that need much memory.
 //!
-//! The allocator keeps address space for each thread that has used it. If large requests ran on the threads of a pool,
-//! a few of them would leave several times the budget reserved, and could exceed a limit such as `ulimit -d`.
+//! The allocator keeps address space reserved for each thread, even after the thread has freed its memory. If large
+//! requests ran on different threads of a pool, the reservations would add up to several times the registry's memory
+//! budget, and could exceed a limit such as `ulimit -d`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{OnceLock, mpsc};
@@ -10,8 +11,9 @@ use tokio::sync::oneshot;
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// A thread with a queue of work. The thread starts with the first piece of work, and ends when the lane is dropped.
-/// The queue needs no limit of its own, because each job in it holds part of the memory budget.
+/// A thread with a queue of work. The thread starts with the first piece of work, and ends when this value is dropped.
+/// The queue needs no limit of its own: each queued request holds part of the registry's memory budget, so the budget
+/// limits their number.
 #[derive(Default)]
 pub struct Lane(OnceLock<Option<mpsc::Sender<Work>>>);
 

@@ -52,8 +52,8 @@ impl Budget {
         Share { budget: self.clone(), permit: None }
     }
 
-    /// Waits for a share of `bytes`. The caller must not hold another share, or two callers could wait for each other
-    /// for ever.
+    /// Waits until `bytes` of the budget are free, and reserves them. The caller must not already hold a reservation,
+    /// or two callers could wait for ever for each other's memory.
     pub async fn wait_for(&self, bytes: usize) -> Share {
         let permit = self.pool(bytes).clone().acquire_many_owned(permits(bytes)).await.ok();
         Share { budget: self.clone(), permit }
@@ -73,8 +73,8 @@ impl Share {
         self.permit = None;
     }
 
-    /// Grows the share to at least `bytes`. If the budget does not have enough, releases the whole share and returns
-    /// false.
+    /// Grows this reservation to at least `bytes`. If too little of the budget is free, releases the whole reservation
+    /// and returns false.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
         let held = self.bytes();
         if bytes <= held {

@@ -1,8 +1,8 @@
-//! Appends to `_schemas` on its leader, one decision at a time.
+//! Appends to `_schemas` on its leader, for one request at a time.
 //!
-//! This broker refuses all other writers of the partition, and the leader epoch fences the writers of other brokers. So
-//! each batch is appended directly after the last record of the state that it was decided on. `registry/lib.rs` has an
-//! example.
+//! No other record may get into the log between the evaluation of a request and the append of its records. Two things
+//! ensure that: this broker refuses all other writers of the partition, and the leader epoch fences the registries on
+//! other brokers. `registry/lib.rs` has an example.
 
 use std::sync::Arc;
 

@@ -131,8 +131,8 @@ impl RunningBroker {
         let (loader, newest) = (publisher.clone(), images.clone());
         host::task::blocking(move || loader.load(&newest)).await??;
         let publishing = publisher.start(tasks, images);
-        // If the broker is replaced after this point, it skips the waits for the controller, and then stops serving at
-        // once.
+        // From here on, stop waiting for the controller if another process takes over this broker's id. The startup
+        // then completes, and the broker stops serving right afterwards.
         if replacement.interrupts(sender.must_register_as_unclean()).await == Some(true) {
             heartbeats.stop().await;
             let registering =

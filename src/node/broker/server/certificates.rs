@@ -1,7 +1,8 @@
-//! Watches the key stores and trust stores of a node, and reports on them.
+//! Watches the key stores and trust stores of a node, and reports problems with them.
 //!
-//! Connections between nodes outlive their certificates. Without this task, the first sign of a bad renewal or of an
-//! expiry would be the next failover.
+//! Certificates are checked only when a connection is opened, and connections between nodes stay open for a long time.
+//! Without this task, nobody would notice an expired or badly renewed certificate until a failover needs new
+//! connections.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -129,8 +129,8 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
         };
         let logs = LogManager::open(settings, host::clock::now())?;
         metadata_dir::set_older_logs_aside(&metadata_dir, &logs)?;
-        // Only a controller-only node formats new directories here. A broker must first check that no new directory is
-        // the mount point of a missing disk.
+        // A node without the broker role formats its new directories right away. A broker does that later, because it
+        // must first check that a directory which looks new is not the empty mount point of a missing disk.
         if !config.is_broker {
             logs.format_new_dirs(host::clock::now());
         }
@@ -139,9 +139,9 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
     .await?
 }
 
-/// Refuses the directories of a broker that still uses ZooKeeper. No metadata log knows its logs, so they would all be
-/// set aside as stray. A broker that was migrated is recognised by having a copy of the metadata log, and not being a
-/// controller (KIP-866).
+/// Refuses the directories of a broker that still uses ZooKeeper. The KRaft metadata does not list that broker's
+/// partitions, so all its logs would be renamed as stray (not assigned to this broker). A broker that has been migrated
+/// to KRaft (KIP-866) is accepted. We recognise it because it has a copy of the metadata log and is not a controller.
 fn check_migrated(config: &NodeConfig, dirs: &[PathBuf]) -> anyhow::Result<()> {
     let Some(dir) = dirs.iter().find(|dir| MetaProperties::is_from_zookeeper(dir)) else { return Ok(()) };
     if config.is_controller || !host::fs::exists(absolute(&config.metadata_log_dir)?.join(quorum::METADATA_DIR)) {
@@ -233,7 +233,8 @@ pub async fn observer(config: &NodeConfig, logs: &LogManager, addresses: Arc<Add
     Ok(Observer::start(settings, logs.lock_of(&dir), fetcher, |_| {}).await?.0)
 }
 
-/// Returns a source of metadata for the replica `key`. The quorum does not list a replica whose node id is negative.
+/// Returns a fetcher for the metadata log, which identifies itself to the controllers with the node id and directory id
+/// in `key`. Use a negative node id to fetch without being listed as an observer of the quorum.
 pub fn metadata_fetcher(
     config: &NodeConfig,
     logs: &LogManager,

@@ -19,8 +19,9 @@ use super::listeners;
 /// Applies the dynamic configurations in `image` to a copy of `current`. Returns `None` if the result is invalid.
 /// Blocks on the disk if a config provider reads a file.
 pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
-    // The subject of the troubles that are reported here. They leave out the errors' texts, which may quote values that
-    // a user who can describe the cluster is not allowed to read.
+    // The subject under which this function reports problems to `ottla cluster health`. The reports omit the error
+    // messages. Anyone who may describe the cluster can read the reports, and a message may quote a value that this
+    // user is not allowed to see.
     const SUBJECT: &str = "dynamic configs";
     Trouble::Config.end(SUBJECT);
     let (cluster, mut own) = dynamic_configs(image, current.node_id);

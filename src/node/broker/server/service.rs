@@ -20,8 +20,8 @@ use crate::storms::{Created, Storms};
 /// The request handler for the broker's listeners.
 pub struct Service(pub Arc<Node>);
 
-/// A connection. It is counted as a client's new connection at its first request after the login, because only then do
-/// we know who the client is.
+/// A connection to the broker. To detect clients that open too many connections, each connection is counted for its
+/// client. That happens at the first request after the login, because only then do we know who the client is.
 pub struct Served {
     connection: Connection,
     counted: Counted,
@@ -56,7 +56,8 @@ impl net::Service for Service {
         if listener == self.0.config().listeners.inter_broker { Callers::Mixed } else { Callers::Clients }
     }
 
-    /// Classifies the caller by its client id. A client can forge that id, but all it could gain is a file descriptor.
+    /// Uses the client id to decide whether a connection may keep one of the file descriptors that are reserved for
+    /// other nodes and tools. A client can forge its id, but all it would gain is that file descriptor.
     fn caller(&self, request: &[u8]) -> Caller {
         let client_id = client_id(request).unwrap_or_default();
         let is_registered = |id| self.0.metadata.with_image(|image| image.brokers.contains_key(&id));

@@ -79,10 +79,12 @@ impl Delivery {
         metadata.with_image(|image| GroupSettings::of(&metadata.config(), image, group))
     }
 
-    /// Applies a member's acknowledgements for one partition. Returns the write that they wait for, if any.
+    /// Applies a member's acknowledgements for one partition. If they have to be stored by the share coordinator,
+    /// returns the pending write.
     ///
     /// # Errors
-    /// The errors of a partition in a ShareAcknowledge response. None of the acknowledgements is applied then.
+    /// The error to report for this partition in the ShareAcknowledge response. After an error, none of the
+    /// acknowledgements has been applied.
     pub fn acknowledge(
         &self,
         session: &SessionKey,
@@ -140,8 +142,8 @@ impl Delivery {
     }
 
     /// Returns a partition that this broker leads. If the leadership has moved, returns NOT_LEADER_OR_FOLLOWER even if
-    /// the local replica is offline. After KAFKA_STORAGE_ERROR, Java's share consumer would keep fetching from this
-    /// broker, whatever the metadata says.
+    /// the local replica is offline. KAFKA_STORAGE_ERROR would be wrong there, because after that error Java's share
+    /// consumer keeps fetching from this broker, whatever the metadata says.
     fn led_replica(&self, topic: TopicId, index: PartitionIndex) -> Result<Arc<Partition>, ErrorCode> {
         let metadata = &self.replicas.metadata;
         let has_moved = || metadata.leader_of(topic, index).is_some_and(|(leader, _)| leader != metadata.id());
@@ -159,9 +161,10 @@ impl Delivery {
         self.next_warning.fetch_update(Relaxed, Relaxed, is_due).is_ok()
     }
 
-    /// Unloads those of these share partitions that are idle, so that the next fetch loads them again. Their state may
-    /// be out of date: a group's offsets can be altered or deleted while a member that has left the group still has a
-    /// session, and an idle share partition would not notice that.
+    /// Unloads each of the given share partitions if it is idle, so that the next fetch loads its state again. The
+    /// loaded state may be out of date. A share partition stays loaded as long as a former member still has a session,
+    /// but meanwhile the group is empty, so its offsets can be altered or deleted. An idle share partition does not
+    /// notice that.
     fn refresh(&self, group: &Arc<str>, partitions: &[SessionPartition]) {
         for &(topic_id, partition) in partitions {
             let key = SharePartitionKey { group: group.clone(), topic_id, partition };

@@ -76,8 +76,8 @@ impl Persister {
         }
     }
 
-    /// Reads the state as the leader of this epoch, which fences earlier leaders. The read is queued at once, behind
-    /// the earlier reads and writes of `key`.
+    /// Reads the state of a share partition. The read carries `leader_epoch`, which makes the coordinator fence the
+    /// partition's earlier leaders. It is queued at once, behind the earlier reads and writes of `key`.
     pub fn read(
         self: &Arc<Self>,
         key: SharePartitionKey,

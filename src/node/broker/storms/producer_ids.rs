@@ -1,13 +1,12 @@
-//! Keeps the producer state of a broker within `ottla.producer.ids.budget`.
+//! Keeps the number of producers that a broker remembers within `ottla.producer.ids.budget`.
 //!
-//! | share of the budget in use | what happens |
-//! |---|---|
-//! | over an eighth | the logs start to record the time, so that they can later tell which producers are idle |
-//! | over half | idle producers expire after `ottla.producer.ids.min.expiration.ms` |
-//! | over three quarters | clients that cause a storm get new producers only as fast as the last quarter can expire |
+//! - When over an eighth of the budget is in use, the logs start to track which producers are idle.
+//! - When over half is in use, idle producers expire early, after `ottla.producer.ids.min.expiration.ms`.
+//! - When over three quarters are in use, clients that create producer ids by the thousand are slowed down. Together
+//!   they may add a quarter of the budget in the time that an idle producer takes to expire.
 //!
-//! An open log never forgets a producer sooner than that expiration, so the retries of all clients are still
-//! recognized. A client that causes no storm is never delayed, even above the budget.
+//! An open log never forgets a producer sooner than `ottla.producer.ids.min.expiration.ms`, so it still recognizes
+//! every client's retries as duplicates. Clients that create few producer ids are never delayed, even above the budget.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -22,17 +21,17 @@ use telemetry::Counter;
 
 use super::recent_ids::RecentIds;
 
-/// The default budget. Under a memory limit, the budget shrinks to what fits into the limit divided by `MEMORY_SHARE`,
-/// at `PRODUCER_BYTES` for each producer.
+/// The default number of producers that a broker may remember. Under a memory limit, the default is lowered so that the
+/// producers, at `PRODUCER_BYTES` each, take at most a tenth of the limit (`MEMORY_SHARE`).
 const DEFAULT_BUDGET: u64 = 1_000_000;
 const MEMORY_SHARE: u64 = 10;
 const PRODUCER_BYTES: u64 = 256;
 /// The number of sweeps within `ottla.producer.ids.min.expiration.ms`.
 const SWEEPS: u64 = 8;
-/// A request waits at most this long for its turn.
+/// The longest time for which a request is delayed.
 const MAX_WAIT: Duration = Duration::from_secs(1);
-/// Unused turns accumulate for up to this time, because the shortest sleep is longer than the interval between two
-/// turns.
+/// When new producers are rate-limited, one is admitted per interval, which is called a *turn*. That interval can be
+/// shorter than the shortest possible sleep. To reach the rate anyway, unused turns are saved for up to this time.
 const SAVED_TURNS: Duration = Duration::from_millis(20);
 /// How long the warning remains after the broker has dropped back to half of its budget.
 const WARNED_MS: u64 = 10 * 60 * 1_000;
@@ -43,7 +42,7 @@ pub struct ProducerIds {
     default_budget: u64,
     is_tight: AtomicBool,
     recent: Mutex<RecentIds>,
-    /// When the next producer of a storm may write.
+    /// The time at which the next rate-limited producer may write.
     next_turn: Mutex<Instant>,
     pub forgotten: Counter,
     pub delayed: Counter,
@@ -98,8 +97,8 @@ impl ProducerIds {
         }
     }
 
-    /// Returns true while three quarters of the budget are in use. The new producers of a storm must then wait for
-    /// their turn.
+    /// Returns true while at least three quarters of the budget are in use. Clients that create producer ids by the
+    /// thousand are then limited in how fast they may add new producers.
     pub fn is_tight(&self) -> bool {
         self.is_tight.load(Relaxed)
     }
@@ -118,12 +117,12 @@ impl ProducerIds {
         self.recent.lock().insert(id)
     }
 
-    /// Waits until a storm may add a producer to a partition.
+    /// Waits until the rate limit allows one more new producer from a client that creates producer ids by the thousand.
     pub(super) async fn take_turn(&self) -> Result<(), ErrorCode> {
         let Some(budget) = self.budget() else { return Ok(()) };
         self.delayed.increment();
-        // Compute how long an idle producer is kept: until a sweep notices it, then for the expiration time, and then
-        // until the next sweep.
+        // Compute the longest time that an idle producer stays in memory. It stays until a periodic sweep of the logs
+        // notices that it is idle, then for the expiration time, and then until the next sweep removes it.
         let idle_ms = self.idle_ms().unsigned_abs();
         let stay = Duration::from_millis(idle_ms + 2 * (idle_ms / SWEEPS)) + 2 * super::TICK;
         let interval = stay / u32::try_from(budget / 4).unwrap_or(u32::MAX).max(1);
@@ -143,7 +142,8 @@ impl ProducerIds {
         if wait <= MAX_WAIT { Ok(()) } else { Err(ErrorCode::NotEnoughReplicas) }
     }
 
-    /// Delays an InitProducerId request of a client that causes a storm, as long as the batches of storms have to wait.
+    /// Delays an InitProducerId request from a client that creates producer ids by the thousand. The delay is as long
+    /// as the first batch of a new producer would have to wait at present, up to `MAX_WAIT`.
     pub async fn wait_for_queue(&self) {
         let wait = self.next_turn.lock().duration_since(monotonic());
         if self.is_tight() && !wait.is_zero() {
@@ -153,7 +153,8 @@ impl ProducerIds {
 }
 
 impl Sweeper {
-    /// Updates the warning, and sweeps the logs if that is due. `busiest` describes the client with the most new ids.
+    /// Updates the warning that the budget is filling up, and checks the logs for idle producers if that is due.
+    /// `busiest` describes the client with the most new producer ids.
     pub(super) async fn run(&mut self, ids: &ProducerIds, busiest: Option<String>) {
         ids.configure();
         ids.update_tightness();

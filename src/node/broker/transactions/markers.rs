@@ -3,8 +3,9 @@
 //! Markers for partitions that this broker leads are written at once. Markers for another broker are sent in
 //! WriteTxnMarkers requests, one request at a time: markers that arrive meanwhile are batched into the next request.
 //!
-//! Before transaction version 2, a partition cannot tell a late copy of a marker from the marker of the producer's next
-//! transaction. So such a transaction is not reported as complete while any request with its marker may still arrive.
+//! Before transaction version 2, a producer keeps its epoch from one transaction to the next. A delayed duplicate of a
+//! marker would therefore end the producer's next transaction. So with those versions, a transaction is not reported as
+//! complete while any request with its marker may still reach a leader.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -72,8 +73,9 @@ impl MarkerSender {
         Self { metadata, peers: Arc::new(peers), channels: Mutex::default() }
     }
 
-    /// Writes a transaction's markers. While a slow leader has yet to respond, partitions that have failed are retried.
-    /// After that, the caller must retry the partitions that have no final result.
+    /// Writes a transaction's markers, and returns when no leader's response is outstanding. While it waits for a slow
+    /// leader, it retries the partitions that have failed on other leaders. The caller must retry any partitions that
+    /// still have no final result on return.
     pub async fn write(&self, request: MarkerRequest, coordinator_epoch: LeaderEpoch) -> MarkerResults {
         let MarkerRequest { id, producer, commit, partitions: mut due, version } = request;
         let has_marker_versions =
@@ -88,8 +90,9 @@ impl MarkerSender {
         };
         let (mut results, mut tasks) = (Results::new(), JoinSet::new());
         results.extend(self.start(&marker, &mut due, true, &mut tasks));
-        // `slow` counts the first attempts and the unanswered requests that are still pending. Retries are started only
-        // while there are any, and do not count themselves, so the loop ends.
+        // `slow` counts the requests that we must wait for: the first attempts, and abandoned requests that may still
+        // reach a leader. Failed partitions are retried only while `slow` is above 0. A retry is not itself counted in
+        // `slow`, so a partition that keeps failing does not keep the loop going.
         let (mut slow, mut is_backing_off) = (tasks.len(), false);
         loop {
             if slow > 0 && !due.is_empty() && !std::mem::replace(&mut is_backing_off, true) {
@@ -126,8 +129,9 @@ impl MarkerSender {
         }
     }
 
-    /// Starts a task for each leader of the partitions in `due`, and leaves only those without a leader in the set.
-    /// Returns the results for deleted partitions.
+    /// Starts one task for each broker that leads a partition in `due`, and removes those partitions from `due`.
+    /// Partitions without a leader stay in `due`. Deleted partitions need no marker, so their results are returned at
+    /// once.
     fn start(
         &self,
         marker: &WritableTxnMarker,
@@ -169,8 +173,9 @@ impl Channel {
             }
             let (markers, senders) = self.next_request();
             let topics = Vec::from_iter(markers.iter().flat_map(|marker| &marker.topics).cloned());
-            // Check the queued markers too. Otherwise a marker whose partition has moved would go on waiting behind a
-            // request for partitions that this leader still has.
+            // Stop waiting for this broker if it no longer leads a partition of this request, or of a queued marker.
+            // Without the second check, a queued marker that should go to a new leader would have to wait until this
+            // broker responds.
             let has_moved = |image: &Image| {
                 !leads_all(image, to, &topics)
                     || self.queue.lock().iter().any(|queued| !leads_all(image, to, &queued.marker.topics))

@@ -16,8 +16,8 @@ use tracing::warn;
 
 /// The next block is requested when only this many ids are left (a tenth of a block).
 const PREFETCH_AT: i64 = 100;
-/// The maximum wait for a block, measured from the start of its allocation. All InitProducerId requests that
-/// wait for the same block share this deadline.
+/// The maximum wait for the controller to allocate a block of producer ids, measured from the start of the allocation.
+/// All InitProducerId requests that wait for the same block share this deadline.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// The producer ids that this broker can hand out.

@@ -44,12 +44,14 @@ impl Verifier {
         }
         let now = host::clock::now();
         let start = async |(partition, sequence): &(Arc<Partition>, Sequence)| {
-            // Return an error that makes the producer look up the leader. After a coordinator's error, it would just
-            // retry at this broker.
+            // If this leader is cut off from the cluster, return an error that makes the producer look for a new
+            // leader. If we tried to ask the coordinator and passed on that error, the producer would just retry at
+            // this broker.
             if partition.is_cut_off() {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }
-            // Take a turn to write, because starting the verification blocks while an append to the log is in progress.
+            // Get a permit to write to the disk, because starting the verification blocks while an append to the log is
+            // in progress.
             let _turn = partition.write_turn().await.ok_or(ErrorCode::NotLeaderOrFollower)?;
             let started = partition.log().start_verification(append.producer, *sequence, adds_partitions, now);
             started.map_err(|error| error.code())

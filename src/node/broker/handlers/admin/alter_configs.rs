@@ -159,8 +159,9 @@ impl Node {
         checked
     }
 
-    /// Returns the new configs of a broker, if the client may store them. A change that affects logins needs Alter on
-    /// the cluster. This broker checks that itself, because an Apache Kafka controller would not.
+    /// Returns `new`, the new configs of a broker, if the client is allowed to store them. A change that affects logins
+    /// needs the Alter permission on the cluster. This broker checks that permission before it forwards the request,
+    /// because the controller may run Apache Kafka, which has no such check.
     fn permitted(&self, context: &Context, broker: &ConfigResource, new: Settings) -> Result<Settings, ApiError> {
         match check_logins_unchanged(&settings(&self.published().image, broker), &new) {
             Err(error) if !self.authorization(context).cluster(AclOperation::Alter) => Err(error),

@@ -12,8 +12,8 @@ use wire::Context;
 use crate::node::Node;
 
 impl Node {
-    /// Carries out the mirror order in the tagged fields of a request, and logs how the mirror has changed while the
-    /// order ran.
+    /// Carries out the mirror command (an `Order`) in the tagged fields of a request. Compares the mirror before and
+    /// after the command, and writes the differences to the audit log.
     pub(in crate::handlers) async fn answer_mirror_order(&self, context: &Context, fields: &Fields) -> Fields {
         let rights = self.authorization(context);
         let may = |operation| rights.cluster(operation);

@@ -12,10 +12,11 @@ use requests::audit::Caller;
 use crate::groups::PendingGroupReply;
 use crate::node::Node;
 
-/// The approximate size of the old offsets, and of the new offsets, in one line. Further offsets go into further lines.
+/// The approximate number of bytes that one line of the audit log uses to list the old offsets, and again to list the
+/// new offsets. A longer list continues on further lines.
 const LINE_BYTES: usize = 6_000;
-/// The time limit for reading the old offsets of a share group. After it, the change goes ahead and is logged without
-/// them.
+/// The time limit for reading the old offsets of a share group. If the read takes longer, the change goes ahead, and
+/// the audit log omits the old offsets.
 const SHARE_STATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub type Offsets = BTreeMap<(TopicName, PartitionIndex), Offset>;
@@ -101,8 +102,8 @@ impl OutsideCommit {
         }
     }
 
-    /// Logs the commit if an offset moves back, or if the commit is not routine. Routine progress is only counted for a
-    /// summary.
+    /// Writes the commit to the audit log if it moves an offset back, or if it is not a client's routine work. A
+    /// routine commit that moves offsets forward gets no line of its own, and is only counted in a summary.
     pub async fn finish(self, result: &Result<Vec<groups::RejectedOffset>, ErrorCode>) {
         let old = self.old.get().await;
         let rejected = result.as_deref().unwrap_or_default();

@@ -22,8 +22,9 @@ use crate::handlers::audit::offsets::OutsideCommit;
 use crate::handlers::audit::streaks::continues_streak;
 use crate::node::Node;
 
-/// Returns true if a commit from outside the group looks like a consumer's progress: the client is not an admin client,
-/// and the connection has recently committed offsets for the same partitions.
+/// Returns true if a commit from a client that is not a group member looks like a consumer's normal progress rather
+/// than a reset of offsets. That is so if the client is not an admin client, and the connection has recently committed
+/// offsets for the same partitions.
 fn is_progress(context: &Context, commit: &groups::OffsetCommit) -> bool {
     let mut is_repeated = !context.client_id().starts_with("adminclient");
     for topic in &commit.topics {
@@ -53,8 +54,8 @@ impl Handle<OffsetCommit> for Node {
         if topics.is_empty() {
             return merge_topics(errors).into();
         }
-        // Refuse a mirror's commit once the mirroring of a topic has ended. A late commit would rewind a group that has
-        // since continued in this cluster.
+        // A mirror copies a group's offsets from the source cluster. Refuse such a commit once the topic is no longer
+        // mirrored. The group may have continued to consume in this cluster, and a late commit would rewind it.
         let is_mirrored = |topic: &CommitTopic| {
             self.metadata.with_image(|image| Tag::of(image, &topic.name).is_some_and(|tag| !tag.state.has_ended()))
         };
@@ -87,8 +88,8 @@ impl Handle<OffsetCommit> for Node {
             return coordinator_response(pending, move |result| respond(result.flatten()));
         }
         let is_streak = continues_streak(context.session(), &commit.group);
-        // If the number of groups is not limited, the check only counts new groups. It can then be skipped when this
-        // connection has recently committed for the same group.
+        // `admit_group` counts new groups and enforces `ottla.max.groups.per.broker`. Skip it if that limit is not set
+        // and this connection has recently committed for the same group, because the group is then not new.
         if (!is_streak || self.config().guards.max_groups >= 0)
             && let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &commit.group)).await
         {

@@ -87,8 +87,8 @@ struct GroupFetch {
     /// Error responses for topics that have an unknown id or that the client may not describe.
     unknown: Vec<OffsetFetchResponseTopics>,
     pending: PendingGroupReply<groups::OffsetFetch>,
-    /// True if the request comes from a mirror. The offsets that a mirror has committed are then marked with a tagged
-    /// field.
+    /// True if the request comes from a mirror. The response then has a tagged field on each offset that was committed
+    /// by a mirror rather than by a consumer.
     tags_copies: bool,
 }
 

@@ -66,8 +66,9 @@ impl Handle<TxnOffsetCommitRequest> for Node {
         let (context, is_verified) = (context.clone(), pending.is_ok());
         coordinator_response(pending, move |result| {
             let outcome = result.flatten().map_err(|error| match error {
-                // A late marker has invalidated the verification. INVALID_TXN_STATE would be fatal for the client, so
-                // return a retriable error: the retry will be verified again.
+                // The transaction was verified, but a late transaction marker has since invalidated that verification.
+                // INVALID_TXN_STATE would be fatal for the client, so return a retriable error. The retry will be
+                // verified again.
                 ErrorCode::InvalidTxnState if is_verified => ErrorCode::CoordinatorLoadInProgress,
                 error => error,
             });

@@ -232,8 +232,8 @@ impl Node {
             partition.denial = match (last, &key.topic) {
                 (Some((topic, denial)), _) if *topic == key.topic => denial,
                 (_, TopicKey::Name(name)) => unless(rights.topic(AclOperation::Read, name)),
-                // Deny an unknown topic id. A new partition can be read before its topic is published, and its rights
-                // cannot be checked until then.
+                // Refuse an unknown topic id here. A new partition becomes readable shortly before its topic appears in
+                // the published metadata. Until then we lack the topic's name, and cannot check the ACLs.
                 (_, TopicKey::Id(id)) => match published.image.topic_by_id(*id) {
                     Some(topic) => unless(rights.topic(AclOperation::Read, &topic.name)),
                     None => Some(ErrorCode::UnknownTopicId),

@@ -200,8 +200,7 @@ fn in_sequence<T>(
     result.inspect_err(|failed| rejected.add(key(), batch, failed.error))
 }
 
-/// Reports a refused batch to the count and the log of refusals. Leaves out the errors that a producer retries, or
-/// handles by itself.
+/// Counts and logs a batch that was refused. Ignores the errors that a producer retries or otherwise handles by itself.
 fn note_refusal(context: &Context, topic: &str, partition: i32, failed: &ProduceError) {
     let cause = match failed.error {
         ErrorCode::MessageTooLarge => "the batch exceeds the topic's max.message.bytes",

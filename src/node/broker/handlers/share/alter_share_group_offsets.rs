@@ -34,8 +34,8 @@ impl Handle<AlterShareGroupOffsetsRequest> for Node {
         if let Err(error) = Box::pin(self.storms.admit_group(context, &self.groups, &group)).await {
             return failed(ApiError::code(error)).into();
         }
-        // Refuse a mirror's request once the mirroring of a topic has ended. A late request would rewind a group that
-        // has since continued in this cluster.
+        // A mirror copies a group's offsets from the source cluster. Refuse such a request once the topic is no longer
+        // mirrored. The group may have continued to consume in this cluster, and a late request would rewind it.
         let is_mirrored = |topic: &RequestTopic| {
             self.metadata.with_image(|image| Tag::of(image, &topic.topic_name).is_some_and(|it| !it.state.has_ended()))
         };

@@ -102,8 +102,8 @@ impl Node {
         Ok(topics)
     }
 
-    /// Fills in what the share coordinators and the leaders know. As in Kafka, a partition whose state cannot be read
-    /// looks like one without state.
+    /// Fills in each partition's start offset, which comes from its share coordinator, and its lag, which needs the end
+    /// offset from its leader. As in Kafka, a partition whose state cannot be read is reported as having no state.
     async fn fill_share_offsets(&self, group: &str, topics: &mut [Topic]) {
         let each =
             || topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it.partition_index)));

@@ -63,8 +63,9 @@ impl Handle<ShareFetchRequest> for Node {
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let context = context.clone();
         let response = async move {
-            // Acquire records only after the acknowledgements are stored. The response must wait for that write anyway,
-            // the acknowledgements make room among the records in flight, and the new locks start later.
+            // Acquire records only after the acknowledgements are stored. This costs no time, because the response must
+            // wait for that write anyway. It also has two advantages: the acknowledged records no longer count against
+            // the limit of records in flight, and the locks on the new records expire later.
             let acknowledged = acknowledging.stored().await;
             let fetched = match fetch {
                 Some(fetch) => run(&node, &context, fetch, deadline).await.finish(),

@@ -119,8 +119,9 @@ impl Node {
         now: Timestamp,
         pending: &mut PendingMarkers,
     ) -> ErrorCode {
-        // A mirrored partition has refused the transaction's records, so it needs no marker. Before reporting success,
-        // check with current metadata that the partition is still mirrored and that this broker still leads it.
+        // A partition that a mirror writes refuses all producers. So it has no records of this transaction, and needs
+        // no marker. But our metadata may be stale. Before reporting success, catch up with the controller, and check
+        // that the partition is still mirrored and that this broker still leads it.
         let is_mirrored = || partition.writers() == replication::validate::Writers::Mirror;
         if is_mirrored() {
             let is_current = Box::pin(crate::internal_topics::controller::catch_up(&self.controllers)).await.is_ok();

@@ -12,8 +12,8 @@ use host::net::{self, Listener, SocketOptions};
 
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 
-/// Returns true unless the configuration shows that this controller is alone. If a name lookup takes more than a
-/// second, assumes that there are other controllers.
+/// Returns true if the cluster may have a controller other than this node, judging by the configuration. If a host name
+/// takes more than a second to resolve, assumes that there is one.
 pub(super) async fn has_company(config: &NodeConfig) -> bool {
     !matches!(host::task::timeout(Duration::from_secs(1), sign_of_company(config)).await, Ok(None))
 }
@@ -33,9 +33,9 @@ pub(super) async fn sign_of_company(config: &NodeConfig) -> Option<String> {
     if !config.voters.is_empty() {
         return None;
     }
-    // If only `listeners` is overridden, the bootstrap servers keep the default of a single node, and that is no sign
-    // of other nodes. Several nodes could also name that address, but they would change both the node id and the
-    // replication factor of the offsets topic.
+    // A user who overrides only `listeners` leaves the bootstrap servers at their single-node default. They then no
+    // longer match this node's address, although the node is still alone. A real cluster could use the same bootstrap
+    // address, but its nodes would also override both the node id and the replication factor of the offsets topic.
     let preset = preset::single_node();
     let is_preset = |key: &str| config.settings().get(key) == preset.get(key);
     if is_preset(BOOTSTRAP) && (is_preset("node.id") || is_preset("offsets.topic.replication.factor")) {

@@ -11,8 +11,8 @@ use storage::manager::LogManager;
 
 use super::{absolute, company, metadata_fetcher};
 
-/// Calls `open`. If that finds damage, sets the damaged copy aside, provided that this is safe, and then calls `open`
-/// once more.
+/// Opens the metadata log by calling `open`. If the log is damaged and can safely be fetched again from the quorum,
+/// moves the damaged files out of the way and calls `open` once more.
 pub async fn open_or_copy_anew<T, F: Future<Output = anyhow::Result<T>>>(
     config: &NodeConfig,
     logs: &LogManager,

@@ -54,7 +54,8 @@ pub(super) async fn format_if_new(config: Arc<NodeConfig>) -> anyhow::Result<()>
 /// Checks that a node whose directories are all unformatted may format them automatically. Blocks on the disk.
 ///
 /// # Errors
-/// A directory has Kafka data somewhere below it, or has a folder that a broker would rename as a stray log.
+/// A directory has Kafka data somewhere below it. Or it has a folder that is named like a partition, which a broker
+/// would take for a stray log and rename.
 pub fn check_holds_no_data(config: &NodeConfig) -> anyhow::Result<()> {
     for dir in all_dirs(config)? {
         if let Some(found) = find_data(&dir) {

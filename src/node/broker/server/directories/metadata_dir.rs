@@ -35,7 +35,8 @@ pub(super) fn check(config: &NodeConfig, dir: &Path, log_dirs: &[PathBuf]) -> an
             meta.cluster_id
         );
     }
-    // The operator has moved the log here, so this directory is not the bare mount point of a missing disk.
+    // `dir` is not formatted, but has the metadata log, so the operator must have moved the log here. It cannot be the
+    // empty mount point of a missing disk, and is safe to format.
     if meta.node_id == config.node_id {
         MetaProperties { directory_id: Some(host::random::uuid()), ..meta }.write(dir, host::clock::now())?;
         tracing::info!(dir = %dir.display(), "formatted the directory that the metadata log was moved to");
@@ -43,8 +44,8 @@ pub(super) fn check(config: &NodeConfig, dir: &Path, log_dirs: &[PathBuf]) -> an
     Ok(())
 }
 
-/// Renames the metadata logs outside of `dir`, which [`check`] has found to be older. `logs` holds the locks of their
-/// directories.
+/// Renames any metadata log in a directory other than `dir`, so that it is ignored. [`check`] has already made sure
+/// that such a log is older than the one in `dir`. `logs` holds the locks on those directories.
 pub(super) fn set_older_logs_aside(dir: &Path, logs: &LogManager) -> anyhow::Result<()> {
     let online = logs.dirs().filter(|other| other.is_online());
     for found in other_logs(dir, online.map(|other| other.path())) {

@@ -31,8 +31,8 @@ struct Work {
     expiry: Option<Timestamp>,
 }
 
-/// The task of a share partition. Dropping it ends the share partition, even after a panic, so that the next fetch
-/// loads the partition again.
+/// The task of a share partition. When this value is dropped, even by a panic, the share partition is unloaded, so that
+/// the next fetch loads it again.
 struct Driver {
     delivery: Arc<Delivery>,
     led: Arc<LedPartition>,
@@ -58,9 +58,9 @@ impl Driver {
         self.delivery.sessions.cache.lock().has_group(&self.led.key.group)
     }
 
-    /// Loads the state, and returns true if the share partition has become active. While the coordinator is not
-    /// available, fetches get neither records nor an error, because Kafka's consumer would pass that error on to the
-    /// application.
+    /// Loads the state from the share coordinator, and returns true if the share partition has become active. Keeps
+    /// retrying while the coordinator is not available. Meanwhile fetches get no records, but no error either, because
+    /// Kafka's consumer would pass an error on to the application.
     async fn load(&self) -> bool {
         let records = loop {
             match self.read_state().await {
@@ -135,8 +135,8 @@ impl Driver {
     fn start_work(&self, work: &mut Work) -> bool {
         let mut phase = self.led.phase.lock();
         let Phase::Active { records, replies } = &mut *phase else { return false };
-        // Unload the share partition when its group has no sessions, because the group's offsets may then be altered or
-        // deleted.
+        // Unload the share partition when its group has no more sessions. An operator may then alter or delete the
+        // group's offsets, which would make the loaded state stale.
         if records.is_settled() && !self.has_members() {
             *phase = Phase::Ended(None);
             return false;
@@ -145,8 +145,8 @@ impl Driver {
             && let Some(update) = records.begin_write()
         {
             work.replies = std::mem::take(replies);
-            // Call the persister under the lock. If the share partition is loaded again, this write is then queued
-            // before the read of that load.
+            // Queue the write while we still hold the lock. If the share partition is then unloaded and loaded again,
+            // the read of its state is queued behind this write, and so sees the result.
             work.write = Some(Box::pin(self.delivery.persister.write(self.led.key.clone(), update)));
         }
         let letters = if work.dead_letters.is_none() { records.dead_letters() } else { Vec::new() };
@@ -169,9 +169,9 @@ impl Driver {
             Err(error) if is_temporary(error.code) => work.backoff = Some(Box::pin(host::task::sleep(BACKOFF))),
             Err(error) => {
                 tracing::info!(partition = %self.led.key, %error, "the share coordinator has refused a write");
-                // If the refusal is due to a new epoch, end without an error, so that parked fetches load the new state
-                // at once. After any other refusal, give them the error, because a new load would only be refused
-                // again.
+                // Unload the share partition. If the write was refused because there is a newer epoch, give the waiting
+                // fetches no error, so that they load the new state at once. After any other refusal, give them the
+                // error, because loading the state again would be refused too.
                 self.led.end(Some(for_client(error.code)).filter(|code| *code != ErrorCode::NotLeaderOrFollower));
             }
         }

@@ -97,8 +97,8 @@ impl ShareFetch {
             return true;
         }
         let has_lost_leadership = self.find_share_partitions();
-        // As in Kafka, the only error that ends the wait of a parked fetch is a lost leadership. After any other error,
-        // the client would fetch again and get the same error at once.
+        // As in Kafka, a parked fetch responds early to only one error, a lost leadership. If it responded early to
+        // other errors, the client would fetch again at once and get the same error, in a busy loop.
         let is_hopeless = self.woken.is_none() && self.targets.iter().all(Target::has_failed);
         let is_due = is_last || has_lost_leadership || is_hopeless;
         if is_due || self.has_enough() {
@@ -142,8 +142,8 @@ impl ShareFetch {
         self.limits.demand.max_records <= 0 || self.limits.max_bytes == 0
     }
 
-    /// Looks up the share partition of each target, and loads it again if it has ended. Returns true if this broker has
-    /// stopped leading one of them.
+    /// Looks up the share partition for each partition of this fetch, and loads it again if it has been unloaded.
+    /// Returns true if this broker has stopped leading one of these partitions.
     fn find_share_partitions(&mut self) -> bool {
         let mut has_lost_leadership = false;
         for target in self.targets.iter_mut().filter(|target| !target.has_failed()) {
@@ -180,9 +180,9 @@ impl ShareFetch {
         isolation.end_offset(&led.replica.log())
     }
 
-    /// Finds the batches that hold `offsets`. A fetch that has already acquired records does not wait for a disk,
-    /// because the locks on those records are expiring meanwhile. The next fetch starts with the partitions that this
-    /// one has left out.
+    /// Finds the batches that hold `offsets`. If this fetch has already acquired records from another partition, it
+    /// reads only from the page cache, because the locks on those records would be running out while it waits for a
+    /// disk. The next fetch starts with the partitions that were left out for this reason.
     fn locate(&self, led: &LedPartition, offsets: Range<Offset>) -> Result<Search, ReadFailure> {
         let (max_bytes, committed_only) = (self.limits.max_bytes, self.settings.committed_only);
         let locate = || log::locate(&self.delivery.replicas, &led.replica, offsets, max_bytes, committed_only);

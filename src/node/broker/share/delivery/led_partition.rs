@@ -20,7 +20,8 @@ pub(super) struct LedPartition {
     pub key: SharePartitionKey,
     pub replica: Arc<Partition>,
     pub phase: Mutex<Phase>,
-    /// Held from choosing the offsets to read until they are acquired, so that no two fetches read the same batches.
+    /// A fetch holds this lock from the time it chooses the offsets to read until it has acquired those records. So no
+    /// two fetches read the same batches.
     pub fetch_lock: tokio::sync::Mutex<()>,
     /// The fetches that wait for the load, for released records, or for room among the records in flight.
     pub fetches: Watchers,
@@ -38,8 +39,8 @@ pub(super) enum Phase {
         records: SharePartition,
         replies: Vec<Reply>,
     },
-    /// The share partition has ended. Waiting fetches get the error, if there is one. Otherwise they load the share
-    /// partition again.
+    /// The share partition has been unloaded. If there is an error, the waiting fetches get it. Otherwise they load the
+    /// share partition again.
     Ended(Option<ErrorCode>),
 }
 
@@ -71,8 +72,9 @@ impl LedPartition {
         LeaderEpoch(self.led_in.load(Ordering::Relaxed))
     }
 
-    /// Returns true if no other broker can have led the partition since the load. A broker may skip metadata images, so
-    /// that is certain only while the leader epoch rises by one at a time.
+    /// Returns true if this broker has led the partition without interruption since the share partition was loaded. A
+    /// broker may skip intermediate states of the metadata. So if the leader epoch has jumped, say from 5 to 7, another
+    /// broker may have led the partition in epoch 6, and the result is false.
     pub fn is_still_led(&self) -> bool {
         let epoch = self.replica.leader_epoch().0;
         let before = self.led_in.swap(epoch, Ordering::Relaxed);

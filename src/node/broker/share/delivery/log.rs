@@ -17,8 +17,8 @@ pub enum Search {
     Found(Located),
     /// The log has no such batch yet.
     Nothing,
-    /// The headers are not in the page cache, and too many reads wait for the disk; or remote storage has not
-    /// answered yet.
+    /// The batches cannot be read right now. Either their headers are not in the page cache and too many reads are
+    /// already waiting for the disk, or remote storage has not answered yet.
     Busy,
 }
 
@@ -45,8 +45,8 @@ impl Located {
     }
 }
 
-/// Finds the batches that hold `offsets`, up to `max_bytes` but at least one. With an empty range, only measures what is
-/// available from its start on.
+/// Finds the batches that hold `offsets`. Their size is limited to `max_bytes`, but the first batch is always included.
+/// If `offsets` is empty, only measures how many bytes are available from `offsets.start` on.
 pub fn locate(
     replicas: &ReplicaManager,
     replica: &Arc<Partition>,
@@ -70,8 +70,9 @@ pub fn locate(
     if !begins_with_control && !has_empty {
         return Ok(search);
     }
-    // Read the batches again, this time with a check for damage. The share partition archives a control batch or an
-    // empty batch without sending it, so no client would notice if damage had made a header look like that.
+    // Read the batches again, this time with a check for damage. A control batch or an empty batch is marked as done
+    // without being sent to a consumer, so no client verifies its checksum. If damage made a batch of records look like
+    // one of these, its records would be skipped unnoticed.
     let max_bytes = located.places.last().map_or(0, |last| last.end);
     let checked = Wanted { size: ReadSize { max_bytes, ..size }, purpose: Purpose::Search, ..wanted };
     read_headers(replicas, replica, &checked, offsets.end)

@@ -19,8 +19,9 @@ pub(super) struct Sessions {
 /// A member of a share group, for the duration of one of its sessions.
 pub struct Member {
     pub key: SessionKey,
-    /// Set before the member's records are released, and read under the lock of a share partition. A fetch that
-    /// outlives its session therefore acquires nothing.
+    /// True once the member's session has ended. It is set before the member's records are released, and a fetch checks
+    /// it under the share partition's lock before it acquires records. So a fetch that outlives its session cannot
+    /// acquire records that nobody would release.
     has_left: AtomicBool,
     pub(super) fetches: Watchers,
 }

@@ -1,8 +1,9 @@
-//! Leaves idle partitions out of the fetches of a session. Such a partition is said to *rest*. When it changes, it
-//! rings the session's *alarm*, which ends the rest.
+//! Leaves idle partitions out of the fetches of a session. Such a partition is said to *rest*. When a resting partition
+//! changes, it notifies the session's *alarm*, and is included in the fetches again.
 //!
-//! Without rests, each write with acks=all would wait for several reads of every partition that the two brokers share,
-//! and each batch for a consumer would cost as many reads.
+//! Without this, every fetch would read all partitions of its session. Each write with acks=all would then wait for
+//! several reads of every partition that the leader and the follower share, and each batch that is sent to a consumer
+//! would be just as expensive.
 
 use std::sync::Arc;
 
@@ -13,15 +14,15 @@ use wire::Context;
 
 use crate::node::Node;
 
-/// The longest rest in a follower's session. A change that does not ring the alarm, such as a deletion by retention,
-/// reaches the follower after at most this time.
+/// The longest time for which an idle partition is left out of a follower's fetches. Some changes, such as a deletion
+/// by retention, do not notify the fetch session. The follower learns of them after at most this time.
 const MAX_REST_MS: i64 = 5_000;
-/// The longest rest in a consumer's session. It also bounds how late a consumer learns that it may no longer read an
-/// idle partition. It is shorter than a consumer's usual wait, so a consumer that gets no records at all reads every
-/// partition with each fetch.
+/// The longest time for which an idle partition is left out of a consumer's fetches. So a consumer that loses its
+/// permission to read the partition finds out within this time. The time is shorter than the usual `fetch.max.wait.ms`,
+/// so if no partition has records, every fetch reads all partitions.
 const MAX_CONSUMER_REST_MS: i64 = 400;
-/// The number of rests from which their renewal counts as CPU-bound work. Renewing this many takes about half a
-/// millisecond.
+/// If at least this many idle partitions are due to be checked again in one fetch, the check is run as CPU-bound work.
+/// Checking this many takes about half a millisecond.
 const MANY_RESTS: usize = 100;
 
 impl Node {
@@ -38,7 +39,7 @@ impl Node {
         Some(alarms.entry(id).or_default().clone())
     }
 
-    /// Adds the partitions whose rest has ended to the fetch, and takes out those that can rest.
+    /// Puts partitions back into the fetch if they have changed or are due again, and takes out the idle ones.
     pub(super) fn update_rests(
         &self,
         context: &Context,
@@ -58,8 +59,8 @@ impl Node {
                 Reader::Follower(follower, epoch) => partition.begin_follower_rest(follower, epoch, quiet, alarm),
                 Reader::Consumer { .. } | Reader::Repairer => partition.begin_consumer_rest(quiet, alarm),
             };
-            // Give the rests different lengths. Otherwise they would end together, and one fetch would have to look at
-            // all partitions.
+            // Leave each partition out for a different time. Otherwise all partitions would come due together, and one
+            // fetch would have to look at all of them.
             let [.., high, low] = *topic.as_bytes();
             let scatter = i64::from(u16::from_be_bytes([high, low])) + i64::from(quiet.key.partition.0) * 7919;
             let early_ms = scatter % (longest_ms / 2);
@@ -74,7 +75,7 @@ impl Node {
         }
     }
 
-    /// Returns the longest rest that this fetch may begin, or `None` if it may begin none.
+    /// Returns how long this fetch may leave out an idle partition, or `None` if it may not leave out any.
     fn longest_rest_ms(&self, context: &Context, params: &FetchParams) -> Option<i64> {
         match params.reader {
             Reader::Follower(..) if self.security.may_replicate(context) => {
@@ -82,9 +83,10 @@ impl Node {
                 // follower's lag.
                 Some((self.config().replication.lag_time_max_ms / 6).clamp(2, MAX_REST_MS))
             }
-            // Two kinds of consumers get no rests. One that waits for many bytes would be costly, because each
-            // partition that joins a parked fetch makes the fetch read all its partitions again. One with a rack would
-            // miss the choice of a closer replica, which does not ring the alarm.
+            // Do not leave out idle partitions for two kinds of consumers. If a consumer waits for many bytes, its
+            // fetch stays parked while partitions become active, and would read all its partitions again for each one.
+            // If a consumer has a rack, it would not learn that a closer replica has become available, because that
+            // change does not notify the session.
             Reader::Consumer { .. } if params.min_bytes <= 1 && params.client_rack.is_none() => {
                 Some(MAX_CONSUMER_REST_MS)
             }
