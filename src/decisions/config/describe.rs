@@ -227,8 +227,8 @@ fn default_synonym(key: &Key) -> Option<Synonym> {
 }
 
 /// Returns all settings that can determine the broker key `name`, in order of precedence
-/// (`ConfigHelper.configSynonyms`). As in Kafka, the list starts at the first setting of `name` itself. Settings of
-/// other keys that would come before it are left out.
+/// (`ConfigHelper.configSynonyms`). As in Kafka, the list starts at the first entry for `name` itself. For example, the
+/// list for `log.roll.hours` omits a `log.roll.ms` that would come before it.
 fn synonyms(node: &NodeConfig, name: &str, sensitive: bool) -> Vec<Synonym> {
     let names = broker_synonyms(name, true);
     let layers = &node.layers;

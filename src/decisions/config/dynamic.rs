@@ -1,8 +1,8 @@
-//! Which dynamic broker configs a node applies, and which of them decide who may log in.
+//! Decides which dynamic broker configs a node applies, and which of them control who may log in.
 //!
-//! The metadata may hold a config of any name, because Apache Kafka accepts unknown keys, and also read-only keys if
-//! they have a listener's prefix. But Kafka does not apply them all: the only security settings that it changes on a
-//! running listener are the key store and the trust store.
+//! The metadata may hold a config of any name. Apache Kafka stores unknown keys, and even stores read-only keys if they
+//! have a listener's prefix. But Kafka does not apply all that it stores: on a running listener, the only security
+//! settings that it changes are the key store and the trust store.
 
 use model::java_trim;
 
@@ -19,9 +19,9 @@ const CLIENT_AUTH: &str = "ssl.client.auth";
 const ADMIT_NOBODY: [&str; 5] =
     ["ssl.keystore.", "ssl.key.password", "ssl.cipher.suites", "ssl.enabled.protocols", "sasl.login.refresh."];
 
-/// The key for the minimum of free disk space. Ottla 0.3 stored it as a dynamic config, but did not apply it. Such an
-/// old value must not stop producers after an upgrade, so a dynamic value applies only if [`MIN_FREE_CONFIRMED`] has
-/// the same value.
+/// The key for the minimum of free disk space, below which producers are refused. Ottla 0.3 stored this key as a
+/// dynamic config, but ignored it. A value left over from then must not suddenly stop producers after an upgrade. So a
+/// dynamic value applies only if [`MIN_FREE_CONFIRMED`], which 0.3 did not write, has the same value.
 pub const MIN_FREE: &str = "ottla.disk.min.free.bytes";
 /// The controller writes this key whenever it writes [`MIN_FREE`].
 pub const MIN_FREE_CONFIRMED: &str = "ottla.disk.min.free.bytes.confirmed";
@@ -39,8 +39,9 @@ fn is_security(key: &Key) -> bool {
     key.name.starts_with("ssl.") || key.name.starts_with("sasl.") || OTHERS.contains(&key.name)
 }
 
-/// Returns the reason why a node with this `file` does not apply a dynamic config, or `None` if the config is applied.
-/// A node applies only the keys that the table declares as dynamic, with or without a listener's prefix.
+/// Returns the reason why a node does not apply a dynamic config, or `None` if it applies the config. `file` holds the
+/// settings of the node's configuration file. A node applies only the keys that are declared as dynamic in `table/`,
+/// with or without a listener's prefix.
 pub(crate) fn why_withheld(file: &Settings, name: &str, value: &str) -> Option<&'static str> {
     let Some(key) = key_of(name).filter(|key| !key.is_read_only()) else {
         return Some("it is read only from the node's configuration file");
@@ -55,8 +56,8 @@ pub(crate) fn why_withheld(file: &Settings, name: &str, value: &str) -> Option<&
 
 /// The prefix of the keys in which `ottla apply --shared-state` keeps its state.
 pub const APPLIED_PREFIX: &str = "ottla.applied.";
-/// The beginning of the value of such a key, as long as no node has applied a file, and files have only been applied by
-/// hand.
+/// The state under [`APPLIED_PREFIX`] begins with this text as long as `ottla apply` has only been run by hand, that
+/// is, no node has applied a file at startup (`OTTLA_APPLY`).
 pub const APPLIED_ONLY_BY_HAND: &str = r#"{"versions":[]"#;
 
 /// Warns of a dynamic broker config named `ottla.*` that is accepted, but has no effect.
@@ -97,8 +98,8 @@ pub enum Login {
     Certificate,
 }
 
-/// If `name` is a listener's read-only setting for logins, returns the listener, in lower case, and the kind of login
-/// that the setting affects.
+/// Recognizes a read-only setting that affects the logins on one listener. Returns the listener's name in lower case
+/// and the kind of login, or `None` if `name` is any other setting.
 pub fn read_only_login(name: &str) -> Option<(&str, Login)> {
     let (listener, key) = (name.strip_prefix("listener.name.")?.split_once('.')?.0, listener_key(name)?);
     let login = match key.name {
@@ -111,13 +112,14 @@ pub fn read_only_login(name: &str) -> Option<(&str, Login)> {
 }
 
 impl NodeConfig {
-    /// Returns the read-only login settings that are stored as dynamic configs, but do not have the same value in the
-    /// file. An earlier release of Ottla applied the stored value, whereas Apache Kafka uses the file's. We cannot tell
-    /// which of the two values is stricter, so the logins that depend on them are refused.
+    /// Returns the *disputed* login settings: those that are read-only, but are stored as dynamic configs with a value
+    /// that differs from the configuration file. An earlier release of Ottla used the stored value, whereas Apache
+    /// Kafka uses the file's value. We cannot tell which value is stricter, so logins that depend on such a setting are
+    /// refused.
     pub fn disputed_logins(&self) -> impl Iterator<Item = &str> {
         let differing = self.layers.dynamic().filter(|(name, value)| self.layers.file.get(*name) != Some(value));
-        // A stored handler for unsigned tokens is not disputed: nothing is less strict, so the file's value is the safe
-        // one.
+        // Make an exception if the stored value is the handler that accepts unsigned tokens. No setting is less strict
+        // than that one, so it is safe to use the file's value.
         let stricter = differing.filter(|(_, value)| !value.ends_with(".OAuthBearerUnsecuredValidatorCallbackHandler"));
         stricter.map(|(name, _)| name.as_str()).filter(|name| read_only_login(name).is_some())
     }
@@ -128,8 +130,8 @@ impl NodeConfig {
         disputed.any(|(name, disputed)| disputed == login && name.eq_ignore_ascii_case(listener))
     }
 
-    /// Returns warnings about two kinds of dynamic configs: those that are not applied, although the same key would
-    /// take effect in the file, and those that take effect here but not in Apache Kafka.
+    /// Returns warnings about two kinds of dynamic configs. The first kind is ignored, although the same key would work
+    /// in the configuration file. The second kind takes effect in Ottla, but would not in Apache Kafka.
     pub fn dynamic_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if is_unconfirmed(&self.layers.cluster, MIN_FREE) || is_unconfirmed(&self.layers.broker, MIN_FREE) {

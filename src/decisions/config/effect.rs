@@ -1,6 +1,7 @@
 //! What a node does with each key: it acts on the key, ignores it and says why, or refuses it.
 //!
-//! A key that is in none of the lists here is acted on. `tests/effect.rs` checks that code reads exactly those keys.
+//! This module lists the keys that are ignored or refused. A node acts on all other keys, and `tests/effect.rs` checks
+//! that those are exactly the keys that the code reads.
 
 use std::collections::BTreeMap;
 
@@ -160,7 +161,8 @@ pub(crate) fn check_supported(name: &str, value: &str) -> Result<(), ConfigError
     }
 }
 
-/// Returns why a setting has no effect: either its key is ignored, or the key is not read with this prefix.
+/// Returns why a setting has no effect, or `None` if it has one. Either Ottla ignores the key altogether, or the
+/// setting has a prefix, such as a listener's, with which the key is not read.
 pub(crate) fn why_ignored(scope: Scope, name: &str) -> Option<&'static str> {
     match key_of(scope, name).map(Key::effect) {
         Some(Effect::Ignored(reason)) => Some(reason),
@@ -169,8 +171,8 @@ pub(crate) fn why_ignored(scope: Scope, name: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns what is wrong with the listener and mechanism prefixes of a broker setting. Apache Kafka ignores the same
-/// settings.
+/// Returns why the listener or mechanism prefix of a broker setting is wrong or missing, or `None` if the prefix is
+/// fine. Apache Kafka also ignores a setting with a wrong prefix.
 fn wrong_prefix(name: &str) -> Option<&'static str> {
     const NEEDS_MECHANISM: [&str; 3] =
         ["sasl.jaas.config", "sasl.server.callback.handler.class", "sasl.login.callback.handler.class"];

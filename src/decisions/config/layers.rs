@@ -70,8 +70,8 @@ impl Layers {
     }
 }
 
-/// Returns the nearest valid value for a setting in the file that is out of range, but that must not keep a node from
-/// starting.
+/// Corrects an out-of-range `max.decompressed.message.bytes` in the configuration file, so that it does not keep the
+/// node from starting. Returns the nearest valid value, or `None` if the setting is not to be corrected.
 pub(crate) fn corrected(name: &str, value: &str) -> Option<i32> {
     let size =
         value.trim().parse::<i32>().ok().filter(|size| name == "max.decompressed.message.bytes" && *size >= 0)?;

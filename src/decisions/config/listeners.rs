@@ -46,8 +46,8 @@ impl Listeners {
         self.protocols.get(name).copied().unwrap_or(SecurityProtocol::SaslSsl)
     }
 
-    /// Returns true if both have the same sockets, and every listener in use has the same protocol. A running node
-    /// cannot change either.
+    /// Returns true if `self` and `other` have the same listeners, and the same security protocols for the controller
+    /// and inter-broker listeners. A running node cannot change any of these.
     pub(crate) fn is_same_as(&self, other: &Self) -> bool {
         let mut in_use = self.controller_names.iter().chain([&self.inter_broker]);
         self.all.len() == other.all.len()

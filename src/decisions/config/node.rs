@@ -326,8 +326,9 @@ struct Dynamic<'a> {
     per_broker: bool,
 }
 
-/// Adds `configs` to `layers`, except those that make the configuration invalid or change the `bound` listeners. Finds
-/// the offending configs by bisection, and returns them.
+/// Adds `configs` to `layers`, and returns the configs that it had to leave out. A config is left out if it makes the
+/// configuration invalid, or would change the listeners that the node has already `bound`. Such configs are found by
+/// bisection.
 fn add_consistent<'a>(bound: &Listeners, layers: &mut Layers, configs: &[Dynamic<'a>]) -> Vec<Dynamic<'a>> {
     let mut proposed = layers.clone();
     for config in configs {

@@ -24,8 +24,8 @@ impl OffsetReset {
         }
     }
 
-    /// Returns a spelling of `text` that Kafka accepts, if Kafka would refuse `text` because of its letter case or
-    /// because its duration overflows.
+    /// Rewrites `text` so that Kafka accepts it: corrects its letter case, and shortens a duration that would overflow.
+    /// Returns `None` if `text` needs no change, or is invalid.
     pub(crate) fn respelled(text: &str) -> Option<String> {
         let spelled = match Self::parse(text)? {
             Self::Earliest | Self::Latest => text.to_ascii_lowercase(),
@@ -50,8 +50,8 @@ fn duration_ms(text: &str) -> Option<i64> {
     (nanos >= 0).then(|| i64::try_from(nanos / NANOS_PER_MS).unwrap_or(i64::MAX))
 }
 
-/// Adds up numbers with units, which are given in seconds. The units must appear in the order of `units`, each at most
-/// once. Only seconds may have a fraction.
+/// Parses a part of a duration, such as `3H4M5.6S`, and returns it in nanoseconds. `units` gives each unit's letter and
+/// its length in seconds. The units must appear in that order, each at most once. Only seconds may have a fraction.
 fn sum_nanos(sign: i128, mut text: &str, units: &[(char, i128)]) -> Option<i128> {
     let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     let mut sum = 0;
@@ -64,8 +64,8 @@ fn sum_nanos(sign: i128, mut text: &str, units: &[(char, i128)]) -> Option<i128>
         }
         let (whole, fraction): (i64, i128) = (whole.parse().ok()?, format!("{fraction:0<9}").parse().ok()?);
         let nanos = sign * own_sign * (i128::from(whole) * seconds * 1000 * NANOS_PER_MS + fraction);
-        // Reject a negative part that is out of range. Otherwise it could cancel out a positive part that overflows in
-        // Java.
+        // Reject a huge negative component. Otherwise it could cancel out a huge positive one, and we would accept a
+        // duration that overflows when Java parses it.
         if nanos / NANOS_PER_MS < i64::MIN.into() {
             return None;
         }

@@ -39,8 +39,8 @@ pub struct RemoteStoreConfig {
     pub chunk_bytes: u64,
     /// Which segments are compressed.
     pub compression: StoreCompression,
-    /// Three flags, which say whether the custom metadata of a remote segment includes its size, its prefix and its
-    /// key.
+    /// Three flags, which say whether the custom metadata of a remote segment includes the segment's size, its prefix
+    /// in the store, and its object key.
     pub custom_fields: [bool; 3],
     /// The size of the parts of an upload.
     pub part_bytes: u64,
@@ -170,7 +170,8 @@ impl RemoteStoreConfig {
     }
 }
 
-/// Returns true if this key is valid in every kind of store. In a folder, it must not lead outside the folder.
+/// Returns true if this object key is valid in every kind of remote store. The store may be a folder, so parts such as
+/// `..`, which could lead outside the folder, are not allowed.
 pub fn is_valid_key(key: &str) -> bool {
     key.split('/').all(|part| !matches!(part, "" | "." | "..")) && !key.contains(char::is_control)
 }
@@ -188,8 +189,8 @@ fn location(node: &NodeConfig, plug_in: &PlugIn<'_>) -> Result<(StoreLocation, S
             return rule(format!("{name} needs {backend}"));
         }
         (Some(url), false) => url::parse(url, settings)?,
-        // The default folder is only for a single node. If each broker had a folder of its own, a partition would lose
-        // its remote segments when its leader changes.
+        // No store is configured. Only a single-node cluster may fall back to a local folder. If each broker of a
+        // cluster had its own folder, a new leader would not find the segments that the previous leader uploaded.
         (None, false) if !node.is_controller || node.voters.len().max(node.bootstrap_servers.len()) > 1 => {
             return rule(format!(
                 "remote.log.storage.system.enable: set {REMOTE_STORAGE_URL} to a store that all brokers share"
@@ -207,8 +208,8 @@ fn location(node: &NodeConfig, plug_in: &PlugIn<'_>) -> Result<(StoreLocation, S
     }
 }
 
-/// Returns the value of one of Ottla's own keys. If the key is not set, the plug-in's setting `of_plug_in` takes
-/// precedence over the key's default.
+/// Returns the value of `name`, which is one of Ottla's own keys. If that key is not set, returns `of_plug_in`, the
+/// value of the equivalent setting of Aiven's plug-in. If neither is set, returns the key's default.
 fn own_number(resolved: &Resolved, name: &'static str, of_plug_in: Option<u64>) -> Result<u64, ConfigError> {
     match of_plug_in.filter(|_| !resolved.raw.contains_key(name)) {
         Some(number) => Ok(number),

@@ -130,8 +130,9 @@ impl TopicRule {
         self.is_protected && self.covers(topic)
     }
 
-    /// Returns true if the topic may not be trimmed. A repartition topic of Kafka Streams may be trimmed unless the
-    /// rule names it exactly, because only trimming keeps such a topic from growing for ever.
+    /// Returns true if the rule forbids DeleteRecords on this topic. The repartition topics of Kafka Streams are
+    /// exempt, because they would grow for ever without DeleteRecords. A rule that gives the exact name of a
+    /// repartition topic protects it anyway.
     pub fn forbids_trimming(&self, topic: &str) -> bool {
         self.protects(topic) && (!is_repartition_topic(topic) || self.names(topic))
     }

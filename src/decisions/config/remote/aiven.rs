@@ -109,8 +109,8 @@ fn azure(plug_in: &PlugIn<'_>) -> Result<Bucket, ConfigError> {
     if let Some(text) = plug_in.text("storage.azure.connection.string") {
         options.extend(connection_string(text));
     }
-    // With a token, the account name need not be set, because it matters only for signatures. Derive it from the
-    // endpoint.
+    // If the account name is not set, derive it from the endpoint. Users who log in with a token may leave the name
+    // out, because it is needed only to sign requests.
     if let (Some(endpoint), false) = (options.get("endpoint"), options.contains_key("account_name")) {
         let account = endpoint.split("://").last().and_then(|host| host.split('.').next()).unwrap_or_default();
         options.insert("account_name".to_owned(), account.to_owned());

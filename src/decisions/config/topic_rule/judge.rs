@@ -19,7 +19,8 @@ pub struct TopicState {
 }
 
 impl TopicState {
-    /// Returns the state of a topic with these `overrides` on a node. It has one partition with one replica.
+    /// Returns the state of a topic that has these `overrides` and inherits its other configs from `node`. The topic
+    /// has one partition with one replica; use [`Self::with_size`] to change that.
     ///
     /// # Errors
     /// A value that the topic inherits is invalid.
@@ -34,16 +35,17 @@ impl TopicState {
         Self { partitions, replicas, configs: self.configs.clone() }
     }
 
-    /// Returns the configs under which a topic keeps more records on the brokers that have its replicas
-    /// (`on_replicas`) than it would on some other broker (`anywhere`). Brokers can differ, because they may have
-    /// different defaults. Each config comes with the value that keeps what the replicas keep.
+    /// Returns the configs under which a topic could lose records if it moved to another broker. Brokers may have
+    /// different defaults: for example, the topic's brokers may retain records for 7 days, and another broker for 1
+    /// day. `on_replicas` is the topic's state on each broker that has a replica, and `anywhere` is its state on every
+    /// broker. Each config is returned with the value that preserves the records, 7 days in the example.
     pub fn at_risk(on_replicas: &[Self], anywhere: &[Self]) -> Vec<(&'static str, String)> {
         let mut configs = Vec::new();
         let Some(first) = on_replicas.first() else { return configs };
         let policy = first.text("cleanup.policy");
         let all_have_policy = |states: &[Self]| states.iter().all(|state| state.text("cleanup.policy") == policy);
-        // Report the policy only if all replicas agree on it. Otherwise there is no safe value, because either policy
-        // may delete what the other has kept.
+        // Report `cleanup.policy` only if all replicas have the same one. If they differ, no value is safe: `delete`
+        // may remove records that `compact` has kept, and the other way round.
         if all_have_policy(on_replicas) && !all_have_policy(anywhere) {
             configs.push(("cleanup.policy", policy));
         }

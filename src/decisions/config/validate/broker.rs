@@ -54,8 +54,8 @@ pub fn validate_broker_dynamic(new: &Settings, per_broker: bool) -> Result<(), A
     reject_names(found.per_broker, "Cannot update these configs at default cluster level, broker id must be specified")
 }
 
-/// Rejects a login setting that would have no effect. A setting that is already stored passes, so that it does not
-/// prevent other changes.
+/// Rejects a dynamic config that concerns logins, if the node would not apply it. A config that is already stored with
+/// the same value is accepted, because it would otherwise block changes to all other configs.
 fn reject_withheld_login(node: &NodeConfig, name: &str, value: &str) -> Result<(), AlterConfigError> {
     let is_stored = node.layers.broker.get(name).is_some_and(|stored| stored == value);
     match why_withheld(&node.layers.file, name, value) {
@@ -66,8 +66,8 @@ fn reject_withheld_login(node: &NodeConfig, name: &str, value: &str) -> Result<(
     }
 }
 
-/// Rejects a list with a repeated entry. If such a list is in a file, or is already stored, the repeated entry is
-/// dropped instead.
+/// Rejects a new list value that has a repeated entry. Lists in the configuration file, and lists that are already
+/// stored, are treated more leniently: their repeated entries are dropped.
 fn reject_duplicates(name: &str, value: &str) -> Result<(), AlterConfigError> {
     match key(Scope::Broker, name).or_else(|| listener_key(name)) {
         Some(key) if matches!(key.validator, Validator::List { .. }) && has_duplicates(value) => {
@@ -129,8 +129,9 @@ fn check_reconfiguration(old: &NodeConfig, new: &NodeConfig) -> Result<(), Strin
     check_listeners(old, new)
 }
 
-/// Returns true if Kafka would accept the change of `num.replica.fetchers`. Kafka's default is 1 on any host, and
-/// scripts rely on that default.
+/// Returns true if Kafka would accept this change of `num.replica.fetchers`. A change may at most halve or double the
+/// value. Ottla's default depends on the host, but Kafka's is always 1, and scripts that were written for Kafka expect
+/// to be able to change it from there.
 fn is_valid_with_one_default_fetcher(old: &NodeConfig, new: &NodeConfig) -> bool {
     let count = |node: &NodeConfig| if node.settings().contains_key(FETCHERS) { node.replication.fetchers } else { 1 };
     check_thread_pool(FETCHERS, count(old).into(), count(new).into()).is_ok()
