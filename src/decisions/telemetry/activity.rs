@@ -174,8 +174,10 @@ impl Activity {
     }
 
     /// Returns the series of a group, starting at its first activity. The series is empty if the group has had no
-    /// activity. A point is the sum over all of the group's topics, including any that the user may not see. So a point
-    /// is hidden if it covers more partitions than the user's `visible_partitions`.
+    /// activity.
+    ///
+    /// Each point is a sum over all of the group's partitions, so it could reveal topics that the user may not see.
+    /// `visible_partitions` is how many of those partitions the user may see. A point that covers more is `None`.
     pub fn group(&self, name: &str, visible_partitions: usize) -> Points<Option<Consumption>> {
         let is_visible = |point: &Consumption| point.partitions as usize <= visible_partitions;
         self.timed(self.groups.0.get(name)).into_iter().map(|(time, point)| (time, point.filter(is_visible))).collect()
@@ -185,8 +187,8 @@ impl Activity {
     pub fn latest_traffic(&self, name: &str) -> Option<Traffic> {
         match self.topics.0.get(name) {
             Some(series) => *series.points.back()?,
-            // A topic without a series is idle, unless the limit on series has been reached: then its traffic is
-            // unknown.
+            // A topic gets a series when it has traffic, so a topic without one is idle. But if the limit on series has
+            // been reached, a busy topic may lack a series too, so its traffic is unknown.
             None => (!self.cluster.is_empty() && self.topics.0.len() < MAX_SERIES).then(Traffic::default),
         }
     }
@@ -204,7 +206,8 @@ impl Activity {
 }
 
 impl<T> SeriesByName<T> {
-    /// Extends all series. A series starts at its first activity, if there is room, and ends after an idle hour.
+    /// Adds a point to every series. An active topic or group that has no series gets one, up to [`MAX_SERIES`]. A
+    /// series is removed after an hour without activity.
     fn record(&mut self, mut points: BTreeMap<&str, T>, is_active: impl Fn(&T) -> bool) {
         self.0.retain(|name, series| {
             let point = points.remove(name.as_str());
@@ -240,8 +243,8 @@ fn growth(before: i64, after: i64) -> f32 {
     (if after < before { after } else { after.saturating_sub(before) }) as f32
 }
 
-/// Returns the traffic of each topic. A broker that is missing from `last` contributes only its log sizes, because we
-/// do not know over what time its counters have grown.
+/// Returns the traffic of each topic between the samples `last` and `sample`. If a broker is missing from `last`, its
+/// rates cannot be computed, so only its log sizes are counted.
 fn traffic<'a>(last: &Sample, sample: &'a Sample, seconds: f32) -> BTreeMap<&'a str, Traffic> {
     let mut topics = BTreeMap::<&str, Traffic>::new();
     for (id, broker) in &sample.brokers {

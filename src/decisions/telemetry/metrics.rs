@@ -105,8 +105,8 @@ impl Metric {
         format!("{domain}_{}_{name}", naming.bean(bean)).replace(['.', '-'], "_").to_lowercase()
     }
 
-    /// Returns the name of this metric's per-topic series. Only Bitnami's scheme uses different names for a single
-    /// topic and for the total over all topics.
+    /// Returns the name that this metric has when it is reported for a single topic. That is the same name as for the
+    /// total over all topics, except with [`Naming::Bitnami`].
     pub(crate) fn name_by_topic(&self, naming: Naming) -> String {
         let name = self.name(naming);
         if naming == Naming::Bitnami { name.replacen("_total_", "_", 1) } else { name }

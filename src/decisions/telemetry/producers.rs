@@ -7,8 +7,8 @@ use parking_lot::{Mutex, RwLock};
 
 use crate::traffic::{Counted, Window};
 
-/// The maximum number of clients tracked per topic. At the limit, a new client replaces the client with the lowest
-/// weight (see `Writes::weight`).
+/// The maximum number of clients tracked per topic. At the limit, a new client replaces the client that has recently
+/// written the least (see `Writes::weight`).
 const MAX_PRODUCERS: usize = 50;
 /// The maximum length of a stored client id or principal, in bytes.
 const MAX_TEXT: usize = 200;
@@ -43,9 +43,9 @@ struct Writes {
     /// The bytes of the last three minutes. The windows of all clients of a topic start at the same time, so that their
     /// rates add up to the topic's rate.
     traffic: Window,
-    /// The bytes written, halved at the end of each interval. A new client inherits the weight of the client that it
-    /// replaces. This is the Space-Saving algorithm, which keeps every client with over a fiftieth of the bytes in the
-    /// list.
+    /// The bytes that the client has written, halved at the end of each interval. When the list of clients is full, a
+    /// new client replaces the one with the lowest weight, and inherits that weight. This is the Space-Saving
+    /// algorithm: with 50 entries, a client that writes more than a fiftieth of the bytes always stays in the list.
     weight: u64,
 }
 
@@ -191,7 +191,8 @@ impl Tracked {
 }
 
 impl TopicProducer {
-    /// Returns the bytes that the client wrote in the last three minutes, or since the first write to the topic.
+    /// Returns the bytes that the client wrote in the last three minutes. The period is shorter if the first write to
+    /// the topic was less than three minutes ago.
     pub fn traffic(&self, now: Timestamp) -> Counted {
         self.writes.traffic.all(now)
     }

@@ -67,11 +67,12 @@ impl RequestMetrics {
     pub const FETCH_CONSUMER: usize = 1;
     /// The slot of the Fetch requests of followers.
     pub const FETCH_FOLLOWER: usize = Self::SLOTS - 1;
-    /// The slot for all Fetch requests. As in Kafka, each Fetch request is recorded here in addition to its own slot.
+    /// The slot (the index of an API's latencies) for all Fetch requests together. As in Kafka, each Fetch request is
+    /// recorded twice: here, and under either `FETCH_CONSUMER` or `FETCH_FOLLOWER`.
     pub const FETCH: usize = Self::SLOTS - 2;
 
-    /// Records the latencies of completed requests. `connection` identifies the connection that they arrived on. It
-    /// determines which buffer is used.
+    /// Records the latencies of completed requests. `connection` identifies the connection that the requests arrived
+    /// on, and is used to spread the connections over several buffers.
     pub fn record(&self, connection: u64, requests: impl IntoIterator<Item = RequestTimes>) {
         let mut samples = self.buffers[connection as usize % BUFFERS].0.lock();
         for times in requests.into_iter().filter(|times| times.slot < Self::SLOTS) {
@@ -82,7 +83,8 @@ impl RequestMetrics {
         }
     }
 
-    /// Returns the summaries of each used slot: the stages in the order of [`RequestTimes`], then the total. If
+    /// Returns the latency summaries of each API that has had requests, with the API's index (its slot). There is one
+    /// summary for each stage of a request, in the order of [`RequestTimes`], and then one for the total. If
     /// `new_window` is true, also starts a new quantile window: see [`Histogram::start_window`].
     pub fn collect(&self, new_window: bool) -> Vec<(usize, [Summary; 6])> {
         self.buffers.iter().for_each(|buffer| self.flush(&mut buffer.0.lock()));
@@ -93,7 +95,7 @@ impl RequestMetrics {
             }
             summary
         };
-        // Release the lock after each slot, so that a request does not have to wait until all slots are summarized.
+        // Release the lock after each API, so that a request does not have to wait until all APIs are summarized.
         (0..Self::SLOTS)
             .filter_map(|slot| Some((slot, self.histograms.lock().get_mut(&slot)?.each_mut().map(summarize))))
             .collect()

@@ -1,7 +1,7 @@
 //! The bytes that clients have written and read in the last three minutes.
 //!
-//! No timer is involved: old slots are cleared when bytes are added, and a reader ignores the slots that are too old.
-//! So an idle replica causes no work.
+//! The bytes are counted in slots of 15 seconds. No timer is involved, so an idle replica causes no work: old slots are
+//! cleared when bytes are added, and a reader ignores the slots that are too old.
 
 use model::Timestamp;
 use parking_lot::Mutex;
@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 /// The time over which rates are averaged.
 const WINDOW_MS: i64 = 180_000;
 const SLOT_MS: i64 = 15_000;
-/// The number of slots. One extra slot is needed, because the window covers only a part of its oldest slot and a part
-/// of its newest.
+/// The number of 15-second slots that are kept. A window of three minutes usually begins and ends in the middle of a
+/// slot, so it touches 13 slots rather than 12.
 const SLOTS: i64 = WINDOW_MS / SLOT_MS + 1;
 /// The shortest time over which a rate is computed. Without it, the first batch would show as a huge rate.
 const MIN_MEASURED_MS: i64 = 1_000;
@@ -59,8 +59,9 @@ impl Window {
         self.last(WINDOW_MS, now)
     }
 
-    /// Returns the bytes of the last `span_ms`, or since the origin if that is more recent. If the span covers only a
-    /// fraction of its oldest slot, that fraction of the slot's bytes is counted.
+    /// Returns the bytes that were counted in the last `span_ms`, or since counting began if that is more recent. Bytes
+    /// are counted in slots of 15 seconds. If the span includes only a third of its oldest slot, for example, a third
+    /// of that slot's bytes is counted.
     fn last(&self, span_ms: i64, now: Timestamp) -> Counted {
         let age_ms = now.0 - self.origin.0;
         let mut bytes = 0;
@@ -79,8 +80,8 @@ pub struct ReplicaTraffic(Mutex<Measurement>);
 #[derive(Debug)]
 struct Measurement {
     role_since: Timestamp,
-    /// The windows start with the first bytes, not with the change of role. Clients need time to find a new leader, and
-    /// that idle time would lower the leader's rates.
+    /// The byte counters; `None` until the first bytes arrive. Measuring starts then, and not when the replica becomes
+    /// the leader. Clients need time to find a new leader, and that idle time would lower the leader's rates.
     windows: Option<Box<Windows>>,
 }
 
@@ -140,8 +141,8 @@ impl ReplicaTraffic {
         }
     }
 
-    /// Records that some bytes, which are also counted by [`ReplicaTraffic::add_out`], went to a consumer that chooses
-    /// a replica by its rack.
+    /// Counts bytes that went to a consumer that chooses a replica by its rack. The caller must also pass the same
+    /// bytes to [`ReplicaTraffic::add_out`].
     pub fn note_out_by_rack(&self, bytes: u64, now: Timestamp) {
         if bytes > 0 {
             self.0.lock().windows(now).read_by_rack.add(bytes, now);
