@@ -1,8 +1,9 @@
 //! Compares the logs of a partition's replicas, to find the most complete one (KIP-966).
 //!
-//! The log with the latest leader epoch is not always the best. A leader can commit records of earlier epochs without
-//! writing any record in its own epoch. Meanwhile, a replica that was down may hold uncommitted records of an epoch in
-//! between.
+//! The log with the latest leader epoch is not always the best. For example, broker 2 writes a record in epoch 2, and
+//! fails before anyone replicates it. Broker 1 becomes the leader in epoch 3. It writes nothing new, but commits
+//! records of epoch 1 that broker 2 lacks. Broker 2's log now ends with the later epoch, but only broker 1's log has
+//! all committed records.
 
 use crate::{LeaderEpoch, NodeId, Offset};
 
@@ -14,8 +15,8 @@ pub enum Origin {
     New,
     /// The earlier records were committed, and then deleted by retention or DeleteRecords.
     Trimmed,
-    /// The log is a mirror's copy, and has skipped the earlier offsets. So its start offset is no evidence that they
-    /// were committed.
+    /// A mirror writes this log, and has jumped ahead to the offset at which its source's log starts. The skipped
+    /// offsets were never written here, so the start offset does not prove that they were committed.
     Skipped,
 }
 
@@ -35,8 +36,8 @@ pub struct LogSummary {
     /// The offset that the log once reached, if the replica knows that it has lost records at its end. Such a log is
     /// called *short*.
     pub lost_end: Option<Offset>,
-    /// The `min.insync.replicas` under which the replica was last in sync, if the replica can show that it has lost
-    /// nothing since. Such a replica is called *intact*.
+    /// Set if the replica is *intact*, which means that it can prove that it has lost no records since it was last in
+    /// the ISR. The value is the `min.insync.replicas` that applied at that time.
     pub intact_min_isr: Option<usize>,
     /// True if the broker found this log empty when it started, and the replica has been in sync since it was created.
     pub was_found_empty: bool,
@@ -60,16 +61,17 @@ impl LogSummary {
 
     /// Returns the offset below which the replica knows records to be committed.
     pub fn committed_end(&self) -> Offset {
-        // When a mirror's leader skips to the source's log start, its high watermark moves there too, without waiting
-        // for the followers. That high watermark proves no commit.
+        // If the source of a mirror has deleted its oldest records, the leader of the mirrored partition jumps ahead to
+        // the source's log start offset. Its high watermark jumps too, without waiting for the followers. So that high
+        // watermark does not prove that anything was committed.
         let has_only_skipped = self.origin == Some(Origin::Skipped) && self.high_watermark <= self.start;
         if has_only_skipped { Offset(0) } else { self.high_watermark }
     }
 
     /// Returns the offset from which `other` would have to truncate its log if this replica became the leader.
     pub fn keeps_of(&self, other: &Self) -> Offset {
-        // Deleted records cannot be compared, because their epochs are gone. But they were committed, and committed
-        // records are the same on all replicas.
+        // Records below a log's start offset cannot be compared, because their leader epochs were deleted with them.
+        // Treat them as equal: they were committed, and committed records are the same on all replicas.
         let deleted_there = other.start.min(self.high_watermark);
         let deleted = deleted_there.max(self.start);
         let common = self.end_of_common_epochs(other).unwrap_or(deleted);
@@ -81,8 +83,8 @@ impl LogSummary {
         self.keeps_of(other) == other.end
     }
 
-    /// Returns the offset up to which both logs have records of their latest common leader epoch. The logs are equal up
-    /// to that offset (KIP-101).
+    /// Finds the latest leader epoch of which both logs have records, and returns the lower of its two end offsets. The
+    /// logs are equal up to that offset (KIP-101).
     fn end_of_common_epochs(&self, other: &Self) -> Option<Offset> {
         for (epoch, _) in other.epochs.iter().rev() {
             if let Some(ours) = self.end_of_epoch(*epoch) {
@@ -97,9 +99,11 @@ impl LogSummary {
         Some(self.epochs.get(position + 1).map_or(self.end, |(_, start)| *start))
     }
 
-    /// Returns the replica with the most complete of `logs`. The flag is true if that log has every record of the other
-    /// logs that may be committed. `last_leader` is the partition's last leader, which once had all committed records.
-    /// Among equal logs, the last leader wins, and otherwise the first in the list.
+    /// Returns the replica whose log is the most complete, and a flag. The flag is true if that log also has every
+    /// record of the other logs that may be committed.
+    ///
+    /// `last_leader` is the partition's last leader, which once had all committed records. If several logs are equal,
+    /// the last leader wins, or else the first in the list.
     pub fn most_complete(logs: &[(NodeId, &Self)], last_leader: Option<NodeId>) -> Option<(NodeId, bool)> {
         let mut replicas = Vec::new();
         for &(id, log) in logs {
@@ -127,10 +131,10 @@ struct Replica<'a> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     is_unrefuted: bool,
-    /// True if the log covers every log that is not refuted.
+    /// True if the log has all records of the other logs, apart from the logs that are refuted (see `refutes`).
     has_all: bool,
-    /// The epoch of the last record. It is `None` if `has_all` is true: a log whose records are all deleted has no
-    /// epoch, and must not rank lower for that reason.
+    /// The epoch of the log's last record. If `has_all` is true, this is set to `None` so that epochs are not compared.
+    /// Otherwise a log whose records have all been deleted would rank lower just because it has no epoch.
     last_epoch: Option<LeaderEpoch>,
     end: Offset,
     start: Offset,
@@ -150,7 +154,8 @@ impl Replica<'_> {
         }
     }
 
-    /// Returns true if the two logs diverge, and this log shows that the other's branch is not the committed one.
+    /// Returns true if the two logs diverge, and this log shows that the records of `other` after the point of
+    /// divergence are not the committed ones.
     fn refutes(&self, other: &Self) -> bool {
         let has_fork = !self.log.covers(other.log) && !other.log.covers(self.log);
         if !has_fork || self.may_be_older_than(other) {
@@ -161,8 +166,9 @@ impl Replica<'_> {
         let is_ours_committed = self.log.high_watermark > fork;
         let is_theirs_committed = other.log.high_watermark > fork && is_other_believed;
         match (is_ours_committed, is_theirs_committed) {
-            // Both branches look committed. Either an unclean election has given one of them up, or the epochs that
-            // they share are too old to be listed. Prefer the later epoch, and then the longer log.
+            // Both logs have a high watermark beyond the offset where they seem to diverge. Either an unclean election
+            // has discarded the records of one log, or the logs do not really diverge, and their common epochs are just
+            // too old to be in the summaries. Prefer the later epoch, and then the longer log.
             (true, true) => (self.log.last_epoch(), self.log.end) > (other.log.last_epoch(), other.log.end),
             // The other branch may be committed too, if the last leader's high watermark is out of date.
             (true, false) if other.is_last_leader && is_other_believed => self.log.end > other.log.end,
@@ -172,9 +178,9 @@ impl Replica<'_> {
         }
     }
 
-    /// Returns true if this log may be an old backup. A short log may have been restored from a backup, and have a
-    /// branch that the replica later dropped. Its high watermark, and the fact that it was the leader, then say nothing
-    /// about the records that it has now.
+    /// Returns true if this log may have been restored from an old backup: it has lost records at its end, and its last
+    /// epoch is older than that of `other`. A backup may have records that the replica later truncated. So neither its
+    /// high watermark nor the fact that the replica was the last leader proves that its records are committed.
     fn may_be_older_than(&self, other: &Self) -> bool {
         self.log.is_short() && self.log.last_epoch() < other.log.last_epoch()
     }

@@ -1,9 +1,11 @@
 //! The tags of all fields that Ottla adds to Kafka's messages and records (KIP-482). Apache Kafka ignores them.
 //!
-//! Other releases read these numbers, also from disk, so never change or reuse a tag. Each tag is far above Kafka's own
-//! tags, which count up from 0, and has the same meaning in all messages; a test in `wire::own_fields` checks both. To
-//! ask for a field in a response, a request carries the tag of that field, unless the table has separate tags for the
-//! request and the response.
+//! Never change or reuse a tag, because other releases read these numbers, also from disk. Each tag is far above
+//! Kafka's own tags, which count up from 0, and has the same meaning in all messages. A test in `wire::own_fields`
+//! checks both.
+//!
+//! To ask for a field in a response, a client normally puts the same tag in its request. Some fields have separate tags
+//! for the request and the response instead.
 
 macro_rules! own_tags {
     ($($name:ident = $tag:literal, $about:literal;)*) => {

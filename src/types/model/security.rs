@@ -56,8 +56,8 @@ impl SecurityProtocol {
 pub struct UserGroups {
     /// The groups whose rights the user has.
     pub names: Arc<BTreeSet<String>>,
-    /// True if the token lists its groups in a single string. Its commas may separate groups, or may belong to one name
-    /// such as `CN=a,OU=b`.
+    /// True if the token has its groups in a single string instead of a list. Commas in that string are ambiguous: they
+    /// may separate groups, or may be part of one name such as `CN=a,OU=b`.
     pub are_one_text: bool,
     /// True if the token says that its groups were left out.
     pub are_left_out: bool,
@@ -69,7 +69,8 @@ impl UserGroups {
         self.names.is_empty() && !self.are_left_out
     }
 
-    /// Returns true if the user is in this group, or might be. An ACL that denies the group then applies to the user.
+    /// Returns true if the user is in this group, or if the token is too incomplete or ambiguous to rule that out. In
+    /// both cases, an ACL that denies access to the group applies to the user.
     pub fn may_include(&self, group: &str) -> bool {
         if self.are_left_out || self.names.contains(group) {
             return true;

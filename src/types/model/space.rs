@@ -1,9 +1,10 @@
 //! Decides who may write to a disk that is low on space. Leaders, elections and `ottla broker can-stop` all use this
 //! rule.
 //!
-//! Writers are stopped in order, beginning with those that the cluster needs least. Clients stop before followers. If
-//! followers stopped first, the ISR could fall below `min.insync.replicas`. The high watermark would then stand still,
-//! and nothing above it can be deleted.
+//! As the disk fills up, writers are stopped one kind after another, beginning with those that the cluster needs least.
+//! Clients are stopped before followers. If followers stopped first, the ISR could fall below `min.insync.replicas`,
+//! and the high watermark would stop advancing. Records above the high watermark cannot be deleted, so their space
+//! could not be freed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,7 @@ use crate::{DirectoryId, InternalTopic, TopicName};
 /// How low on space a file system is. Each level stops one more kind of [`Writer`]. Free space is measured in *steps*,
 /// each of which is half of `ottla.disk.min.free.bytes`.
 ///
-/// The numbers are sent to other brokers.
+/// The numbers of the levels are sent to other brokers, so they must not change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// More than five steps are free.
@@ -28,7 +29,7 @@ pub enum Level {
     Full = 4,
     /// At most one step is free.
     Critical = 5,
-    /// A quarter of the reserve file is used up.
+    /// A quarter of the reserve file is used up. A node keeps that file to free space when the disk is full.
     Depleted = 6,
     /// Half of the reserve file is used up. The rest is kept for the metadata log, deletions and restarts.
     Exhausted = 7,
@@ -43,9 +44,9 @@ pub enum Writer {
     Client,
     /// A follower outside the ISR.
     Follower,
-    /// A follower in the ISR. If enough other replicas have room, its leader removes it from the ISR. Otherwise the
-    /// leader refuses clients, so that the follower has to copy only transaction markers and the batches that are
-    /// already in flight.
+    /// A follower in the ISR. When its disk is full, the leader removes it from the ISR, provided that enough other
+    /// replicas have room. If too few have room, the leader refuses producers instead. The follower then only has to
+    /// write transaction markers and the batches that are already in flight.
     InSyncFollower,
     /// A coordinator, with its records or transaction markers.
     Coordinator,
@@ -96,8 +97,8 @@ impl Level {
     }
 }
 
-/// The state that decides who may append on a file system. A broker reports it to the leaders of its partitions, the
-/// controller and the tools.
+/// How low on space a file system is, and which topics have filled it. This determines who may still append there. A
+/// broker reports it to the leaders of its partitions, to the controller and to the tools.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Shortage {
     /// How short the space is.
@@ -147,9 +148,9 @@ impl Shortages {
     }
 }
 
-/// Returns how many in-sync replicas must have room for writes to continue, when some replica has none. A partition
-/// with three or more replicas needs at least two, even if `min.insync.replicas` is 1. So disks that fill up together
-/// never reduce three copies to one.
+/// Returns how many in-sync replicas must have free disk space for a partition to accept writes while another replica's
+/// disk is full. A partition with three or more replicas needs at least two, even if `min.insync.replicas` is 1. So
+/// even if several disks fill up together, new records are never stored on just one of three replicas.
 pub fn replicas_needed(min_isr: usize, replicas: usize) -> usize {
     let least = if replicas >= 3 { 2 } else { 1 };
     min_isr.min(replicas).max(least)

@@ -5,8 +5,9 @@ pub fn cut(text: &str, max: usize) -> &str {
     text.get(..text.floor_char_boundary(max)).unwrap_or(text)
 }
 
-/// Removes leading and trailing characters up to U+0020, as Java's `String.trim` does. `str::trim` also removes
-/// Unicode's spaces, and so would turn one user's name into another's.
+/// Removes leading and trailing characters up to U+0020, as Java's `String.trim` does. Rust's `str::trim` also removes
+/// other Unicode spaces. It would treat `alice` followed by a no-break space as `alice`, although Kafka sees two
+/// different users.
 pub fn java_trim(text: &str) -> &str {
     text.trim_matches(|c: char| c <= ' ')
 }

@@ -14,8 +14,9 @@ pub enum TransactionCheck {
     EpochOnly,
     /// The transaction must be open on the partition.
     Ongoing,
-    /// The batch passes if this guard identifies the producer's current verification, or if the transaction is already
-    /// open on the partition. Writing a marker for the producer cancels the verification.
+    /// The leader has verified the transaction with its coordinator. The batch is accepted if this guard matches the
+    /// producer's current verification, or if the transaction is already open on the partition. A marker for the
+    /// producer cancels the verification, so the guard no longer matches after one is written.
     Verified(VerificationGuard),
     /// The batch is a marker of transaction version 2, so it carries the bumped epoch that the producer's next
     /// transaction uses. If a transaction with that epoch is already open, the marker is late and is rejected.
