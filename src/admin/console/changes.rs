@@ -83,8 +83,9 @@ pub fn table() -> Table<'static, VisibleChange> {
 fn partitions(shown: &VisibleChange) -> Markup {
     let listed: Vec<_> = shown.partitions.iter().filter_map(|i| shown.change.listed.get(*i)).collect();
     let (first, others) = listed.split_at(listed.len().min(SHOWN));
-    // For a large change, the history lists only the first partitions and counts the rest. Show that count only if the
-    // user may see every listed partition. Otherwise the count may include hidden partitions too.
+    // For a large change, the history lists only the first partitions, and stores just the number of the others. Show
+    // that number only if the user may see every listed partition. Otherwise the number may also count partitions that
+    // are hidden from the user.
     let all_listed_are_visible = shown.partitions.len() == shown.change.listed.len();
     let unlisted = if all_listed_are_visible { shown.change.partitions - listed.len() } else { 0 };
     let count_of_unlisted = html! {

@@ -1,5 +1,5 @@
-//! The file `client.properties`, with which the commands that a page suggests log in. Using a file keeps the password
-//! out of the shell's history.
+//! The file `client.properties` for the commands that the console suggests. The commands read their login from this
+//! file, which keeps the password out of the shell's history.
 
 use maud::{Markup, html};
 use tools::queries::Dialer;

@@ -1,4 +1,5 @@
-//! The `ottla` command that a page runs or offers. User input can only become the value of an option, or an argument.
+//! Builds the `ottla` command that a page runs or suggests. User input is only ever used as an option's value or as a
+//! positional argument, so it cannot add options.
 
 use maud::{Markup, html};
 use tools::queries::shell_word;

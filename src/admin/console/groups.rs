@@ -45,8 +45,8 @@ pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     Ok(View::new("Groups", "Groups", content))
 }
 
-/// Returns a row for each group. The lag is looked up only for the groups at the indexes `needed`, either on one topic
-/// or on all topics.
+/// Returns a row for each group. Only the groups whose indexes are in `needed` get their lag looked up. That is the lag
+/// on `topic`, or on all topics if `topic` is `None`.
 pub async fn with_lags(
     visit: &mut Visit<'_>,
     groups: Vec<ListedGroup>,

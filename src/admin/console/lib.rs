@@ -91,8 +91,8 @@ pub struct Console {
     sessions: Sessions,
     balancing: actions::Balancing,
     paces: replication::Paces,
-    /// The total time that the queries of one page wait for nodes that do not respond. The first wait takes a third of
-    /// this time.
+    /// The total time that one page may spend waiting for nodes that do not respond. Each wait may use a third of the
+    /// time that is left, so that one frozen node leaves time to ask the others.
     timeout: Duration,
     pages: Semaphore,
     searches: Semaphore,

@@ -81,8 +81,9 @@ async fn of_user(visit: &mut Visit<'_>) -> Result<Markup, Failure> {
     })
 }
 
-/// Renders the verdict when no problem was found. While replicas are moving, it does not say that all is well: a move
-/// may be stuck unnoticed, because a leader on Apache Kafka reports neither its traffic nor its moves.
+/// Renders the health summary when no problem was found. While replicas are being reassigned, the summary does not say
+/// that all is well. A reassignment could be stuck without our noticing, because a leader that runs Apache Kafka
+/// reports neither its traffic nor the progress of its reassignments.
 fn without_problems(reassigning: usize) -> Markup {
     let checked = html! { p { "No problems found in brokers, controllers, disks, topics, transactions or groups." } };
     if reassigning == 0 {

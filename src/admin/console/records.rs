@@ -32,15 +32,16 @@ const MAX_COPIED_HEADERS: usize = 10_000;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit of each search for new records.
 const TAIL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The longest URL that proxies can be trusted to pass on. The cursor of a topic with many partitions is longer, so it
-/// is sent as a form.
+/// The longest URL that proxies can be trusted to pass on. A link to the next page of records has an offset for each
+/// partition. If that makes the URL longer than this, the link is replaced with a form.
 const MAX_ADDRESS_BYTES: usize = 2_000;
 
 pub async fn list(visit: &mut Visit<'_>) -> Result<View, Failure> {
     let (request, name) = (visit.request, visit.required("topic")?);
     let outline = queries::topic_outline(&mut visit.cluster, name).await?;
-    // Do not show a cursor in the form, because it means nothing to users. A new search or an export then starts at the
-    // end of the topic again.
+    // When the user pages through the results, `before` holds a cursor (an offset for each partition). Do not show a
+    // cursor in the form, because it means nothing to users. With the field empty, a new search or an export starts at
+    // the end of the topic again.
     let typed = request.parameter("before").filter(|text| text.parse::<Cursor>().is_err());
     let form = html! {
         form.inline {

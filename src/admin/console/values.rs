@@ -49,8 +49,8 @@ pub fn described(stored: Stored<'_>, decoder: Decoder, schemas: &Schemas) -> (Ma
     (text, about)
 }
 
-/// Renders the name or value of a header with [`short`] or [`long`]. Headers never name a schema, so bytes that look
-/// like a schema id are shown in hexadecimal.
+/// Renders the name or value of a header with [`short`] or [`long`]. Headers are never decoded with a schema, so bytes
+/// that seem to start with a schema id are shown in hexadecimal.
 pub fn header(bytes: Option<&[u8]>, render: fn(Stored<'_>, Decoder, &Schemas) -> Markup) -> Markup {
     let Some(bytes) = bytes else { return mark("no value") };
     let decoder = if decoding::schema_id(bytes).is_some() { Decoder::Hex } else { Decoder::Auto };

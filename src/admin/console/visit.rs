@@ -77,8 +77,9 @@ impl<'a> Visit<'a> {
         connect(self.console, &self.login, CHANGE_TIMEOUT).await
     }
 
-    /// Opens a connection with this node's own login, if the logins of users can expire. Use it only to finish a change
-    /// that the user was allowed to begin.
+    /// Opens a connection with this node's own credentials, for a change that may take longer than the user's token is
+    /// valid. Use it only to finish a change that the user was allowed to begin. Returns `None` if users do not log in
+    /// with tokens.
     pub async fn connect_as_node(&self) -> Result<Option<Cluster>, ToolError> {
         let Some((address, channel)) = self.console.listener.of_node.clone() else { return Ok(None) };
         Ok(Some(Cluster::open_within(vec![address], channel, CHANGE_TIMEOUT).await?))
@@ -153,8 +154,8 @@ fn token_credentials(console: &Console, request: &Request) -> Result<Option<Cred
     if token.len() > MAX_TOKEN_BYTES {
         return Err(refused("the token exceeds 64 KiB"));
     }
-    // Any other character could end the token early in the SASL message. The broker would then verify a different token
-    // from the one that we have read.
+    // Accept only the characters of a JWT. Any other character could end the token early in the SASL message, and the
+    // broker would then verify a different token from the one that we have read.
     if !token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.=".contains(&byte)) {
         return Err(refused("the token is malformed"));
     }

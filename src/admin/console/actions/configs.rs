@@ -24,8 +24,8 @@ const QUOTAS: [(&str, &str); 5] = [
 pub async fn configure(visit: &mut Visit<'_>) -> Result<Action, Failure> {
     let (request, owner, key) = (visit.request, Owner::of(visit)?, visit.required("key")?);
     let name = owner.resource.name.as_str();
-    // The current configs may be unavailable even though the user may alter them. The old value is then shown as
-    // unknown.
+    // A user may be allowed to alter configs but not to read them. If the current configs cannot be read, the page
+    // shows the old value as unknown.
     let all = queries::compared_configs(&mut visit.cluster, &owner.resource).await.unwrap_or_default();
     let old = all.iter().find(|config| config.key == key);
     let has_secret = old.map_or_else(|| owner.may_be_secret(key), |old| old.is_sensitive);

@@ -57,7 +57,8 @@ pub fn details(report: &Report) -> Markup {
     }
 }
 
-/// Renders a row for each partition. `columns` has the title and the field of the old and of the new value.
+/// Renders a row for each partition, with its old and its new value. For each of these two values, `columns` has the
+/// column's title and the name of the JSON field that holds the value.
 fn partitions(entries: &[Value], columns: [(&'static str, &str); 2], text: fn(&Value) -> String) -> Markup {
     let mut rows: Vec<&Value> = entries.iter().collect();
     rows.sort_by_key(|row| row["error"].is_null());

@@ -1,4 +1,5 @@
-//! Sends a stored record again, byte for byte. A dead letter goes back to the topic in which it failed.
+//! Sends a stored record again, byte for byte. A dead letter (a record in a dead letter queue) is sent back to the
+//! topic from which it could not be processed.
 
 use decoding::Schemas;
 use maud::{Markup, html};
@@ -71,8 +72,8 @@ async fn source(visit: &mut Visit<'_>, place: Place<'_>) -> Result<Source, Failu
         return Ok(Source::at_home(place, record, schemas, html! { "A copy of the record below is written." }));
     };
     let mut explanation = html! { "The dead letter is written without the headers that describe its failure." };
-    // Prefer the original record. By default, a share group's dead letter has no copy of the record, and even a copy
-    // may lack the headers.
+    // Prefer to read the record from its original topic. By default, a share group's dead letter only says where the
+    // failed record is. Even if the dead letter includes the record's key and value, it may lack the headers.
     if let Some(first) = dead_letter::original(&record) {
         let lacks_copy = dead_letter::lacks_copy(&record);
         match original(visit, first).await? {

@@ -4,7 +4,8 @@ use std::fmt::Display;
 
 use maud::{Markup, html};
 
-/// The prefixes that identify a command or an option. Any other backtick may be part of a name, so it is left as it is.
+/// Text after a backtick counts as a command or an option if it starts with one of these prefixes. Other backticks are
+/// left as they are, because they may be part of a name.
 const COMMANDS: [&str; 4] = ["ottla ", "kafka-", "df ", "--"];
 
 /// Renders a message, with its commands as code.

@@ -109,7 +109,7 @@ impl<'a, T> Table<'a, T> {
     }
 }
 
-/// The part of a table that does not depend on the type of its rows, and so is compiled once.
+/// The part of a table that is not generic over the row type. It is separate so that its code is compiled only once.
 struct Frame<'a> {
     headings: Vec<Heading>,
     /// What is shown in place of a table without rows.

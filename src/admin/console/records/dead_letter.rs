@@ -8,8 +8,8 @@ use super::one::Place;
 const SHARE_TOPIC: &str = "__dlq.errors.topic";
 /// The header with the original topic in Spring's dead letters. Spring encodes the numbers in its headers in binary.
 const SPRING_TOPIC: &str = "kafka_dlt-original-topic";
-/// The conventions of share groups, Kafka Connect, Kafka Streams and Spring. Each pair has the header with the original
-/// topic, and the prefix of all headers that describe the failure.
+/// How share groups, Kafka Connect, Kafka Streams and Spring name the headers of their dead letters. Each pair is the
+/// header that names the original topic, and the prefix of all headers that describe the failure.
 const CONVENTIONS: [(&str, &str); 4] = [
     (SHARE_TOPIC, "__dlq.errors."),
     ("__connect.errors.topic", "__connect.errors."),

@@ -1,4 +1,5 @@
-//! Exports the matches of a search as the lines of `ottla consume --json`. A page first says what the file will hold.
+//! Exports the records that a search finds, in the format of `ottla consume --json`. Before the download, a page tells
+//! the user what the file will contain.
 
 use host::clock::monotonic;
 use maud::html;
@@ -13,7 +14,8 @@ use crate::routes::Content;
 use crate::visit::Visit;
 
 const MAX_RECORDS: usize = 10_000;
-/// The size limit of an export, which the broker holds in memory. The line that reaches this size is the last one.
+/// The size limit of an export. It is needed because the broker holds the whole export in memory. The export ends with
+/// the line that reaches this size.
 const MAX_BYTES: usize = 16 << 20;
 
 pub async fn page(visit: &mut Visit<'_>) -> Result<Content, Failure> {

@@ -8,8 +8,8 @@ use crate::layout::forms;
 use crate::records::conditions::parsed;
 use crate::visit::Visit;
 
-/// Renders the fields that choose schemas, if there is a registry. A new form is filled in with the topic's own
-/// subjects.
+/// Renders the form fields in which the user chooses schemas, if there is a registry. In a new form, they are filled in
+/// with the subjects `TOPIC-key` and `TOPIC-value`, if those exist.
 pub async fn fields(visit: &mut Visit<'_>, topic: &str) -> Markup {
     let (request, registry, mut rows) = (visit.request, visit.registry(), Vec::new());
     let deadline = host::clock::monotonic().plus(visit.console.timeout / 3);
