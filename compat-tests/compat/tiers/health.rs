@@ -52,7 +52,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     }
     lead_with(&mut nodes, &mut history, &other.0)?;
     history.write(3 * MIB)?;
-    says(["cannot free its disk", "broker 1 has recorded a copy"])?;
+    says(["cannot delete local copies", "broker 1 has recorded a copy"])?;
     history.leader.move_to(2)?;
     history.write(2 * MIB)?;
     Shape::SMALL.wait_until_tiered(&mut history)?;
@@ -62,7 +62,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
 
     ottla(&["config", "set", "--broker-defaults", &format!("{QUOTA}=1")])?.ok()?;
     history.write(10 * MIB)?;
-    says(["is behind with the copies", QUOTA])?;
+    says(["is behind in copying segments", QUOTA])?;
     ottla(&["config", "unset", "--broker-defaults", QUOTA])?.ok()?;
     is_mended(&mut history).context("without the quota")?;
     Ok(format!("{} records outlived three problems and their remedies", history.end()))

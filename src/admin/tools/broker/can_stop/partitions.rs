@@ -173,7 +173,7 @@ fn harm(partition: &PartitionState, min_isr: Option<usize>, brokers: &Brokers<'_
 async fn obstacle(cluster: &mut Cluster, all: &[PartitionState], harm: Harm, harmed: Vec<i32>) -> Obstacle {
     let topic = all[0].topic.as_str();
     let effect = match harm {
-        Harm::StaysOffline => "no leader, and the election may need this replica".to_owned(),
+        Harm::StaysOffline => "no leader, and electing one may need a replica that would stop".to_owned(),
         Harm::NoOtherReplica => "would be offline, with no replica on another broker".to_owned(),
         Harm::NoLeader => "would be offline, with no other replica running and in sync".to_owned(),
         Harm::TooFewReplicas(min) => format!("would reject acks=all, with too few other replicas for {MIN_ISR}={min}"),

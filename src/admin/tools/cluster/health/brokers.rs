@@ -41,7 +41,7 @@ pub fn down(
             format!("start it; if it is gone for good, replace it, or run `{drain}` and `{unregister}`")
         }
         0 => format!("start it, or run `{unregister}` if it was shut down for good"),
-        _ => "start it with its disks, or wait until it has loaded its logs".to_owned(),
+        _ => "start it with its existing disks; if it is starting, wait until it has loaded its logs".to_owned(),
     };
     problem(severity, format!("broker {id}"), message, advice)
 }

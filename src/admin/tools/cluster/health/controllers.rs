@@ -42,7 +42,11 @@ fn too_few_voters(quorum: &Quorum, command: &dyn Fn(&str) -> String) -> Option<P
     if voters.len() >= ENOUGH_VOTERS || voters.len() + idle.len() < ENOUGH_VOTERS {
         return None;
     }
-    let message = format!("tolerates no failure, because controllers {} have no vote", joined(&idle));
+    let non_voters = match idle.as_slice() {
+        [only] => format!("controller {only} is not a voter"),
+        _ => format!("controllers {} are not voters", joined(&idle)),
+    };
+    let message = format!("would not survive the failure of one voter, because {non_voters}");
     let add = |id| format!("`{}`", command(&format!("cluster quorum add-controller {id}")));
     let commands = Vec::from_iter(idle.iter().take(ENOUGH_VOTERS - voters.len()).map(add));
     Some(problem(Severity::Risk, "quorum", message, format!("run {}", commands.join(" and "))))

@@ -9,6 +9,7 @@ use wire::own_fields::{self, ReplicaReports};
 
 use super::problem::{Problem, Severity, problem};
 use crate::partition::replicas::Offsets;
+use crate::report::counted;
 use crate::time::format_datetime;
 
 /// The number of ranges of offsets that a problem names.
@@ -31,7 +32,12 @@ pub struct Repairs {
 impl fmt::Display for Repairs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Self { broker, count, last_partition, .. }, time) = (self, format_datetime(self.last_timestamp));
-        write!(f, "broker {broker}: repairs of damage since its start: {count}, the last in {last_partition} at {time}")
+        let repairs = counted(count, "repair");
+        write!(
+            f,
+            "broker {broker}: has made {repairs} to damaged replicas since it started, the latest to {last_partition} \
+             at {time}"
+        )
     }
 }
 
@@ -55,7 +61,7 @@ pub fn of(
                 Severity::Outage,
                 format!("topic {topic}"),
                 message,
-                format!("restore a backup, or run `{skip}`"),
+                format!("restore a backup, or give up these records with `{skip}`"),
             ));
         } else if report.is_suspect || !report.holes.is_empty() {
             let message = format!("partition {index} on broker {broker}: damaged, and being repaired");

@@ -12,6 +12,7 @@ use model::{ErrorCode, InternalTopic, TopicPartition};
 use super::problem::{Problem, Severity, problem};
 use crate::configs::{self, Resource};
 use crate::error::ToolError;
+use crate::report::counted;
 
 const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
 
@@ -28,8 +29,9 @@ pub async fn leaders(
     }
     let problems = by_cause.into_iter().map(|((topic, cause), ids)| {
         let noun = if ids.len() == 1 { "partition" } else { "partitions" };
-        let message = format!("{noun} {}: the leader serves no reader: {cause}", joined(&ids));
-        problem(Severity::Outage, format!("topic {topic}"), message, "see the problems and the log of its broker")
+        let message = format!("{noun} {}: consumers cannot read from the leader: {cause}", joined(&ids));
+        let advice = "check the other problems of the leader's broker, and that broker's log";
+        problem(Severity::Outage, format!("topic {topic}"), message, advice)
     });
     let served = results.iter().filter(|(_, result)| result.is_ok()).map(|(partition, _)| partition.clone());
     Ok((served.collect(), problems.collect()))
@@ -56,7 +58,12 @@ pub async fn offsets_topic(
     let settings = configs::describe_each(cluster, &brokers, Some(&[OFFSETS_REPLICAS])).await?.into_iter().flatten();
     let needed = settings.filter_map(|entries| configs::values(entries).get(OFFSETS_REPLICAS)?.parse::<usize>().ok());
     let Some(needed) = needed.min().filter(|needed| *needed > running) else { return Ok(None) };
-    let message = format!("cannot be created, so no group works: {running} of the {needed} brokers that it needs run");
-    let advice = format!("start more brokers; only if there will be none, restart with a lower {OFFSETS_REPLICAS}");
+    let verb = if running == 1 { "is" } else { "are" };
+    let needed = counted(needed, "broker");
+    let message = format!("cannot be created, so no consumer group works: it needs {needed}, and {running} {verb} up");
+    let advice = format!(
+        "start more brokers; if the cluster is meant to be this small, restart the brokers with a lower \
+         {OFFSETS_REPLICAS}"
+    );
     Ok(Some(problem(Severity::Outage, format!("topic {name}"), message, advice)))
 }

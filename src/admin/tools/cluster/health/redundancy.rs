@@ -82,7 +82,7 @@ fn too_few_replicas(
         format!("run `{}`", command(&format!("partition move --topic {name} --replication-factor {expected}")));
     if !low_settings.is_empty() {
         let lines = Vec::from_iter(low_settings.iter().map(|key| format!("{key}={expected}"))).join(" and ");
-        advice += &format!("; so that the next internal topic gets as many, set {lines} in the brokers' files");
+        advice += &format!("; also set {lines} in the brokers' configuration files, for internal topics created later");
     }
     problem(Risk, format!("topic {name}"), message, advice)
 }
@@ -143,8 +143,8 @@ mod tests {
         let topics =
             [("__consumer_offsets", 1, "1"), ("_schemas", 2, "1"), ("a", 1, "1"), ("b", 1, "1"), ("c", 2, "1")];
         expect![[r#"
-            topic __consumer_offsets: only 1 replicas, although there are 3 brokers; run `partition move --topic __consumer_offsets --replication-factor 3`; so that the next internal topic gets as many, set offsets.topic.replication.factor=3 in the brokers' files
-            topic _schemas: only 2 replicas, although there are 3 brokers; run `partition move --topic _schemas --replication-factor 3`; so that the next internal topic gets as many, set offsets.topic.replication.factor=3 in the brokers' files
+            topic __consumer_offsets: only 1 replicas, although there are 3 brokers; run `partition move --topic __consumer_offsets --replication-factor 3`; also set offsets.topic.replication.factor=3 in the brokers' configuration files, for internal topics created later
+            topic _schemas: only 2 replicas, although there are 3 brokers; run `partition move --topic _schemas --replication-factor 3`; also set offsets.topic.replication.factor=3 in the brokers' configuration files, for internal topics created later
             warning: 2 topics: only one replica among 3 brokers, so a lost disk loses their records; run `partition move --topic=a --topic=b --replication-factor 3`; new topics get default.replication.factor
         "#]].assert_eq(&text(3, &topics));
     }

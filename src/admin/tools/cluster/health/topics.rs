@@ -27,16 +27,17 @@ pub struct Context<'a> {
 
 /// A caution that follows the advice to start brokers. If a broker returns with an empty disk, some controllers elect
 /// its empty replica as leader, which loses the partition's records.
-const IF_DISK_IS_LOST: &str = "but first see \"A lost disk\" in docs/operations.md if one has lost a disk";
+const IF_DISK_IS_LOST: &str = "but if a broker has lost a disk, first see \"A lost disk\" in docs/operations.md";
 
 impl Context<'_> {
     /// Returns the advice for partitions whose replicas on the brokers `absent` are offline or out of sync. `first` is
     /// the first of these partitions.
     fn advice(&self, first: &PartitionState, absent: &[i32]) -> String {
-        let among = |ids: &[i32]| joined(absent.iter().filter(|id| ids.contains(id)));
+        let among = |ids: &[i32]| -> Vec<i32> { absent.iter().copied().filter(|id| ids.contains(id)).collect() };
         let (down, running, mut steps) = (among(self.down), among(self.running), Vec::new());
         if !down.is_empty() {
-            steps.push(format!("start brokers {down}"));
+            let noun = if down.len() == 1 { "broker" } else { "brokers" };
+            steps.push(format!("start {noun} {}", joined(&down)));
             steps.extend(first.leader.is_none().then(|| IF_DISK_IS_LOST.to_owned()));
         }
         for id in absent.iter().filter(|id| !self.down.contains(id) && !self.running.contains(id)) {
@@ -44,16 +45,20 @@ impl Context<'_> {
             let drain = can_drain.then(|| format!(", or run `{}`", (self.command)(&format!("broker drain {id}"))));
             steps.push(format!("broker {id} is not registered: start it{}", drain.unwrap_or_default()));
         }
+        let (are_running, have, their) = match running.as_slice() {
+            [only] => (format!("broker {only} is running"), "has", "its"),
+            _ => (format!("brokers {} are running", joined(&running)), "have", "their"),
+        };
         if !running.is_empty() && first.leader.is_some() {
-            steps.push(format!("brokers {running} run, but lag: if this lasts, see their problems and logs"));
+            steps.push(format!("{are_running}, but out of sync: if this lasts, check {their} other problems and logs"));
         } else if !running.is_empty() {
             let elect = format!("partition elect --unclean --topic {}", first.topic);
             let preview = format!("partition elect --unclean --dry-run --topic {}", first.topic);
             let (elect, preview) = ((self.command)(&elect), (self.command)(&preview));
             steps.push(format!(
-                "brokers {running} run, but have no replica that is known to be whole: first bring back any missing \
-                 log directory; see `{preview}`; if you cannot wait, `{elect}` elects the most complete one, and loses \
-                 the acknowledged records that it lacks"
+                "{are_running}, but {have} no replica that is known to hold all committed records: first bring back \
+                 any missing log directory; `{preview}` previews an unclean election; if you cannot wait, `{elect}` \
+                 elects the most complete replica, and loses the acknowledged records that it lacks"
             ));
         }
         steps.join("; ")
@@ -105,7 +110,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, context: &Cont
     if configs.get("unclean.leader.election.enable").is_some_and(|value| value == "true") {
         let command = (context.command)(&format!("config set --topic {topic} unclean.leader.election.enable=false"));
         let advice = format!("run `{command}`, unless availability matters more");
-        problems.push(problem(Risk, &subject, "an unclean leader election may lose records", advice));
+        problems.push(problem(Risk, &subject, "allows an unclean leader election, which may lose records", advice));
     }
     problems
 }
@@ -143,9 +148,9 @@ mod tests {
             partition(3, None, &[2, 3], &[2]),
         ];
         let expected = "\
-topic orders: partition 3: no leader; start brokers 2,3; but first see \"A lost disk\" in docs/operations.md if one has lost a disk
+topic orders: partition 3: no leader; start brokers 2,3; but if a broker has lost a disk, first see \"A lost disk\" in docs/operations.md
 topic orders: partition 2: below min.insync.replicas=2, so acks=all is rejected; start brokers 2,3
-topic orders: partition 1: under-replicated; start brokers 3
+topic orders: partition 1: under-replicated; start broker 3
 ";
         assert_eq!(text(&partitions, "2"), expected);
     }
@@ -153,20 +158,20 @@ topic orders: partition 1: under-replicated; start brokers 3
     #[test]
     fn only_brokers_that_do_not_run_are_to_be_started() {
         let lagging = text(&[partition(0, Some(1), &[1, 3, 4, 5], &[1])], "1");
-        let steps = "start brokers 3; broker 5 is not registered: start it; brokers 4 run,";
+        let steps = "start broker 3; broker 5 is not registered: start it; broker 4 is running,";
         assert!(lagging.contains(steps), "{lagging}");
         let movable = text(&[partition(0, Some(1), &[1, 5], &[1])], "1");
         assert!(movable.contains("broker 5 is not registered: start it, or run `broker drain 5`"), "{movable}");
         let offline = text(&[partition(0, None, &[1, 4], &[1])], "1");
-        assert!(offline.contains("no leader; brokers 1,4 run,") && !offline.contains("start"), "{offline}");
+        assert!(offline.contains("no leader; brokers 1,4 are running,") && !offline.contains("start"), "{offline}");
     }
 
     #[test]
     fn a_partition_that_waits_for_a_replica_comes_with_the_election_and_its_risk() {
         let waiting = text(&[partition(0, None, &[1, 3, 4], &[])], "2");
-        assert!(waiting.contains("no leader; start brokers 3;"), "{waiting}");
+        assert!(waiting.contains("no leader; start broker 3;"), "{waiting}");
         let election =
-            "`partition elect --unclean --topic orders` elects the most complete one, and loses the acknowledged";
+            "`partition elect --unclean --topic orders` elects the most complete replica, and loses the acknowledged";
         assert!(waiting.contains(election), "{waiting}");
     }
 
@@ -181,6 +186,6 @@ topic orders: partition 1: under-replicated; start brokers 3
     fn min_insync_replicas_is_capped_at_the_number_of_replicas() {
         assert_eq!(text(&[partition(0, Some(1), &[1], &[1])], "2"), "");
         let lagging = text(&[partition(0, Some(1), &[1, 2], &[1])], "3");
-        assert!(lagging.contains("acks=all is rejected; start brokers 2\n"), "{lagging}");
+        assert!(lagging.contains("acks=all is rejected; start broker 2\n"), "{lagging}");
     }
 }

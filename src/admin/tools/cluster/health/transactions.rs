@@ -35,10 +35,11 @@ pub async fn long_open(cluster: &mut Cluster, brokers: &[i32], max_age_ms: i64) 
             let id = transaction.transactional_id.as_str();
             let command = |verb| format!("{} -- {}", command_line(cluster, &format!("txn {verb}")), shell_word(id));
             let advice = match transaction.transaction_state.as_str() {
-                "Ongoing" => format!("let its producer end it, or give its records up with `{}`", command("terminate")),
-                _ => format!("it is decided, and waits for the partitions that `{}` lists", command("describe")),
+                "Ongoing" => format!("wait for its producer to end it, or abort it with `{}`", command("terminate")),
+                _ => format!("its commit or abort is waiting for the partitions that `{}` lists", command("describe")),
             };
-            let message = format!("has been open for more than {} s, and blocks read_committed", max_age_ms / 1000);
+            let seconds = max_age_ms / 1000;
+            let message = format!("has been open for more than {seconds} s, and blocks read_committed consumers");
             problems.push(problem(Severity::Degraded, format!("transaction {id}"), message, advice));
         }
     }
