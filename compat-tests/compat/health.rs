@@ -78,7 +78,7 @@ fn of_cluster(harness: &Harness, name: &str) -> Result<String> {
     operator.run("topic create orders -p 1 -r 2")?.ok()?;
     operator.produce()?;
     operator.run("group seek readers orders --to-earliest")?.ok()?;
-    operator.remedies("only 1 replicas")?;
+    operator.remedies("only 1 replica,")?;
     operator.finds_all_well()?;
 
     let id = cluster.nodes()[0].layout().node_id;

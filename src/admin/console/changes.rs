@@ -89,7 +89,7 @@ fn partitions(shown: &VisibleChange) -> Markup {
     let all_listed_are_visible = shown.partitions.len() == shown.change.listed.len();
     let unlisted = if all_listed_are_visible { shown.change.partitions - listed.len() } else { 0 };
     let count_of_unlisted = html! {
-        @if unlisted > 0 { div.quiet { "and " (format::number(unlisted as i64)) " others" } }
+        @if unlisted > 0 { div.quiet { "and " (format::counted(unlisted, "other")) } }
     };
     html! {
         @for it in first { div { (partition(it)) } }

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::changes::Changes;
 use crate::error::ToolError;
-use crate::report::{self, Report, note};
+use crate::report::{self, Report, counted, note};
 
 static STATE: OnceLock<Mutex<State>> = OnceLock::new();
 
@@ -79,7 +79,7 @@ fn print(progress: Progress, signal: &str, as_json: bool) {
     let report = match progress {
         Progress::Finished => return,
         Progress::Nothing => return note(error),
-        Progress::Printed(count) => return note(format!("interrupted by {signal} after {count} records")),
+        Progress::Printed(count) => return note(format!("interrupted by {signal} after {}", counted(count, "record"))),
         Progress::Changes(changes) => changes.report("done"),
         Progress::Report(report) => *report,
     };

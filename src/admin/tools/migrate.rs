@@ -22,7 +22,7 @@ use crate::configs::{self, Resource};
 use crate::error::ToolError;
 use crate::options::ClusterCommand;
 use crate::partition::state::{self, PartitionState};
-use crate::report::{Report, lines};
+use crate::report::{Report, counted, lines};
 use finding::{Finding, Severity};
 
 /// The commands of `ottla migrate`.
@@ -88,7 +88,8 @@ impl ClusterCommand for Migrate {
 
         let is_ready = findings.iter().all(|finding| finding.severity != Severity::Obstacle);
         let verdict = if is_ready { "ready" } else { "not ready" };
-        let text = lines(&findings) + &format!("{verdict} to migrate: {brokers} brokers, {topics} topics\n");
+        let size = format!("{}, {}", counted(brokers, "broker"), counted(topics, "topic"));
+        let text = lines(&findings) + &format!("{verdict} to migrate: {size}\n");
         Ok(Report::new(text, &MigrationCheck { is_ready, brokers, topics, findings }).failed_if(!is_ready))
     }
 }

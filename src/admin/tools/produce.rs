@@ -20,7 +20,7 @@ use crate::connect::connect;
 use crate::error::ToolError;
 use crate::escapes::unescape;
 use crate::options::{self, Options, Run};
-use crate::report::Report;
+use crate::report::{Report, counted};
 use encoders::SubjectArgs;
 use lines::LineReader;
 use rest::Rest;
@@ -113,8 +113,8 @@ impl Run for ProduceArgs {
         let delivery = sender.run(source, stop).await;
         let rest = delivery.failure.is_some().then(|| Rest::of(&delivery));
         let partitions: Vec<_> = delivery.written.into_iter().map(produced).collect();
-        let records = partitions.iter().map(|partition| partition.records).sum();
-        let mut text = format!("{}: {records} records written\n", self.topic);
+        let records: u64 = partitions.iter().map(|partition| partition.records).sum();
+        let mut text = format!("{}: {} written\n", self.topic, counted(records, "record"));
         text.extend(rest.as_ref().map(Rest::text));
         let error = delivery.failure.map(|(error, line)| match line {
             Some(line) => error.context(format!("line {line} is refused")),

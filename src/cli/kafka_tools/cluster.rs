@@ -43,7 +43,8 @@ impl Cub {
             }
         };
         let outcome = host::task::timeout(Duration::from_secs(seconds.into()), waiting).await;
-        outcome.map_err(|_| anyhow!("expected {brokers} brokers within {seconds} s: {state}"))?
+        let noun = if brokers == 1 { "broker" } else { "brokers" };
+        outcome.map_err(|_| anyhow!("expected {brokers} {noun} within {seconds} s: {state}"))?
     }
 }
 

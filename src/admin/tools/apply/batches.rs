@@ -86,7 +86,8 @@ fn batch_length(outcomes: &[Outcome]) -> usize {
 fn show_progress(done: usize, total: usize, is_dry_run: bool) {
     if stderr().is_terminal() {
         let verb = if is_dry_run { "checked" } else { "made" };
-        report::progress(&format!("{}, {done} of {total} changes {verb}", bar((done * 100 / total) as i64)));
+        let all = report::counted(total, "change");
+        report::progress(&format!("{}, {done} of {all} {verb}", bar((done * 100 / total) as i64)));
     }
 }
 

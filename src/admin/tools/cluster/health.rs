@@ -27,7 +27,7 @@ use crate::connect::command_line;
 use crate::error::ToolError;
 use crate::partition::low_throttle::low_throttle;
 use crate::partition::state::{self, PartitionState};
-use crate::report::{Report, lines};
+use crate::report::{Report, counted, lines};
 use crate::time::parse_duration;
 use crate::txn::hanging::MIN_AGE_MS;
 pub use clients::{BusyClient, GroupWarning, busiest_clients, group_warnings, refusals};
@@ -86,7 +86,7 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
     cluster.accept_partial_results();
     let mut health = examine(cluster, args).await?;
     let text: String = match health.problems.as_slice() {
-        [] => format!("healthy: {} brokers, {} partitions\n", health.brokers, health.partitions),
+        [] => format!("healthy: {}, {}\n", counted(health.brokers, "broker"), counted(health.partitions, "partition")),
         problems => lines(problems.iter().filter(|problem| !problem.is_summed_up())),
     };
     let warnings = lines(health.warnings.iter().map(|warning| format!("warning: {warning}")));

@@ -8,7 +8,7 @@ use crate::changes::Changes;
 use crate::connect::command_line;
 use crate::error::{self, ToolError};
 use crate::partition::state;
-use crate::report::{Report, note};
+use crate::report::{Report, counted, note};
 use crate::{broker, rights};
 
 /// The options of `ottla cluster unregister`.
@@ -39,7 +39,8 @@ async fn try_unregister(cluster: &mut Cluster, args: &UnregisterArgs) -> Result<
     let replicas = partitions.iter().filter(|partition| partition.replicas.contains(&id)).count();
     if replicas > 0 {
         let drain = command_line(cluster, &format!("broker drain {id}"));
-        note(format!("warning: broker {id} has replicas of {replicas} partitions; `{drain}` moves them"));
+        let them = if replicas == 1 { "it" } else { "them" };
+        note(format!("warning: broker {id} has {}; `{drain}` moves {them}", counted(replicas, "replica")));
     }
     if !args.dry_run {
         let response = cluster.call(&UnregisterBrokerRequest::default().with_broker_id(BrokerId(id))).await?;

@@ -10,7 +10,7 @@ use storage::dirs::LOCK_FILE;
 use storage::verify::{LogCheck, LogDirCheck, Problem};
 
 use crate::error::ToolError;
-use crate::report::{Report, lines, progress};
+use crate::report::{Report, counted, lines, progress};
 
 /// The output of `ottla log verify`.
 #[derive(Debug, Serialize)]
@@ -60,7 +60,7 @@ pub fn verify(dir: &Path, metadata_check: MetadataCheck) -> Result<Report, ToolE
     let has_terminal = stderr().is_terminal();
     for (logs_done, log) in check.logs.iter().enumerate() {
         if has_terminal {
-            progress(&format!("{logs_done} of {} logs, {} MiB", check.logs.len(), verification.bytes >> 20));
+            progress(&format!("{logs_done} of {}, {} MiB", counted(check.logs.len(), "log"), verification.bytes >> 20));
         }
         match check_log(&check, log, metadata_check) {
             Ok(result) => {
@@ -77,7 +77,7 @@ pub fn verify(dir: &Path, metadata_check: MetadataCheck) -> Result<Report, ToolE
         progress("");
     }
     let text = match verification.problems.as_slice() {
-        [] => format!("no problems in {} logs ({} MiB)\n", verification.logs, verification.bytes >> 20),
+        [] => format!("no problems in {} ({} MiB)\n", counted(verification.logs, "log"), verification.bytes >> 20),
         problems => lines(problems.iter().map(|problem| format!("{}: {}", problem.path, problem.message))),
     };
     let has_problems = !verification.problems.is_empty();

@@ -118,7 +118,10 @@ fn judge(formats: &Results<Option<u8>>) -> Vec<Finding> {
         findings.push(Finding::obstacle(format!("topic {topic}"), format!("partition {}: {message}", joined(indexes))));
     }
     for (reason, partitions) in unchecked {
-        let which = format!("{} partitions, such as {}", partitions.len(), partitions[0]);
+        let which = match partitions.len() {
+            1 => format!("partition {}", partitions[0]),
+            count => format!("{count} partitions, such as {}", partitions[0]),
+        };
         let message = format!("not fetched from {which}, because {reason}: --config on each broker checks the files");
         findings.push(Finding::note("message formats", message));
     }

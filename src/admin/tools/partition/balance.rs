@@ -27,7 +27,7 @@ use super::plan::{Brokers, Move};
 use super::state::{self, PartitionState};
 use crate::connect::command_line;
 use crate::error::ToolError;
-use crate::report::{DRY_RUN, Report, Table, lines, note};
+use crate::report::{DRY_RUN, Report, Table, counted, lines, note};
 use crate::traffic::{self, TrafficScope, format_rate};
 use planner::{Partition, Tolerance};
 
@@ -149,10 +149,12 @@ pub async fn run(cluster: &mut Cluster, args: &BalanceArgs) -> Result<Report, To
         }
     }
     let table = table(&brokers, args.traffic);
-    let mut summary =
-        format!("{bytes_to_copy} bytes to copy, {} leaders {outcome}", elections.len() - failed_elections.len());
+    let leaders = counted(elections.len() - failed_elections.len(), "leader");
+    let mut summary = format!("{bytes_to_copy} bytes to copy, {leaders} {outcome}");
     if let Some(count @ 1..) = too_young {
-        summary += &format!("\n{count} partitions stay put: their rates have been measured for less than a minute");
+        let stay_put =
+            if count == 1 { "partition stays put: its rate has" } else { "partitions stay put: their rates have" };
+        summary += &format!("\n{count} {stay_put} been measured for less than a minute");
     }
     let caveat = if moved.has_failures() { "some moves failed, so this is only what was planned:\n" } else { "" };
     let end = if args.execute.dry_run { DRY_RUN.to_owned() } else { lines(&failed_elections) };

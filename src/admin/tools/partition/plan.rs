@@ -110,7 +110,9 @@ pub fn relocate(
         if count > usable {
             let name = partition.name();
             let closed: String = hosts.closed.iter().map(|(id, why)| format!("; broker {id} {why}")).collect();
-            return Err(format!("{name} needs {count} brokers for its replicas, but there are {usable}{closed}"));
+            let needed = crate::report::counted(count, "broker");
+            let verb = if usable == 1 { "is" } else { "are" };
+            return Err(format!("{name} needs {needed} for its replicas, but there {verb} {usable}{closed}"));
         }
         // Remove excess replicas, the least useful first. Among equally useful replicas, remove the last, so that the
         // preferred leader stays.
@@ -245,7 +247,7 @@ mod tests {
         assert_eq!(to(&plan), [[1, 2], [2, 4], [4, 1]]);
         let error =
             relocate(&partitions, &partitions, &brokers(&[(1, "")]), &BTreeSet::from([2, 3]), None).unwrap_err();
-        assert_eq!(error, "orders-0 needs 2 brokers for its replicas, but there are 1");
+        assert_eq!(error, "orders-0 needs 2 brokers for its replicas, but there is 1");
     }
 
     #[test]

@@ -148,7 +148,8 @@ impl Round {
             }
             let percent =
                 sum(|it| it.verification.checked_bytes) / (sum(|it| it.verification.total_bytes) / 100).max(1);
-            show(&format!("{} checked, {checking} replicas left, {repairing} in repair", bar(percent.clamp(0, 100))));
+            let left = report::counted(checking, "replica");
+            show(&format!("{} checked, {left} left, {repairing} in repair", bar(percent.clamp(0, 100))));
             host::task::sleep(POLL).await;
         }
     }

@@ -59,7 +59,10 @@ pub async fn find(
     if !is_complete && !open.is_empty() {
         // Report none of them. A coordinator that has not responded may be about to commit one, and aborting that
         // transaction would break its atomicity.
-        let what = format!("whether {} old transactions are hanging", open.len());
+        let what = match open.len() {
+            1 => "whether 1 old transaction is hanging".to_owned(),
+            count => format!("whether {count} old transactions are hanging"),
+        };
         cluster.missing().add_entries(what, &"not all coordinators responded");
         open.clear();
     }

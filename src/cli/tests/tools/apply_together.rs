@@ -198,6 +198,6 @@ rules: [{name: safe, topics: '*', min_replicas: 3, min_isr: 2}]
 ",
     );
     let said = shell.ok("ottla run --apply production.yaml -- sh -ec 'echo x | ottla produce t; ottla topic create u'");
-    assert!(said.contains("t: 1 records written") && said.matches("left out").count() == 3, "{said}");
+    assert!(said.contains("t: 1 record written") && said.matches("left out").count() == 3, "{said}");
     shell.running.stop().await.unwrap();
 }

@@ -142,13 +142,13 @@ async fn patterns_select_topics_on_the_command_line_only() {
 async fn files_may_be_pipes_and_come_from_any_editor() {
     let shell = Shell::start(&[("num.partitions", "2")]).await;
     assert_eq!(shell.ok(r"ottla produce t -p 0 --file <(printf 'a\rb\r\nc\r')"), "t: 3 records written\n");
-    assert_eq!(shell.ok("echo d | ottla produce t -p 1 --file -"), "t: 1 records written\n");
+    assert_eq!(shell.ok("echo d | ottla produce t -p 1 --file -"), "t: 1 record written\n");
     shell.write("offsets.csv", "\u{feff}g,t,0,2\rg,t,1,1\r");
     assert_eq!(shell.ok("ottla group seek g --from-file - --export < offsets.csv"), "t,0,2\nt,1,1\n");
     shell.write("trim.json", "\u{feff}{\"partitions\": [{\"topic\": \"t\", \"partition\": 0, \"offset\": 1}]}");
     assert_eq!(shell.ok("ottla topic trim --offset-json-file <(cat trim.json) 2> notes"), "t-0: trimmed\n");
     shell.write("dump.json", "\u{feff}{\"value\": \"e\"}\r\n");
-    assert_eq!(shell.ok("ottla produce t --from-json < dump.json"), "t: 1 records written\n");
+    assert_eq!(shell.ok("ottla produce t --from-json < dump.json"), "t: 1 record written\n");
     shell.fails("ottla group seek g t --by-duration P1M", "no months");
     shell.running.stop().await.unwrap();
 }

@@ -10,7 +10,7 @@ async fn only_obstacles_fail_the_check() {
         .until("ottla migrate check", |output| output.contains("note: topic orders: no effect: compression.lz4.level"));
     let output = shell.ok("ottla migrate check");
     assert!(output.contains("note: broker 1: no effect: num.io.threads"), "{output}");
-    assert!(output.ends_with("\nready to migrate: 1 brokers, 1 topics\n"), "{output}");
+    assert!(output.ends_with("\nready to migrate: 1 broker, 1 topic\n"), "{output}");
 
     let dormant = "listener.name.plaintext.plain.sasl.jaas.config";
     shell.ok(&format!("ottla config set --broker 1 {dormant}=hidden"));

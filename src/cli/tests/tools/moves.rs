@@ -58,7 +58,7 @@ async fn a_throttle_that_is_too_low_is_reported_and_can_be_raised_during_the_mov
     let start = "ottla partition move --topic busy --broker-list 2 --throttle 1KiB";
     shell.until(&format!("{start} --dry-run --json"), |it| it.contains(r#""warnings":["with a throttle of 1.0 KiB/s"#));
     let plan = shell.ok("ottla cluster balance --traffic");
-    assert!(plan.starts_with("nothing to move") && plan.contains("1 partitions stay put"), "{plan}");
+    assert!(plan.starts_with("nothing to move") && plan.contains("1 partition stays put"), "{plan}");
     assert!(shell.ok(&format!("{start} --no-wait")).contains("MiB` is enough"));
     shell.until("ottla cluster health", |it| it.contains("run `ottla partition move --throttle "));
 

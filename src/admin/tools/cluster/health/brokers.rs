@@ -7,6 +7,7 @@ use super::problem::Severity::{Degraded, Outage, Risk};
 use super::problem::{Problem, problem};
 use super::topics::{BELOW_MIN_ISR, UNDER_REPLICATED};
 use crate::partition::state::PartitionState;
+use crate::report::counted;
 
 /// Returns the problem of a broker that is down, with its consequences. `command` makes a command line.
 pub fn down(
@@ -49,7 +50,7 @@ pub fn down(
 /// Returns the problem of a broker that does not respond although it is not fenced.
 pub fn silent(id: i32, error: &ClientError, partitions: &[PartitionState]) -> Problem {
     let led = partitions.iter().filter(|partition| partition.leader == Some(id)).count();
-    let message = format!("does not respond, and leads {led} partitions: {error}");
+    let message = format!("does not respond, and leads {}: {error}", counted(led, "partition"));
     let severity = if led > 0 { Outage } else { Degraded };
     problem(severity, format!("broker {id}"), message, "check its log and its connection")
 }

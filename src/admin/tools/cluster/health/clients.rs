@@ -7,6 +7,7 @@ use sorting::Order as _;
 use wire::own_fields::{self, BusiestClients, GroupWarnings, OwnField};
 
 use super::problem::{Problem, Severity, problem};
+use crate::report::counted;
 
 /// A group that needs attention.
 #[derive(Debug, Serialize)]
@@ -125,7 +126,7 @@ pub async fn group_warnings(cluster: &mut Cluster, brokers: &[i32]) -> Vec<Group
     for (id, told) in ask::<GroupWarnings>(cluster, brokers, "the warnings about the groups").await {
         warnings.extend(told.warnings.into_iter().map(GroupWarning::new));
         if told.omitted > 0 {
-            let what = format!("{} further warnings about the groups of broker {id}", told.omitted);
+            let what = format!("{} about the groups of broker {id}", counted(told.omitted, "further warning"));
             cluster.missing().add_detail(what, &"there are too many");
         }
     }

@@ -4,6 +4,7 @@ use client::protocol::joined;
 
 use super::problem::{Problem, Severity, problem};
 use crate::cluster::quorum::{Quorum, QuorumNode, Role};
+use crate::report::counted;
 
 /// The fewest voters that tolerate a failure.
 const ENOUGH_VOTERS: usize = 3;
@@ -20,7 +21,9 @@ pub fn problems(quorum: &Quorum, command: &dyn Fn(&str) -> String) -> Vec<Proble
     let lagging = voters.filter(|voter| voter.lag_ms.is_none_or(|lag| lag > MAX_VOTER_LAG_MS));
     let problem = |voter: &QuorumNode| {
         let message = match voter.lag_ms {
-            Some(lag_ms) => format!("is {} records behind, and was last caught up {} s ago", voter.lag, lag_ms / 1000),
+            Some(lag_ms) => {
+                format!("is {} behind, and was last caught up {} s ago", counted(voter.lag, "record"), lag_ms / 1000)
+            }
             None => "has not caught up since the active controller was elected".to_owned(),
         };
         problem(

@@ -9,6 +9,7 @@ use super::problem::{Problem, problem};
 use crate::configs::{self, Configs};
 use crate::connect::command_line;
 use crate::partition::state::PartitionState;
+use crate::report::counted;
 
 /// The number of topics that one warning names.
 const MAX_NAMED: usize = 10;
@@ -77,7 +78,7 @@ fn too_few_replicas(
     command: &dyn Fn(&str) -> String,
 ) -> Problem {
     let (name, expected) = (topic.name(), topic.expected_replicas(brokers));
-    let message = format!("only {present} replicas, although there are {brokers} brokers");
+    let message = format!("only {}, although there are {brokers} brokers", counted(present, "replica"));
     let mut advice =
         format!("run `{}`", command(&format!("partition move --topic {name} --replication-factor {expected}")));
     if !low_settings.is_empty() {
@@ -143,7 +144,7 @@ mod tests {
         let topics =
             [("__consumer_offsets", 1, "1"), ("_schemas", 2, "1"), ("a", 1, "1"), ("b", 1, "1"), ("c", 2, "1")];
         expect![[r#"
-            topic __consumer_offsets: only 1 replicas, although there are 3 brokers; run `partition move --topic __consumer_offsets --replication-factor 3`; also set offsets.topic.replication.factor=3 in the brokers' configuration files, for internal topics created later
+            topic __consumer_offsets: only 1 replica, although there are 3 brokers; run `partition move --topic __consumer_offsets --replication-factor 3`; also set offsets.topic.replication.factor=3 in the brokers' configuration files, for internal topics created later
             topic _schemas: only 2 replicas, although there are 3 brokers; run `partition move --topic _schemas --replication-factor 3`; also set offsets.topic.replication.factor=3 in the brokers' configuration files, for internal topics created later
             warning: 2 topics: only one replica among 3 brokers, so a lost disk loses their records; run `partition move --topic=a --topic=b --replication-factor 3`; new topics get default.replication.factor
         "#]].assert_eq(&text(3, &topics));
