@@ -1,7 +1,8 @@
 //! The *claim*: a record in `__remote_log_metadata` that says which remote store belongs to this cluster.
 //!
-//! Apache Kafka stops reading at a record of an unknown type, but it skips the records of partitions that it does not
-//! host. So a claim is encoded as a `RemotePartitionDeleteMetadataRecord` for a topic that does not exist.
+//! A claim cannot have its own record type, because Apache Kafka stops reading the topic at an unknown type. But Kafka
+//! ignores records about partitions that it does not host. So a claim is encoded as a
+//! `RemotePartitionDeleteMetadataRecord` for a topic that does not exist.
 
 use bytes::{Bytes, BytesMut};
 use model::{NodeId, PartitionIndex, Timestamp, Uuid};
@@ -13,8 +14,8 @@ use crate::records::{RemotePartitionDeleteMetadataRecord, TopicIdPartitionEntry}
 const FRAME: [u8; 3] = [FRAME_VERSION as u8, PARTITION_DELETE as u8, 0];
 const NAME: &str = "__ottla_store";
 
-/// States that the cluster's store is the one that is marked with this id. If there are several claims, the first one
-/// counts.
+/// A metadata record that says which remote store is the cluster's: the store that has the object `ottla-store-ID` with
+/// this id. If several brokers write such a record, the first one counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreClaim(pub Uuid);
 

@@ -50,8 +50,8 @@ impl LocalSegments {
         let is_due = |segment: &&SealedSegment| {
             following -= segment.size;
             let age = now.ms_since(segment.max_timestamp);
-            // A segment with a timestamp in the future is due at once. Otherwise it could stay on the disk
-            // indefinitely.
+            // A segment with a timestamp in the future is due for upload at once. Waiting for it to become old enough
+            // could keep it on the disk indefinitely.
             let by_time = lag.ms >= 0 && (age < 0 || age >= lag.ms);
             let by_size = u64::try_from(lag.bytes).is_ok_and(|limit| following >= limit);
             segment.next_offset <= self.last_stable_offset && (by_time || by_size)

@@ -6,8 +6,9 @@
 //! After an unclean election, the store may have segments whose records are not in the log (see [`lost_history`]). They
 //! may be the only copy of acknowledged records, so they are also kept until their retention ends.
 //!
-//! An unfinished upload stays until its retention ends too, as in Kafka. It only *looks* abandoned: this cluster may be
-//! a clone that was started from a disk snapshot, and the original may have finished that upload since the snapshot.
+//! An unfinished upload also stays until its retention ends, as in Kafka, because it may only *look* abandoned. This
+//! cluster may be a clone, started from a disk snapshot, that shares the store with the original cluster. The original
+//! may have finished the upload since the snapshot, and need its objects.
 
 use std::sync::Arc;
 
@@ -18,8 +19,8 @@ use crate::lineage::{Lineage, LiveSegment};
 use crate::segment::{SegmentMetadata, SegmentState};
 use crate::segments::RemoteSegments;
 
-/// The state of the leader's log. Read it before the [`RemoteSegments`] that it is compared with. That order ensures
-/// that the remote segments include every segment that has already been deleted from the disk.
+/// The state of the leader's log. Read it first, and the [`RemoteSegments`] second. In the opposite order, a segment
+/// could be uploaded and deleted from the disk between the two reads, and would seem to be in neither tier.
 #[derive(Clone, Debug)]
 pub struct LeaderLog {
     /// Its leader epochs.
@@ -30,7 +31,8 @@ pub struct LeaderLog {
     pub start: Offset,
     /// The first offset on the disk; not below `start`.
     pub local_start: Offset,
-    /// True if all replicas are in the ISR. No election can then bring back a log with different leader epochs.
+    /// True if all replicas are in the ISR. They then agree with the leader's log, so no election can bring back a
+    /// diverged log that needs other remote segments.
     pub is_fully_replicated: bool,
 }
 
@@ -44,16 +46,17 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Returns true if a segment is too old, or if the `newer_bytes` that would remain without it still reach
-    /// `retention.bytes`.
+    /// Returns true if retention has ended for a segment: either it is older than `retention.ms`, or the data after it
+    /// (`newer_bytes`) amounts to at least `retention.bytes`.
     fn is_due(self, segment: &SegmentMetadata, newer_bytes: u64, now: Timestamp) -> bool {
         let by_time = self.ms >= 0 && now.ms_since(segment.max_timestamp) > self.ms;
         by_time || u64::try_from(self.bytes).is_ok_and(|limit| newer_bytes >= limit)
     }
 }
 
-/// Returns the log start offset after retention. The result also moves past segments that an earlier leader deleted
-/// without this replica noticing. `only_local_size` is the size of the segments that were not uploaded.
+/// Returns the offset to which retention raises the log start offset. If an earlier leader has deleted remote segments
+/// without this replica noticing, the result is past those too. `only_local_size` is the size of the segments that have
+/// not been uploaded.
 pub fn retained_start(
     segments: &RemoteSegments,
     log: &LeaderLog,
@@ -66,8 +69,8 @@ pub fn retained_start(
     }
     let live: Vec<LiveSegment> = segments.live_from(&log.lineage, log.start).collect();
     let first_stored = live.first().map_or(log.local_start, |first| first.first_offset.min(log.local_start));
-    // Skip only offsets that were deleted on purpose. If the metadata has no record of some offsets, it may have been
-    // lost, and may yet be restored.
+    // The first offsets of the log may be in neither tier. Move the start past them only if the metadata shows that
+    // they were deleted. Otherwise their metadata may have been lost, and may yet be restored.
     let mut start = first_stored.min(segments.deleted_end()).max(log.start);
     let mut remaining = only_local_size + live.iter().map(used_size).sum::<u64>();
     for segment in &live {
@@ -120,8 +123,8 @@ pub fn deletable(
     let undeleted = segments.all().filter(|segment| segment.state != SegmentState::DeleteStarted);
     let mut lost = undeleted.filter(|segment| is_outside_log(segment, log)).rev().peekable();
     if log.is_fully_replicated && lost.peek().is_some() {
-        // Treat the lost segments as older than the whole log. Their size then never causes retention to delete a
-        // record of the log.
+        // For `retention.bytes`, treat the segments that share no record with the log as older than the whole log. They
+        // then expire first, and their size never causes a record of the log to be deleted.
         let live = segments.live_from(&log.lineage, log.start);
         let mut newer_bytes = only_local_size + live.map(|segment| used_size(&segment)).sum::<u64>();
         for segment in lost {
@@ -156,8 +159,8 @@ fn is_deletable(segment: &SegmentMetadata, log: &LeaderLog) -> bool {
     !is_of_later_leader && segment.end_offset < log.start
 }
 
-/// Returns true if the segment covers offsets for which the log knows no leader epoch, so that the two cannot be
-/// compared. This happens, for example, after the log has lost its `leader-epoch-checkpoint`.
+/// Returns true if we cannot tell whether the segment belongs to the log, because the log knows no leader epoch for
+/// some of the segment's offsets. This happens, for example, after the log has lost its `leader-epoch-checkpoint`.
 fn is_of_unknown_lineage(segment: &SegmentMetadata, log: &LeaderLog) -> bool {
     let first = segment.start_offset.max(log.start);
     first <= segment.end_offset
@@ -165,8 +168,8 @@ fn is_of_unknown_lineage(segment: &SegmentMetadata, log: &LeaderLog) -> bool {
         && log.lineage.last_shared(segment).is_none()
 }
 
-/// Estimates the size of the part of a segment from `first_offset` to `last_offset`. Records that are in two
-/// overlapping segments are then counted only once.
+/// Estimates the size of the part of a segment from `first_offset` to `last_offset`. Summing whole segments instead
+/// would count records twice where segments overlap.
 fn used_size(segment: &LiveSegment) -> u64 {
     let count = |first: Offset, last: Offset| (last.0 - first.0) as u128 + 1;
     let whole = count(segment.metadata.start_offset, segment.metadata.end_offset);

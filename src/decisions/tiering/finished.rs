@@ -1,5 +1,5 @@
-//! An index of the finished segments by their offsets. A search stays cheap even if the segments differ widely in
-//! length.
+//! An index of the completely uploaded segments by their offsets. A search stays cheap even if the segments differ
+//! widely in length.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,8 @@ use crate::segment::SegmentMetadata;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Finished {
     starts: BTreeSet<(Offset, Uuid)>,
-    /// The same entries as `starts`, grouped by [`length_class`]. A search looks back in each group only as far as that
-    /// group's length, so one long segment does not widen the search among the short ones.
+    /// The same entries as `starts`, grouped by segment length ([`length_class`]). This keeps the search for an offset
+    /// narrow: in the group of segments with up to 1,024 offsets, it looks only at those that start in the last 1,024.
     classes: BTreeMap<u64, BTreeSet<(Offset, Uuid)>>,
 }
 

@@ -60,8 +60,8 @@ impl Lineage {
         within.map(|(epoch, (from, _))| (*epoch, first.max(*from))).collect()
     }
 
-    /// Returns the segment's last offset that belongs to the log's history. All earlier offsets of the segment then
-    /// belong to that history too.
+    /// Returns the last offset at which the segment and the log agree, judging by their leader epochs. They agree at
+    /// all earlier offsets of the segment too.
     pub(crate) fn last_shared(&self, segment: &SegmentMetadata) -> Option<Offset> {
         let later = segment.later_epoch.map(|epoch| (epoch, segment.end_offset, segment.end_offset));
         let shared = segment.epoch_ranges().chain(later).filter_map(|(epoch, first, last)| {

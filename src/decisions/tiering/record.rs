@@ -49,8 +49,8 @@ pub struct SegmentUpdate {
 /// A record that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// The type or the version is unknown. A later release may have written the record, so the reader cannot know what
-    /// it would miss by skipping it.
+    /// The record's type or version is unknown, perhaps because a later release wrote it. Skipping the record is not
+    /// safe, because it may change a segment.
     #[error("the record type {key} in version {version} is unknown")]
     Unknown {
         /// The record type.
@@ -133,9 +133,9 @@ impl Record {
     }
 }
 
-/// Returns the bytes that select the partition of [`METADATA_TOPIC`] for a partition's records
-/// (`RemoteLogMetadataTopicPartitioner`). They are used like a record key. Their value is Java's `Objects.hash` of the
-/// two halves of the topic id and the partition index.
+/// Returns the key that decides which partition of [`METADATA_TOPIC`] holds the metadata of a tiered partition
+/// (`RemoteLogMetadataTopicPartitioner`). The key is Java's `Objects.hash` of the two halves of the topic id and the
+/// partition index. It is hashed like a record key.
 pub fn partitioning_key(topic: TopicId, partition: PartitionIndex) -> [u8; 4] {
     let (high, low) = topic.0.as_u64_pair();
     let fold = |half: u64| (half ^ (half >> 32)) as u32;

@@ -71,8 +71,9 @@ pub struct SegmentMetadata {
     pub event_timestamp: Timestamp,
     /// Its leader epochs in rising order, each with its first offset in this segment.
     pub leader_epochs: Vec<(LeaderEpoch, Offset)>,
-    /// The leader epoch of the uploader's last committed record, if that epoch is later than the segment's own epochs.
-    /// Any log that has this epoch has the whole segment in its history. Apache Kafka does not write this field.
+    /// The leader epoch of the last committed record on the uploading broker, if that epoch is later than the segment's
+    /// own epochs. The epoch's records follow the segment, so the whole segment belongs to any log that has this epoch.
+    /// Apache Kafka does not write this field.
     pub later_epoch: Option<LeaderEpoch>,
     /// The size of its `.log` file in bytes, before any compression by the store.
     pub size: u64,

@@ -11,8 +11,8 @@ use crate::lineage::{Lineage, LiveSegment};
 use crate::record::Record;
 use crate::segment::{SegmentMetadata, SegmentState};
 
-/// What a broker found when it looked for a segment in its own store. The broker that uploaded the segment may have
-/// been configured with a different store.
+/// Whether this broker found a remote segment in the store. The metadata alone does not prove that the segment is
+/// there: the broker that uploaded it may have been configured with a different store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sighting {
     /// The store has the segment.
@@ -21,8 +21,8 @@ pub enum Sighting {
     Absent(Timestamp),
 }
 
-/// All segments of a partition that may have objects in the store. They can overlap, because each replica rolls its
-/// segments at its own offsets.
+/// All segments of a partition that may have objects in the store. Segments that different leaders have uploaded can
+/// overlap, because each replica rolls its segments at its own offsets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RemoteSegments {
     by_end: BTreeMap<(Offset, Uuid), Arc<SegmentMetadata>>,
@@ -98,8 +98,7 @@ impl RemoteSegments {
         self.sightings.retain(|_, sighting| *sighting != Sighting::Present);
     }
 
-    /// Returns the last time at which this broker failed to find the segment in its store, unless it has found the
-    /// segment since.
+    /// If this broker's latest lookup did not find the segment in the store, returns the time of that lookup.
     pub fn absent_at(&self, segment: &SegmentMetadata) -> Option<Timestamp> {
         match self.sightings.get(&segment.id.id)? {
             Sighting::Present => None,
@@ -142,8 +141,8 @@ impl RemoteSegments {
         self.all().filter(|it| it.state != SegmentState::CopyStarted).map(|it| it.size).sum()
     }
 
-    /// Returns the finished segments that have a record of `epoch` at `offset`. This is for a follower that knows no
-    /// leader epochs yet. The records after `offset` in these segments may belong to a different history.
+    /// Returns the finished segments that have a record of `epoch` at `offset`. A follower that knows no leader epochs
+    /// yet uses this to find a segment of its leader's log. After `offset`, these segments may diverge from that log.
     pub fn holding(&self, epoch: LeaderEpoch, offset: Offset) -> impl Iterator<Item = &Arc<SegmentMetadata>> {
         self.finished_around(offset).filter(move |it| it.epoch_at(offset) == Some(epoch))
     }
@@ -169,12 +168,13 @@ impl RemoteSegments {
         })
     }
 
-    /// Returns the offset up to which the log needs no more uploads (`highestOffsetInRemoteStorage`): the store has
+    /// Returns the offset up to which the log needs no more uploads (`highestOffsetInRemoteStorage`). The store has
     /// every record from `local_start` to that offset. If the store lacks the record at `local_start`, the result is
-    /// the last uploaded offset below it. `local_start` must not be below the log start offset.
+    /// the last uploaded offset below `local_start`. `local_start` must not be below the log start offset.
     ///
-    /// A segment counts only if its last record belongs to the log. A follower can start only at the end of such a
-    /// segment. So a replica must keep all records after the last such segment, in case it becomes the leader.
+    /// A remote segment counts only if its last record belongs to the log. The reason is that a new follower can start
+    /// only at the end of such a segment, and must fetch all later records from the leader's disk. Any replica may
+    /// become the leader, so each must keep those later records.
     pub fn highest_offset(&self, lineage: &Lineage, local_start: Offset) -> Option<Offset> {
         let first_missing = self.whole_end(lineage, local_start, |segment| self.absent_at(segment).is_none());
         if first_missing > local_start || self.find(lineage, local_start.plus(-1)).is_some() {
@@ -192,7 +192,8 @@ impl RemoteSegments {
         self.whole_end(lineage, local_start, |segment| self.is_seen(segment))
     }
 
-    /// Returns the segments with records of the log from `offset` on that this broker has not seen in its store.
+    /// Returns the remote segments that this broker has yet to find in the store. Considers only segments whose last
+    /// record belongs to the log, and is at or after `offset`.
     pub fn unseen(&self, lineage: &Lineage, offset: Offset) -> impl Iterator<Item = Arc<SegmentMetadata>> {
         let live = self.live_around(lineage, offset).chain(self.live_above(lineage, offset));
         live.filter(is_whole).map(|it| it.metadata).filter(|segment| !self.is_seen(segment))
