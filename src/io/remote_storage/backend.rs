@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::StoreError;
 
-/// Returns how long a store may be silent while it handles `bytes`: `timeout`, plus a tenth of `timeout` for each MiB.
+/// Returns the timeout for a request that transfers `bytes`: `timeout`, plus a tenth of `timeout` for each MiB.
 pub(crate) fn time_for(timeout: Duration, bytes: u64) -> Duration {
     timeout.saturating_add((timeout / 10).saturating_mul((bytes >> 20) as u32))
 }

@@ -25,7 +25,8 @@ pub(crate) struct BucketStore {
     store: Arc<dyn ObjectStore>,
     /// The attributes of new objects.
     attributes: Attributes,
-    /// Set only for S3, the only store that keeps the parts of an unfinished upload forever and can list them.
+    /// Cleans up unfinished multipart uploads. It is set only for S3, because no other store both keeps their parts
+    /// forever and can list them.
     unfinished: Option<s3::UnfinishedUploads>,
     /// The secrets that must be removed from error messages.
     secrets: Vec<String>,
@@ -118,8 +119,8 @@ impl Backend for BucketStore {
         let count = paths.len();
         let paths = futures_util::stream::iter(paths.into_iter().map(Ok)).boxed();
         let results: Vec<_> = self.store.delete_stream(paths).collect().await;
-        // If a bulk request fails as a whole, there is only one result. "Not found" then does not mean that the objects
-        // are gone.
+        // "Not found" for a single object means that the object is already gone. But if the bulk request fails as a
+        // whole, there is only one result, and its "not found" says nothing about the objects.
         let is_of_each = results.len() == count;
         let mut errors = results.into_iter().filter_map(Result::err).map(|error| self.error(error));
         errors.find(|error| !(is_of_each && error.kind == ErrorKind::Missing)).map_or(Ok(()), Err)

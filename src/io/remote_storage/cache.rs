@@ -135,8 +135,8 @@ impl Cache {
         })
     }
 
-    /// Starts the download of a piece that may be read soon. Such pieces get at most half of the memory and half of the
-    /// connections. Otherwise many readers would evict each other's pieces before those are read.
+    /// Starts to download a piece of a segment that may be read soon. Read-ahead gets at most half of the cache's
+    /// memory and half of its connections. Otherwise, with many readers, pieces would be evicted before they are read.
     pub(crate) fn read_ahead(self: &Arc<Self>, key: Key, bytes: u64, download: impl FnOnce() -> Download) {
         let mut state = self.state.lock();
         let has_room = state.ahead + bytes <= self.capacity / 2 && state.downloads() < MAX_RUNNING / 2;

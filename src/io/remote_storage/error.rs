@@ -1,6 +1,7 @@
 //! Why a store cannot be opened, and why a call to it failed.
 
-/// What is kept of each end of a long message. The start has the object, and the end has the cause.
+/// A long error message is cut in the middle, and keeps this many bytes at each end. Its start names the object, and
+/// its end gives the cause.
 const KEPT_BYTES: usize = 2 << 10;
 
 /// The configuration names a store that cannot be used.

@@ -1,5 +1,6 @@
-//! Stores objects as files in a folder. Unlike the local store of `object_store`, this one goes through `host` and
-//! syncs what it writes. The sync is needed because the local segment may be deleted once the upload has succeeded.
+//! Stores objects as files in a folder. Unlike the local store of `object_store`, this module does its I/O through the
+//! `host` crate, and syncs what it writes. The sync is needed because the local segment may be deleted once the upload
+//! has succeeded.
 
 mod stride;
 
@@ -40,8 +41,8 @@ struct Unfinished {
 
 impl Drop for Unfinished {
     fn drop(&mut self) {
-        // Ignore an error. After the rename there is nothing to remove, and in any other case deleting the segment
-        // tries again.
+        // Ignore an error. If the upload has succeeded, the file has been renamed and there is nothing to remove. If it
+        // has failed, the deletion of the remote segment tries again to remove the file.
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -174,8 +175,8 @@ impl Backend for Folder {
 
     async fn delete(&self, keys: Vec<String>) -> Result<(), StoreError> {
         self.run(0, move |folder| {
-            // Remove the unfinished file first. A rename that is still running then either fails, or its result is
-            // removed next.
+            // An upload may still be renaming its `.part` file to the final name. So remove the `.part` file first:
+            // either the rename then fails, or it has already happened and we remove the final file next.
             for name in keys.iter().flat_map(|key| [unfinished_name(key), key.clone()]) {
                 or_gone(fs::remove_file(folder.root.join(name)))?;
             }

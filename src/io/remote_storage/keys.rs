@@ -19,8 +19,8 @@ fn name(segment: &RemoteSegment) -> String {
     format!("{}-{topic_id}/{}/{:020}-{id}", partition.topic, partition.partition.0, start_offset.0)
 }
 
-/// Returns the key of one of a segment's objects. A prefix or name in the custom metadata takes precedence over the
-/// configuration.
+/// Returns the key of one of a segment's objects. If the upload has recorded a key prefix or an object name in the
+/// segment's custom metadata, uses that instead of `prefix` or the usual name.
 pub(crate) fn key(prefix: &str, segment: &RemoteSegment, suffix: &str) -> Result<String, StoreError> {
     let name = name(segment);
     let recorded = match segment.custom_metadata.as_deref() {

@@ -4,14 +4,14 @@
 //! [`RemoteStore::delete`] change it; [`RemoteStore::read`] and [`RemoteStore::index`] go through a cache. Which
 //! segments exist is not known here: `__remote_log_metadata` records that.
 //!
-//! The layout is that of Aiven's plug-in for Apache Kafka, so either can read what the other wrote. A segment is three
-//! objects, `PREFIX TOPIC-TOPICID/PARTITION/OFFSET-SEGMENTID` with these suffixes:
+//! The layout is that of Aiven's plug-in for Apache Kafka, so Ottla and the plug-in can read each other's segments. A
+//! segment is three objects, named `PREFIX TOPIC-TOPICID/PARTITION/OFFSET-SEGMENTID` with these suffixes:
 //!
 //! - `.log`: the segment's bytes, or chunks of them that are each compressed with zstd;
 //! - `.indexes`: its indexes, producer snapshot and leader epochs, end to end;
 //! - `.rsm-manifest`: where the chunks and the indexes lie.
 //!
-//! One more object, `PREFIX ottla-store-ID`, marks the store as a cluster's. The plug-in ignores it.
+//! Brokers recognize their cluster's store by one more object, `PREFIX ottla-store-ID`. The plug-in ignores it.
 
 mod backend;
 mod bucket;

@@ -11,7 +11,8 @@ use crate::manifest::Manifest;
 use crate::{ErrorKind, IndexKind, RemoteSegment, RemoteStore, StoreError};
 
 const MARK: &str = "ottla-store-";
-/// The content of a mark, which explains the object to anyone who finds it. Brokers look only at the object's name.
+/// The content of the object `ottla-store-ID`, which explains the object to anyone who finds it. Brokers look only at
+/// the object's name.
 const MARK_TEXT: &str = "Ottla's brokers know their store by this object. Keep it with the segments.\n";
 
 /// What earlier look-ups have shown of the store.
@@ -38,8 +39,8 @@ impl RemoteStore {
         Ok(self.look_up(&self.key(segment, MANIFEST)?, None).await?.is_some())
     }
 
-    /// Returns true if the store has the manifest, the indexes and the last byte of the records. A lifecycle rule or
-    /// a restore may have left only some of them.
+    /// Returns true if the store has all three objects of a segment: the manifest, the indexes, and the records up to
+    /// their last byte. A bucket's lifecycle rule or a restore from a backup may have left only some of them.
     ///
     /// # Errors
     /// The store failed.
@@ -117,8 +118,8 @@ impl RemoteStore {
             return Ok(None);
         }
         // Without `s3:ListBucket`, S3 answers "access denied" for a missing object. If another object can still be
-        // read, the credentials work, so assume that this one is missing. A wrong guess is safe, because a missing
-        // object never causes a deletion.
+        // read, the credentials work, so assume that the denied object is missing. A wrong guess is safe, because the
+        // broker never deletes data on finding an object missing.
         let may_be_missing = error.kind == ErrorKind::Denied && error.message.contains("AccessDenied");
         if may_be_missing && self.can_still_read().await {
             self.0.lookups.lock().denies_missing_objects = true;

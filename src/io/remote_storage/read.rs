@@ -21,7 +21,8 @@ impl Content {
 }
 
 impl RemoteStore {
-    /// Returns a range of the original `.log` file, cut at its end. Does not check the batches.
+    /// Returns a byte range of the segment's original `.log` file, or fewer bytes if the file ends sooner. Does not
+    /// check the batches.
     ///
     /// # Errors
     /// The store failed, or an object is missing, short or invalid.

@@ -39,8 +39,8 @@ impl fmt::Debug for RemoteStore {
 }
 
 impl RemoteStore {
-    /// Returns `None` unless the node is a broker with tiered storage. Creates a missing folder, and opens no
-    /// connection: a store that is down does not keep a broker from starting.
+    /// Opens the configured store. Returns `None` if the node is not a broker with tiered storage. If the store is a
+    /// missing folder, creates it. Makes no connection, so a store that is down does not keep a broker from starting.
     ///
     /// # Errors
     /// As for [`Self::check`], or the folder cannot be created.
@@ -77,8 +77,8 @@ impl RemoteStore {
         matches!(self.0.config.location, StoreLocation::DefaultFolder(_))
     }
 
-    /// Copies a segment, and returns its custom metadata if any is configured. If this fails or is dropped, the caller
-    /// must [`delete`](Self::delete) the segment.
+    /// Uploads a segment, and returns its custom metadata if any is configured. If the call fails or is cancelled, some
+    /// objects may remain, so the caller must [`delete`](Self::delete) the remote segment.
     ///
     /// # Errors
     /// The store failed, or the segment cannot be read.
@@ -149,8 +149,8 @@ fn backend(node: &NodeConfig, config: &RemoteStoreConfig) -> Result<(Box<dyn Bac
         StoreLocation::ExistingFolder(root) if !fs::exists(root) => {
             return refuse(format!("the folder {root} does not exist (rsm.config.storage.root)"));
         }
-        // If the log directory is a mounted volume, a folder next to it would be on the container's own file system,
-        // which is lost with the container.
+        // The default folder lies next to the log directory. If that directory is a volume mounted into a container,
+        // the folder would be outside the volume, and would be lost with the container.
         StoreLocation::DefaultFolder(root)
             if !fs::exists(root) && node.log_dirs.iter().take(1).any(fs::is_mount_point) =>
         {

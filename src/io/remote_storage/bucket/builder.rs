@@ -27,8 +27,8 @@ struct Options<K>(Vec<(K, String)>);
 
 impl<K: FromStr + AsRef<str>> Options<K> {
     fn read(bucket: &Bucket, variable_prefix: &str, secrets: &mut Vec<String>) -> Result<Self, SettingsError> {
-        // Reject the options of `object_store`'s own HTTP client, which is not used. `allow_http` is accepted, although
-        // the endpoint's scheme decides whether plain HTTP is used.
+        // Reject the options of `object_store`'s own HTTP client, because we use a different client. The exception is
+        // `allow_http`, which is accepted but has no effect: the endpoint's scheme decides whether plain HTTP is used.
         let is_of_client = |key: &K| key.as_ref().parse::<ClientConfigKey>().is_ok() && key.as_ref() != "allow_http";
         let mut own = Vec::new();
         for (name, value) in &bucket.options {

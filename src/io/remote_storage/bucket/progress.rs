@@ -11,8 +11,8 @@ use host::sync::Mutex;
 use hyper::body::{Body, Frame, SizeHint};
 use object_store::client::{HttpError, HttpRequestBody};
 
-/// The size of the pieces in which hyper gets the body. hyper takes 16 pieces at a time, and takes more only when the
-/// socket has accepted those.
+/// A request's body is handed to hyper in pieces of this size. hyper buffers 16 pieces, and takes more only when the
+/// socket has accepted those. So each piece that it takes is a sign of progress.
 const PIECE: usize = 16 << 10;
 
 /// When the connection last took a piece of a request's body.
@@ -36,9 +36,9 @@ impl Progress {
         WatchedBody { body, rest: Bytes::new(), progress: self.clone() }
     }
 
-    /// Waits for the response. Returns `None` if the body has made no progress for `patience`, plus the time that
-    /// sending has taken so far. The extra time is needed because the last bytes of a slow upload are still in network
-    /// buffers.
+    /// Waits for the response. Returns `None` if the request's body has stopped making progress for too long. The limit
+    /// is `patience` plus the time spent sending so far, because on a slow link the last bytes take a while to leave
+    /// the network buffers.
     pub async fn unless_stalled<T>(&self, patience: Duration, response: impl Future<Output = T>) -> Option<T> {
         let (start, mut response) = (monotonic(), pin!(response));
         loop {

@@ -24,8 +24,8 @@ use crate::backend::time_for;
 const MAX_DOCUMENT: u64 = 16 << 20;
 /// Amazon closes a connection after about 20 idle seconds.
 const IDLE: Duration = Duration::from_secs(15);
-/// A store may be silent for this many timeouts while it joins the parts of an upload. Amazon says that joining can
-/// take minutes.
+/// The timeout is multiplied by this factor for the request that completes a multipart upload. Amazon says that joining
+/// the parts can take minutes.
 const COMPLETION_TIMEOUTS: u32 = 30;
 
 #[derive(Clone, Debug)]
@@ -83,7 +83,8 @@ fn is_call(request: &HttpRequest, method: &Method, parameter: &str) -> bool {
     request.method() == method && parameters.any(|it| it.starts_with(parameter))
 }
 
-/// Returns true if the root element is an error. S3 sends status 200 before it knows the outcome of a long call.
+/// Returns true if a response's XML root element is `Error`. For a long call, S3 sends status 200 before it knows the
+/// outcome, so a failure shows only in the body.
 fn is_error(xml: &str) -> bool {
     let root = xml.split('<').skip(1).find(|tag| !tag.starts_with('?')).unwrap_or_default();
     root.split(['>', ' ']).next() == Some("Error")

@@ -1,5 +1,5 @@
-//! Adapts the number of bytes that one call to a folder transfers. A running call shows no progress, so on a slow
-//! network share the calls must be small enough to end before the timeout.
+//! Adapts the size of each file read or write to the speed of the store's folder. A blocking call shows no progress
+//! while it runs, so on a slow network share each call must be small enough to end before the timeout.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -18,8 +18,8 @@ impl Stride {
         self.0.load(Relaxed)
     }
 
-    /// Records how long a call took to transfer `bytes`, or to time out. The size is adjusted so that a call takes at
-    /// most a quarter of the timeout.
+    /// Records how long a read or write of `bytes` took, even if it timed out. Adjusts the size of later calls, so that
+    /// each takes at most a quarter of the timeout.
     pub fn note(&self, bytes: u64, took: Duration, timeout: Duration) {
         if took > timeout / 4 {
             self.0.fetch_min((bytes / 4).max(SHORTEST), Relaxed);
