@@ -17,8 +17,8 @@ use super::{deletion, identity, stored, trim};
 /// How often a copy that waits for the quota checks it.
 const QUOTA_CHECK: Duration = Duration::from_millis(100);
 
-/// Copies the segments of one leadership. A retry keeps the segment's id, so an outage of the store adds no records to
-/// the metadata, and no objects that would have to be deleted.
+/// Uploads a partition's segments during one leader epoch. A failed upload is retried under the same segment id. So the
+/// retries during an outage of the store add no metadata records, and leave no extra objects to delete.
 #[derive(Default)]
 pub(super) struct Copier {
     unfinished: Option<Unfinished>,
@@ -27,8 +27,8 @@ pub(super) struct Copier {
 enum Unfinished {
     /// The upload is not recorded as finished, so its objects may still be replaced or deleted.
     Uploading(SegmentMetadata),
-    /// The upload is complete, and the record that says so may be committed at any time. So its objects must not
-    /// change.
+    /// All objects are uploaded, and the `CopyFinished` record may be committed at any time. Other brokers then rely on
+    /// the objects, so they must not be replaced or deleted.
     Finishing(SegmentMetadata),
 }
 
@@ -131,9 +131,9 @@ impl Copier {
         self.finish(leadership).await
     }
 
-    /// Checks the local segment for damage, before the other replicas may delete their copies of it. The check comes
-    /// after the upload for two reasons: the segment is then in the page cache, and retries during an outage of the
-    /// store do not read it each time.
+    /// Checks the local segment for damage before its upload is recorded as finished, because that record lets the
+    /// other replicas delete the segment from their disks. The check comes after the upload for two reasons: the
+    /// segment is then in the page cache, and retries during an outage of the store do not repeat the check.
     async fn verify(&mut self, leadership: &Leadership, data: SegmentData) -> Result<(), TierError> {
         let (Leadership { tier, partition, .. }, base) = (leadership, data.segment.base);
         let log = partition.log();
@@ -159,8 +159,8 @@ impl Copier {
             trim::advance(partition, &segments);
             self.unfinished = None;
         } else {
-            // The record had no effect, because another broker has begun to delete the segment. That broker may have
-            // finished before the last object was written, so delete the objects from here too.
+            // The `CopyFinished` record had no effect, because another broker has begun to delete the segment. That
+            // deletion may have ended before we wrote our last object, so we delete the objects too.
             self.unfinished = Some(Unfinished::Uploading(segment.clone()));
             self.give_up(leadership).await;
         }
@@ -189,8 +189,8 @@ fn describe(Leadership { tier, partition, .. }: &Leadership, data: &SegmentData)
     let (start_offset, end_offset) = (data.segment.base, data.segment.next_base.plus(-1));
     let lineage = Lineage::new(&data.leader_epochs, data.segment.next_base);
     let leader_epochs = lineage.epochs_between(start_offset, end_offset);
-    // A copy is looked up by its leader epochs. Without them it could never be found, and would be made again and
-    // again.
+    // Remote segments are matched to a log by their leader epochs. A segment that lacks them would never count as
+    // uploaded, and would be uploaded again and again.
     let log = partition.log();
     let needed_from = start_offset.max(log.start_offset());
     if leader_epochs.first().is_none_or(|(_, first)| *first > needed_from) {

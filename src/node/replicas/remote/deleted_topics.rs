@@ -1,12 +1,12 @@
 //! Deletes the remote segments of topics that no longer exist.
 //!
 //! `__remote_log_metadata` lists those segments, so none is left behind even if the partition's leader was down when
-//! the topic was deleted. The leader of the metadata partition deletes them first. That leader may be an Apache Kafka
-//! broker, which does not do this, so the other brokers step in when they see no progress. It does no harm if several
-//! brokers delete the same segment.
+//! the topic was deleted. The job falls to the leader of the metadata partition that lists them. That leader may be an
+//! Apache Kafka broker, which does not do this job, so the other brokers step in when they see no progress. It does no
+//! harm if several brokers delete the same segment.
 //!
-//! A topic may also be missing because the cluster's metadata was restored from an older copy. So a broker that has
-//! never seen the topic only warns at first, and waits for a day.
+//! A topic may also be missing because the cluster's metadata was restored from an older backup. So a broker that has
+//! never seen the topic logs a warning, and waits for a day before it deletes the segments.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,8 +52,8 @@ impl Deadlines {
 }
 
 pub(super) async fn run(tier: &Tier, deadlines: &Deadlines) {
-    // For each partition: how many segments were left in the last round, and for how many rounds that number has not
-    // changed.
+    // Tracks whether the deletion makes progress. For each partition of a deleted topic, it holds how many remote
+    // segments were left in the last round, and for how many rounds that number has not changed.
     let mut seen: BTreeMap<(TopicId, PartitionIndex), (usize, u32)> = BTreeMap::new();
     loop {
         host::task::sleep(tier.interval()).await;
@@ -91,8 +91,8 @@ pub(super) async fn run(tier: &Tier, deadlines: &Deadlines) {
 async fn forget_emptied(tier: &Tier) {
     let mut deleted = tier.topic.emptied_topics();
     deleted.retain(|topic| is_gone(tier, *topic));
-    // A topic is also missing while this broker is behind the cluster's metadata, so catch up and look again. After a
-    // failure, the next round does so.
+    // A topic may only seem deleted because this broker is behind the cluster's metadata, so catch up and look again.
+    // If catching up fails, the next round tries again.
     if deleted.is_empty() || tier.link.catch_up().await.is_err() {
         return;
     }
@@ -102,8 +102,8 @@ async fn forget_emptied(tier: &Tier) {
 
 async fn delete_all(tier: &Tier, topic: TopicId, index: PartitionIndex) -> Result<(), TierError> {
     let segments = tier.topic.current_segments(topic, index).await?;
-    // A topic is created before its segments. So if the cluster's current metadata lacks the topic, the topic has been
-    // deleted, and is not just too new for this broker to know.
+    // Catch up with the cluster's metadata, in case the topic is just too new for this broker to know. The topic was
+    // created before the segments that we have just read, so if it is still missing afterwards, it has been deleted.
     tier.link.catch_up().await?;
     if is_gone(tier, topic) {
         let all = deletion::due(tier, &segments, segments.all().cloned());

@@ -15,8 +15,8 @@ use crate::slots::Slot;
 
 /// The most segments whose deletion is recorded in one batch.
 pub(super) const BATCH: usize = 100;
-/// The store may still carry out a request that got no response. This is how long that is assumed to be possible, as a
-/// multiple of the store's timeout.
+/// The store may still carry out a request after the broker has stopped waiting for the response. We assume that this
+/// happens within this many times the store's timeout.
 const LATE_TIMEOUTS: u64 = 6;
 
 /// Returns those of `wanted` that can be deleted now.
@@ -30,14 +30,14 @@ pub(super) fn due(
     wanted.into_iter().filter(|it| !segments.is_settling(it, wait_ms, now)).collect()
 }
 
-/// Waits until a batch of deletions may run. The deletion of an abandoned upload takes no slot, because the next copy
-/// would then have to wait for unrelated deletions.
+/// Waits for a permit to delete a batch of segments, which limits the concurrent deletions. [`abandon`] deletes a
+/// failed upload without a permit, so that the next upload does not wait for unrelated deletions.
 pub(super) async fn slot(tier: &Tier) -> Slot<'_> {
     tier.deleters.take(|| tier.metadata.config().remote.expiration_threads).await
 }
 
-/// Deletes up to [`BATCH`] segments of one partition. An unfinished upload stays in the metadata, so that it is deleted
-/// once more when it is [`due`].
+/// Deletes up to [`BATCH`] segments of one partition. An unfinished upload is deleted twice, because the store may
+/// still create one of its objects late. So it stays in the metadata until [`due`] returns it for the second deletion.
 pub(super) async fn delete(
     tier: &Tier,
     segments: &[Arc<SegmentMetadata>],
@@ -45,8 +45,8 @@ pub(super) async fn delete(
 ) -> Result<(), TierError> {
     let fresh = segments.iter().filter(|it| it.state != SegmentState::DeleteStarted);
     write(tier, fresh.map(|it| update(tier, it, SegmentState::DeleteStarted)).collect()).await?;
-    // Make sure that this is the cluster's store. A wrong store would confirm the deletions too, and the real objects
-    // would stay for ever.
+    // Make sure that this is the cluster's store. Deleting a missing object succeeds, so with a wrong store we would
+    // record the deletions as finished, and the real objects would stay for ever.
     identity::check(tier).await?;
     let (mut finished, mut result) = (Vec::new(), Ok(()));
     for segment in segments {
@@ -71,8 +71,8 @@ pub(super) async fn abandon(tier: &Tier, segment: SegmentMetadata, metrics: &Rem
     if known.as_ref().is_ok_and(|known| known.get(segment.id.id).is_some()) {
         return delete(tier, &[Arc::new(segment)], metrics).await;
     }
-    // The metadata does not list the segment. Another broker may have deleted it while this broker was still writing
-    // objects, and then no other broker knows of those objects.
+    // The metadata does not list the segment, or cannot be read. Another broker may have deleted the segment while we
+    // were still uploading it. Nobody else knows of the objects that we wrote afterwards, so we must delete them.
     if tier.store.delete(&stored(&segment)).await.is_ok() {
         return Ok(());
     }

@@ -90,8 +90,8 @@ impl From<ErrorCode> for PartitionError {
     }
 }
 
-/// Why copies or deletions have failed, or why local segments must stay. Where a variant has a single offset, that is
-/// usually the base offset of a segment.
+/// Why an upload or a remote deletion has failed, or why local segments must stay on the disk. In a variant with a
+/// single offset, the offset is usually the base offset of a segment.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TierError {
     #[error(transparent)]

@@ -1,5 +1,5 @@
-//! Applies retention to the remote segments of a led partition (`RLMExpirationTask`), and deletes all of them when its
-//! tier is switched off (KIP-950).
+//! Applies retention to the remote segments of a partition that this broker leads (`RLMExpirationTask`). Also deletes
+//! all of them if tiering is switched off with `remote.log.delete.on.disable=true` (KIP-950).
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use super::deletion;
 use super::error::TierError;
 use super::leadership::Leadership;
 
-/// What is to be done.
+/// What retention has to do: raise the log start offset, or delete remote segments.
 struct Plan {
     new_start: Option<Offset>,
     deletable: Vec<Arc<SegmentMetadata>>,
 }
 
-/// Expires the segments of one leadership.
+/// Expires a partition's remote segments during one leader epoch.
 #[derive(Default)]
 pub(super) struct Expirer {
     has_begun: bool,
@@ -33,7 +33,8 @@ impl Expirer {
             tier.link.catch_up().await?;
             let (config, log) = (partition.log().config(), leader_log(leadership));
             let Plan { new_start, deletable } = plan(leadership, &log, &*leadership.current_segments().await?);
-            // Call this after catching up once more. It then proves that this broker still led when it made the plan.
+            // Checks that this broker still leads, and that the log's configuration is unchanged. Call `catch_up`
+            // first: only with current metadata does this prove that no other broker led when the plan was made.
             let is_valid = || leadership.holds() && partition.log().config() == config;
             if let Some(start) = new_start {
                 tier.link.catch_up().await?;
@@ -56,8 +57,8 @@ impl Expirer {
         Ok(())
     }
 
-    /// Returns true if retention probably has something to do. It uses the metadata that is already known and normally
-    /// sends no request, because most rounds find nothing.
+    /// Returns true if retention probably has something to do. Most checks find nothing, so this one is kept cheap: it
+    /// uses the metadata that this broker has already read, and normally sends no request.
     async fn has_work(&mut self, leadership: &Leadership) -> Result<bool, TierError> {
         let log = leader_log(leadership);
         let known = leadership.known_segments().await?;
@@ -121,8 +122,8 @@ fn leader_log(Leadership { tier, partition, epoch }: &Leadership) -> LeaderLog {
     LeaderLog { lineage, leader_epoch: *epoch, start, local_start, is_fully_replicated }
 }
 
-/// Returns true if the topic's own configuration switches the tier off, and asks for the remote segments to be deleted.
-/// The log's configuration is not enough, because a log can lack its tier for other reasons.
+/// Returns true if the topic's configuration switches tiering off, and asks for the remote segments to be deleted. It
+/// is not enough that the log is not tiered: that also happens for other reasons, such as compaction.
 fn is_deleted_on_disable(Leadership { tier, partition, .. }: &Leadership) -> bool {
     tier.metadata.with_image(|image| {
         let configs = image.config(&ConfigResource::topic(&partition.id.topic));

@@ -1,9 +1,10 @@
 //! Makes sure that the store which this broker sees is the cluster's store, and not an empty mount point or a wrong
 //! bucket.
 //!
-//! Before the first copy, a broker writes a *mark*, which is an object with a random id, into its store. It then
-//! records that id in a [`StoreClaim`]. Only the first claim counts. If the cluster already has copies, a store can
-//! only be claimed if it has most of a sample of them.
+//! Before the cluster's first upload, a broker writes a *mark*, which is an object with a random id, into its store. It
+//! then *claims* the store, by recording that id in `__remote_log_metadata` ([`StoreClaim`]). Only the first claim
+//! counts. If the metadata already lists remote segments, the broker looks for a sample of them, and claims the store
+//! only if most are there.
 
 use host::troubles::Trouble;
 use remote_storage::{ErrorKind, StoreError};
@@ -27,7 +28,8 @@ pub(super) async fn check(tier: &Tier) -> Result<(), TierError> {
     if tier.store.has_mark(&id).await? { Ok(()) } else { Err(TierError::OtherStore(tier.store.mark_location(&id))) }
 }
 
-/// Checks the store regularly once it is in use, so that a wrong store is noticed before the next copy is due.
+/// Once the cluster uses tiered storage, checks regularly that this broker sees the cluster's store. A wrong bucket or
+/// a missing mount is thus noticed before the next upload is due.
 pub(super) async fn watch(tier: &Tier) {
     let (mut failures, mut trouble) = (0_u32, None);
     let mut has_asked_for_right = false;
@@ -55,16 +57,16 @@ pub(super) async fn watch(tier: &Tier) {
     }
 }
 
-/// Checks the store. If the mark is missing but the store has all sampled segments, writes the mark again. A bucket's
-/// lifecycle rule may have removed it.
+/// Checks that the store has the mark, the object that identifies it as the cluster's. A bucket's lifecycle rule may
+/// have removed the mark, so this writes it again if the store has every segment of a sample.
 async fn check_or_restore(tier: &Tier) -> Result<(), TierError> {
     let checked = check(tier).await;
     // S3 denies access to a missing object unless the broker may list the bucket.
     let Err(TierError::OtherStore(_) | TierError::Store(StoreError { kind: ErrorKind::Denied, .. })) = checked else {
         return checked;
     };
-    // The copies may have disappeared along with the mark, and then the segments on the disks are the only ones left.
-    // So forget which copies were seen, which stops local retention from relying on them.
+    // The object that identifies the store is missing, so the remote segments may be gone too. Forget which of them
+    // this broker has seen in the store, so that local retention keeps what may be the only remaining data.
     tier.topic.forget_sightings();
     if let Some(StoreClaim(id)) = tier.topic.claim()
         && let Ok((found @ 1.., sampled)) = sample(tier).await
@@ -95,8 +97,8 @@ async fn claim(tier: &Tier) -> Result<StoreClaim, TierError> {
     Ok(claim)
 }
 
-/// Checks that the store may be claimed: it must have most of the sampled segments. If a store has lost its segments,
-/// an operator can vouch for it by writing a mark with the cluster's id.
+/// Checks that this store may be recorded as the cluster's: it must have most of a sample of the segments that the
+/// metadata lists. If they are lost, an operator can approve the store by creating the object `ottla-store-CLUSTERID`.
 async fn check_adoptable(tier: &Tier) -> Result<(), TierError> {
     let cluster = tier.metadata.cluster_id();
     match sample(tier).await {
@@ -107,8 +109,8 @@ async fn check_adoptable(tier: &Tier) -> Result<(), TierError> {
     }
 }
 
-/// Looks in the store for a sample of segments from all over the cluster's history. Returns how many were found, and
-/// the size of the sample.
+/// Looks in the store for a sample of the remote segments, spread over partitions and offsets. Returns how many were
+/// found, and the size of the sample.
 async fn sample(tier: &Tier) -> Result<(usize, usize), TierError> {
     tier.topic.read_all().await?;
     let (histories, mut sample) = (tier.topic.histories(), Vec::new());
@@ -125,8 +127,8 @@ async fn sample(tier: &Tier) -> Result<(usize, usize), TierError> {
             answer => found += usize::from(answer?),
         }
     }
-    // Some stores answer "access denied" for a missing object. That can be told from a real denial only after another
-    // object has been found, so ask for the denied segments again.
+    // Some stores answer "access denied" for a missing object. `has_manifest` treats that answer as "missing" only once
+    // it has read another object, which proves that the credentials work. So ask again for the denied segments.
     for segment in denied {
         found += usize::from(tier.store.has_manifest(segment).await?);
     }

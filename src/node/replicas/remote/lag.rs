@@ -1,4 +1,4 @@
-//! Reports a leader whose copies do not keep up, although nothing fails.
+//! Reports a leader whose uploads do not keep up, although nothing fails.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,7 +15,8 @@ use super::tier::first_uncopied;
 /// For how many task intervals a segment may wait for its copy.
 const PATIENCE: u32 = 10;
 
-/// The end offsets of the segments that are due for a copy, each with the time when the segment was first seen as due.
+/// The end offsets of the segments that wait for their upload, each with the time when the segment was first seen to be
+/// due.
 #[derive(Default)]
 struct Backlog(VecDeque<(Offset, Instant)>);
 
@@ -30,7 +31,7 @@ impl Backlog {
     }
 }
 
-/// Reports a trouble while the leader's copies are behind. Never returns.
+/// Reports a lasting failure while the leader's uploads are behind. Never returns.
 pub(super) async fn watch(leadership: &Leadership) {
     let Leadership { tier, partition, .. } = leadership;
     let (mut backlog, mut trouble) = (Backlog::default(), None);
@@ -47,7 +48,8 @@ pub(super) async fn watch(leadership: &Leadership) {
     }
 }
 
-/// Describes why the copies are behind. Returns `None` if they keep up, or if a failure already explains the delay.
+/// Describes why the partition's uploads are behind. Returns `None` if they keep up, or if they fail, which is reported
+/// separately.
 fn describe(leadership: &Leadership, backlog: &mut Backlog) -> Option<String> {
     let Leadership { tier, partition, .. } = leadership;
     let Some(lag) = leadership.copy_lag().filter(|_| leadership.holds()) else {

@@ -1,5 +1,6 @@
-//! The task of one tiered partition during one leader epoch. Copies and expiry run side by side, so that neither waits
-//! for the other. Expiry treats an upload by this leader just like an upload by any other broker.
+//! The leader's task for one tiered partition during one leader epoch. It uploads new segments and deletes expired ones
+//! concurrently, so that neither job waits for the other. Expiry needs no coordination with the upload in progress: it
+//! treats that upload like one by any other broker.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -55,8 +55,8 @@ impl Leadership {
         }
     }
 
-    /// Returns by how much copies are deliberately delayed; `None` if no copies are made. There is no delay while the
-    /// disk is short of space.
+    /// Returns the configured delay of uploads, or `None` if the partition's segments are not to be uploaded. The delay
+    /// is zero while the disk is low on space.
     pub fn copy_lag(&self) -> Option<CopyLag> {
         let config = self.partition.log().config().tier.filter(|tier| !tier.is_copy_disabled)?;
         if self.partition.log().disk().volume.is_low_on_space() {
@@ -68,8 +68,9 @@ impl Leadership {
     /// Returns the segments on the disk.
     pub fn local_segments(&self) -> LocalSegments {
         let log = self.partition.log();
-        // The size of the active segment is the log's size minus that of the sealed ones. If the sealed segments change
-        // during this calculation, count the active one as empty, because too large a size would expire too much.
+        // The size of the active segment is the log's size minus that of the other segments. If those change during
+        // this calculation, count the active segment as empty. An overestimate would make `retention.bytes` delete too
+        // much.
         let all = log.sealed_segments(Offset(0));
         let (size, last_stable_offset) = (log.size(), log.last_stable_offset());
         let sealed_size = |segments: &[storage::log::SealedSegment]| segments.iter().map(|it| it.size).sum::<u64>();

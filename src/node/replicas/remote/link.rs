@@ -6,8 +6,8 @@ use model::{NodeId, PartitionIndex};
 
 use super::error::LinkError;
 
-/// Sends requests to the active controller and to the leaders of `__remote_log_metadata`. Each call makes one attempt.
-/// An error is worded for the operator. A call that returns an error may still have had its effect.
+/// Sends requests to the active controller and to the leaders of `__remote_log_metadata`. No call retries, and a call
+/// that fails may still have taken effect. The error messages are written for operators.
 pub trait ClusterLink: Send + Sync {
     /// Creates the topic, unless it exists.
     fn create_topic(&self) -> BoxFuture<'_, Result<(), LinkError>>;
@@ -15,7 +15,7 @@ pub trait ClusterLink: Send + Sync {
     /// Writes a batch to a partition of the topic, with acks=all.
     fn produce(&self, leader: NodeId, partition: PartitionIndex, batch: Bytes) -> BoxFuture<'_, Result<(), LinkError>>;
 
-    /// Waits until this broker has applied all cluster metadata that was committed before the call. A broker that was
-    /// paused or cut off thus learns that it has lost a leadership before it deletes anything.
+    /// Waits until this broker has applied all cluster metadata that was committed before the call. Call this before
+    /// deleting remote segments, so that a broker that was paused or cut off learns that it is no longer the leader.
     fn catch_up(&self) -> BoxFuture<'_, Result<(), LinkError>>;
 }

@@ -1,11 +1,12 @@
 //! Deletes the local segments that exceed `local.retention.*`, after asking the store whether it still has them.
 //!
-//! A segment can stay on the disk for days after its upload. If the store was put back to an older copy meanwhile, the
-//! local segment is the only one left. It then stays, and the leader uploads it again.
+//! A segment can stay on the disk for days after its upload. If the store was restored from an older backup meanwhile,
+//! it may lack the segment. The local segment is then kept, and the leader uploads it again.
 //!
 //! If the store is down, the segment is deleted all the same, because this broker has seen it in the store before.
-//! Otherwise an outage of the store would fill the disks with segments that are already uploaded. One failed lookup is
-//! no outage: the store counts as down only if it does not answer for the cluster's mark either (`identity.rs`).
+//! Otherwise an outage of the store would fill the disks with segments that are already uploaded. The store counts as
+//! down only if two lookups get no answer: one for the segment, and one for the object that identifies the store
+//! (`identity.rs`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,8 +69,9 @@ enum Look {
     StoreDown,
 }
 
-/// Runs the lookups that precede deletions, and skips them while the store is down. Without that, ten thousand
-/// partitions would each wait for a timeout, eight at a time, and the last deletion would be hours late.
+/// Looks for each segment in the store just before it is deleted from the disk, and skips these lookups while the store
+/// is down. Otherwise ten thousand partitions would each wait for a timeout, eight at a time, and the last deletion
+/// would be hours late.
 #[derive(Default)]
 pub(super) struct LastLooks {
     slots: Slots,

@@ -1,8 +1,9 @@
-//! Writes the cluster's mark in the store again each day, so that a bucket's expiry rule never finds it old enough.
+//! Rewrites the object that identifies the cluster's store each day, so that a bucket's lifecycle rule never expires
+//! it.
 //!
-//! The mark is the small object by which brokers recognize their store (`identity.rs`). A rule such as "delete objects
-//! after 30 days" would remove it, and all uploads would stop. Only a mark that still exists is written again: a store
-//! without the mark may be a wrong bucket, or a share that is not mounted.
+//! That object is called the *mark* (`identity.rs`). A rule such as "delete objects after 30 days" would remove it, and
+//! all uploads would stop. The mark is rewritten only if it still exists: a store without it may be a wrong bucket, or
+//! a network share that is not mounted.
 
 use std::time::Duration;
 
@@ -10,8 +11,8 @@ use remote_storage::{RemoteStore, StoreError};
 use tiering::StoreClaim;
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
-/// The wait before the first renewal, and after one that has failed. It is short, because a broker may be restarted
-/// every day.
+/// The wait before the store's identifying object is first rewritten, and after a failed attempt. With a wait of a day,
+/// a broker that is restarted daily would never rewrite the object.
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Runs for ever. `claim` returns the id of the cluster's mark, if the cluster has one.

@@ -27,18 +27,18 @@ pub(super) struct MetadataPartition {
     pub position: Position,
     /// True once the partition has been read to its end.
     pub is_ready: bool,
-    /// The segments of each tiered partition. An entry stays after its last segment is gone, because it still records
-    /// how far segments were deleted. It is removed once its topic is deleted too.
+    /// The remote segments of each tiered partition. An entry stays after its last segment is gone, because it still
+    /// records the offset up to which segments were deleted. The empty entry is removed when its topic is deleted.
     pub segments: BTreeMap<(TopicId, PartitionIndex), Arc<RemoteSegments>>,
     /// The first claim of a store, which is the one that counts (`identity.rs`).
     pub claim: Option<StoreClaim>,
 }
 
 impl MetadataPartition {
-    /// Replays the batches from the position on. The last one may be incomplete.
+    /// Applies the metadata batches in `bytes`, from `self.position` on. Ignores an incomplete batch at the end.
     ///
     /// # Errors
-    /// A batch is damaged, or has a record of a later release. The position stays before that batch.
+    /// A batch is damaged, or has a record that only a later release can read. The position stays before that batch.
     pub fn replay(&mut self, bytes: &[u8]) -> Result<(), PartitionError> {
         for batch in Batches::new(bytes).map_while(Result::ok) {
             if batch.last_offset() < self.position.offset {

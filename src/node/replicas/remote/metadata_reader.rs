@@ -147,8 +147,8 @@ impl MetadataReader {
         wanted.iter().map(read).collect()
     }
 
-    /// Sends a fetch. A leader that runs Apache Kafka or an earlier release applies its client quotas to this reader,
-    /// and leaves the partitions out of a throttled response. In that case, waits as told and asks again.
+    /// Sends a fetch, and repeats it after the throttle time if it was throttled. A leader that runs Apache Kafka or an
+    /// earlier release of Ottla applies its client quotas to this reader, and a throttled response has no partitions.
     async fn fetch(&self, leader: NodeId, request: &FetchRequest) -> Result<FetchResponse, LinkError> {
         let deadline = monotonic().plus(TIMEOUT);
         loop {

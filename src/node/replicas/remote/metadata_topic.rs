@@ -1,7 +1,7 @@
 //! The remote segments of all partitions, kept in `__remote_log_metadata` (`TopicBasedRemoteLogMetadataManager`).
 //!
-//! A broker applies a change only when it reads the change back from the topic, even if it has written it itself. So
-//! all brokers see the same changes in the same order.
+//! A broker applies a change only when it reads the change back from the topic, even if the change is its own. So all
+//! brokers see the same changes in the same order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -173,8 +173,8 @@ impl MetadataTopic {
         self.append(self.source(StoreClaim::PARTITION)?, vec![value]).await
     }
 
-    /// Records changes of one partition's segments, and returns its segments after them. After an error, the changes
-    /// may still be recorded later.
+    /// Writes records about one partition's remote segments to the metadata topic, and returns the partition's updated
+    /// segments. After an error, the records may still be committed later.
     pub async fn write(&self, records: &[Record]) -> Result<Arc<RemoteSegments>, MetadataError> {
         let Some(id) = records.first().map(Record::segment_id) else { return Err(MetadataError::NotReady) };
         let source = self.source_of(id.topic_id, id.partition.partition)?;
@@ -254,14 +254,14 @@ impl MetadataTopic {
             Read::Batches(bytes) => {
                 let mut all = self.read.lock();
                 let partition = all.entry(key).or_default();
-                // The position can only be below `from` if another task has restarted the replay meanwhile. Discard the
-                // batches in that case.
+                // The batches were read at `from`. If the position is now lower, another task has restarted the replay
+                // meanwhile. Discard the batches then, because applying them would skip the records in between.
                 if partition.position.offset >= from.offset { partition.replay(&bytes) } else { Ok(()) }
             }
             Read::Diverged => {
                 let start = self.reader.offset(source, Bound::Start).await?;
-                // If the leader has changed, the divergence may be false: a former leader lacks the records that were
-                // already read from its successor.
+                // Do not trust a divergence that a former leader reports. We may already have read newer records from
+                // its successor, and the former leader merely lacks those.
                 if !self.source(source.index).is_ok_and(|current| current.leader_epoch == source.leader_epoch) {
                     return Err(PartitionError::NewLeader);
                 }
@@ -294,8 +294,8 @@ impl MetadataTopic {
         let Some(topic) = published.image.topic(METADATA_TOPIC) else {
             return Err(self.creation_failure.lock().clone().map_or(MetadataError::NotReady, MetadataError::Uncreated));
         };
-        // The metadata partition of a record depends on the number of partitions. With a wrong number, records would be
-        // looked for in the wrong place, so refuse to use the topic.
+        // Records are assigned to the metadata topic's partitions by a hash modulo the configured partition count. If
+        // the topic has a different count, we would look for records in the wrong partition, so refuse to use it.
         let count = topic.partitions.size();
         let partition = topic
             .partitions

@@ -1,5 +1,5 @@
-//! Frees space on a disk that is short of it, by deleting the oldest local segments that the store also has. It does
-//! not wait for their local retention to end.
+//! Frees space on a disk that is running full. It deletes the oldest local segments that the store also has, without
+//! waiting for their local retention to end.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use super::tier::Tier;
 use super::{identity, trim};
 use crate::partition::Partition;
 
-/// The time between two rounds. It is longer than the time between two measurements of a disk, so that the same
-/// shortage does not cause deletions twice.
+/// The time between two rounds of deletions. Free disk space is measured more often than this, so each round sees the
+/// space that the previous round has freed, and does not delete more for the same shortage.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(tier: &Tier) {

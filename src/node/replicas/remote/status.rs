@@ -63,8 +63,8 @@ struct Failure {
 pub(super) struct Statuses(Mutex<BTreeMap<(TopicId, PartitionIndex, Activity), Failure>>);
 
 impl Statuses {
-    /// Records an outcome. Logs when copies or deletions begin to fail, and when they work again. Failed reads are not
-    /// logged here, because the readers log them.
+    /// Records the outcome of an upload, a deletion or a read. Logs when uploads or deletions begin to fail, and when
+    /// they work again. Failed reads are not logged here, because the readers log them.
     pub fn record(&self, partition: &Partition, activity: Activity, result: Result<(), impl std::error::Error>) {
         let (key, now) = ((partition.topic_id, partition.id.partition, activity), monotonic());
         let kind = if partition.is_leader() { Trouble::Tier } else { Trouble::TierRead };

@@ -14,8 +14,9 @@ use super::{deleted_topics, identity, leader_task, local_retention, mark_renewal
 /// How often new metadata is read and new leaderships are noticed, unless the task interval is shorter.
 const TICK: Duration = Duration::from_secs(1);
 
-/// Runs until `stop`. An upload or deletion that is cut off is recorded as started. So a later leader completes the
-/// deletion, and removes the upload when its retention ends.
+/// Runs the tasks of tiered storage until `stop`. It is safe to interrupt an upload or a deletion, because the metadata
+/// already records it as started. A later leader completes the deletion, or removes the unfinished upload when its
+/// retention ends.
 pub(super) async fn run(tier: Arc<Tier>, stop: StopSignal) {
     let deadlines = Deadlines::default();
     tokio::select! {
@@ -54,8 +55,9 @@ async fn follow_metadata(tier: &Arc<Tier>) {
     }
 }
 
-/// Keeps one task running for each tiered partition that this broker leads. Keeps another for each replica whose
-/// recorded copies have not yet been seen in the store, and a third for each whose local retention is due.
+/// Keeps up to three tasks running for each tiered partition. One uploads and expires segments, if this broker leads.
+/// One looks in the store for remote segments that this broker has not seen there yet. One applies local retention when
+/// that is due.
 async fn follow_partitions(tier: &Arc<Tier>, deadlines: &Deadlines) {
     let mut leading = PartitionTasks::new();
     let mut trimming = PartitionTasks::new();

@@ -35,7 +35,8 @@ pub(super) struct Tier {
     /// Limits the partitions whose copies are being looked for.
     pub lookups: Slots,
     pub last_looks: LastLooks,
-    /// The id with which this broker has tried to claim its store. The lock lets one task claim at a time.
+    /// The random id that this broker has proposed for identifying the cluster's store (`identity.rs`). The lock lets
+    /// only one task at a time make that proposal.
     pub candidate: tokio::sync::Mutex<Option<Uuid>>,
 }
 

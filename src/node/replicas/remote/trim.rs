@@ -1,7 +1,7 @@
-//! Lets local retention delete the segments whose copies this broker has seen in the cluster's store (`RLMFollowerTask`).
+//! Lets local retention delete the segments that this broker has seen in the cluster's store (`RLMFollowerTask`).
 //!
-//! The metadata record of a copy is not enough. Apache Kafka and earlier releases of Ottla record a copy whichever
-//! store they have written it to, so the copy may not be in the cluster's store.
+//! It is not enough that the metadata lists a segment as uploaded. Apache Kafka and earlier releases of Ottla do not
+//! check which store they upload to, so a misconfigured broker may have put the segment somewhere else.
 
 use std::sync::Arc;
 
@@ -19,20 +19,20 @@ use crate::partition::Partition;
 
 /// The number of partitions whose copies are looked for at once.
 const AT_ONCE: i32 = 8;
-/// Failures are logged only after this many in a row. A few are normal, because a follower learns of a deletion a
-/// little after the segment has left the store.
+/// Failures to find uploaded segments in the store are logged only after this many in a row. A few are normal: a
+/// follower may look for a segment that the leader has just deleted, before it has read of the deletion.
 const QUIET_FAILURES: u32 = 4;
 
 /// What prevents local retention from deleting segments that are recorded as copied.
 pub(super) enum Obstacle {
     /// This broker has not yet seen these copies in the store.
     Unseen(Vec<Arc<SegmentMetadata>>),
-    /// No copy contains the first offset, and the copies continue at the second.
+    /// No remote segment contains the first offset, and the remote segments continue at the second.
     Gap(Offset, Offset),
 }
 
-/// Tells a log up to which offset local retention may delete. If that is less than what is recorded as copied, returns
-/// the reason.
+/// Tells a log up to which offset local retention may delete. If the metadata lists uploaded segments beyond that
+/// offset, returns the reason why local retention may not delete them yet.
 pub(super) fn advance(partition: &Partition, segments: &RemoteSegments) -> Option<Obstacle> {
     let log = partition.log();
     if !log.is_tiered() {
@@ -47,15 +47,15 @@ pub(super) fn advance(partition: &Partition, segments: &RemoteSegments) -> Optio
     if !unseen.is_empty() {
         return Some(Obstacle::Unseen(unseen));
     }
-    // A gap is no obstacle for a leader, which copies the missing offsets itself. A follower reports a gap only once it
-    // has seen a complete copy after the gap.
+    // The remote segments may have a gap: no segment has the offset `end`, but later segments exist. A leader fills the
+    // gap by uploading those offsets. A follower reports the gap, once it has seen a later segment in the store.
     let next = segments.next_start(&lineage, end).filter(|_| !partition.is_leader())?;
     (segments.seen_end(&lineage, next) > next).then_some(Obstacle::Gap(end, next))
 }
 
 /// Asks the store whether it still has the log's record at `offset`. If so, returns the end of the remote segment that
-/// has the record. Call this just before a local segment is deleted, because the store may have lost objects since
-/// this broker last saw them, for example by being put back to an older copy.
+/// has the record. Call this just before a local segment is deleted, because the store may have lost objects since this
+/// broker last saw them, for example in a restore from an older backup.
 pub(super) async fn look_again(
     tier: &Tier,
     partition: &Partition,
@@ -112,8 +112,8 @@ async fn clear(tier: &Tier, partition: &Partition) -> Result<(), TierError> {
     identity::check(tier).await?;
     let mut first_absent = None;
     for segment in unseen {
-        // Once one copy is absent, retention cannot pass it. So do not ask again for later copies that are known to be
-        // absent.
+        // Local retention cannot get past the first segment that the store lacks. So do not look again for later
+        // segments that were missing last time.
         if first_absent.is_some() && known()?.absent_at(&segment).is_some() {
             continue;
         }
