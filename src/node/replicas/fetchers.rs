@@ -371,9 +371,9 @@ impl LeaderFetcher {
         let backoff = local.metadata.backoff();
         let is_news = self.update(partition, epoch, |follower| {
             let is_news = follower.is_newly_stuck(backoff);
-            // Only a replica outside the ISR pauses for `space::PAUSE`. An in-sync replica fetches again soon, because
-            // its fetch tells the leader that its disk is full. The leader can then remove it from the ISR and
-            // continue.
+            // Only a replica outside the ISR takes the long pause. An in-sync replica fetches again soon, because its
+            // fetch tells the leader that the follower's disk is full. The leader can then remove the follower from the
+            // ISR, so that writes continue.
             if partition.membership() != Membership::InSync {
                 let _ = follower.wait(backoff.now.plus_ms(space::PAUSE.as_millis() as i64));
             }

@@ -23,8 +23,9 @@ use crate::partition::{Partition, Standing};
 
 /// A follower that has not been caught up for this many milliseconds may have left the ISR.
 const MAX_LAG_MS: i64 = 3_000;
-/// A stalled disk counts as working again after this many good checks in a row. A check is good if no write has taken
-/// as long as half of `STALL_MS`. The delay only serves to keep the leaderships from going back and forth.
+/// A stalled disk counts as working again after this many checks in a row have found no slow write. A write is slow
+/// once it has taken half of `STALL_MS`. Several checks are required only so that leaderships do not move back and
+/// forth.
 const CALM_CHECKS: u32 = 6;
 /// When the disk has been full for this many checks, its leaders try to hand over to followers that have room. The
 /// followers' disks may have filled up at the same time, and the wait gives them a chance to report that.
@@ -221,8 +222,8 @@ fn can_hand_over_to(replicas: &ReplicaManager, partition: &Arc<Partition>, succe
         return replicas.metadata.with_image(|image| eligible.any(|id| image.is_active(*id)));
     }
     let successors = if successors == Successors::InSync || partition.is_suspended() {
-        // A suspended replica was elected while its disk was stalled, and has not been able to act as the leader yet.
-        // It has no record of its followers' fetches, so count the followers in the metadata's ISR.
+        // Count the followers in the metadata's ISR. A suspended replica has no better information: it was elected
+        // while its disk was stalled, has not begun to lead yet, and so has seen no fetch from a follower.
         registered.isr.len().saturating_sub(1)
     } else {
         // A follower that has stopped stays in the ISR for a while, so count only those that keep fetching.

@@ -151,8 +151,8 @@ impl Pace {
     /// Counts bytes that were read or written, and waits until the limit allows more.
     async fn after(&self, bytes: u64) {
         let wait_ms = self.0.lock().charge(bytes, monotonic());
-        // Sleep only for the part of the wait that exceeds `SLACK_MS`. The remainder is carried over, so that the time
-        // that the next read or write takes counts as part of the wait.
+        // Sleep for `SLACK_MS` less than the rate limit demands. The throttler remembers the time that is still owed,
+        // and the duration of the next read or write counts towards it.
         if wait_ms > SLACK_MS {
             host::task::sleep(Duration::from_millis(wait_ms - SLACK_MS)).await;
         }

@@ -76,8 +76,9 @@ pub struct ReplicaManager {
     /// Whether other brokers need this one while it shuts down.
     pub shutdown: Arc<Shutdown>,
     log_errands: Arc<LogErrands>,
-    /// The replicas whose leadership this broker has given up because their logs could not be opened yet. It does that
-    /// by reporting them as being in a lost directory. An entry stays until the metadata shows that directory.
+    /// The replicas whose leadership this broker has given up because their logs could not be opened yet. To give up a
+    /// leadership, the broker tells the controller that the replica is in a lost log directory. An entry stays here
+    /// until the metadata shows the replica in that lost directory.
     given_up_unopened: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
     pub(crate) others: Arc<OtherReplicas>,
     brokers: Arc<Brokers>,

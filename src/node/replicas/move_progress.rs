@@ -71,8 +71,8 @@ impl MoveProgress {
                     tracing::warn!("the moves to broker {target} make no progress: {cause}");
                 }
                 Trouble::Move.keep(&mut watch.stuck, target, cause);
-                // From now on, measure progress against the current lag, not against the lowest lag so far. Moves that
-                // have fallen behind then count as healthy again as soon as their lag shrinks.
+                // The moves are now reported as stuck. Take their current lag as the new baseline, instead of their
+                // lowest lag so far. The report then ends as soon as the lag shrinks, even if it had grown before.
                 (watch.left, watch.since) = (left, monotonic());
             }
         }

@@ -107,8 +107,8 @@ pub struct Partition {
     /// Appends hold this lock, so that no append is in progress when the role changes or the log is replaced.
     role: RoleLock,
     log: ArcSwap<Log>,
-    /// The future replica, while this replica is moving to another log directory. Writes to the log are locked out (by
-    /// `role`) at the moment when a move begins, and again when it completes.
+    /// The future replica, while this replica is moving to another log directory. The `role` lock is held, and so
+    /// blocks writes to the log, both when a move begins and when it completes.
     future: ArcSwapOption<FutureReplica>,
     brokers: Arc<Brokers>,
     leader_epoch: AtomicI32,
@@ -218,9 +218,9 @@ impl Partition {
             self.suspend();
             return Ok(());
         };
-        // If the leader epoch has risen by more than one, another broker may have led in between. The new epoch must
-        // then start at the very end of the log. But `Leader` is told of appended records only after their sync, so it
-        // does not know that end until the pending syncs are done. Wait for them.
+        // If the leader epoch has risen by more than one, another broker may have led in between. `Leader` must then
+        // start the new epoch at the true end of the log. While syncs are pending it does not know that end, because it
+        // learns of appended records only after their sync. So postpone the change until the syncs are done.
         if self.syncs.are_pending() && epoch.0 - 1 > self.leader_epoch().0 {
             self.suspend();
             return Ok(());
@@ -325,8 +325,9 @@ impl Partition {
         self.decide(decide).unwrap_or(Err(ErrorCode::NotLeaderOrFollower))
     }
 
-    /// Recomputes the high watermark after brokers were fenced, unfenced or registered again. The high watermark no
-    /// longer waits for a follower outside the ISR once its broker is fenced.
+    /// Recomputes the high watermark after brokers were fenced, unfenced or registered again. The high watermark also
+    /// waits for followers that have caught up and are about to join the ISR, so it may advance when one of them is
+    /// fenced.
     pub fn on_brokers_changed(&self) {
         let _ = self.decide(|leader, now| Ok(leader.on_brokers_changed(now, &*self.brokers)));
         self.delayed_deletes.wake();

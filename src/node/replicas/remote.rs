@@ -1,8 +1,8 @@
 //! Tiered storage on one broker (KIP-405, `RemoteLogManager`).
 //!
-//! Every broker replays `__remote_log_metadata`, checks that the recorded copies exist in its own store, and tells its
-//! logs how far they are copied. For each partition that the broker leads, a task copies and expires segments. One more
-//! task deletes the segments of deleted topics. The decisions are made in the `tiering` crate.
+//! Every broker replays `__remote_log_metadata`, checks that it can find the listed segments in the store, and tells
+//! each of its logs up to which offset it has been uploaded. For each partition that the broker leads, a task uploads
+//! and expires segments. One more task deletes the segments of deleted topics. The `tiering` crate makes the decisions.
 
 mod copy;
 mod deleted_topics;

@@ -30,8 +30,8 @@ use crate::partitions::Partitions;
 /// How often the leaders are asked while a replica waits.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How long a broker that starts with an unformatted log directory waits for other brokers to confirm that they lead
-/// its partitions. If a leader has just failed, this is enough for its session to expire and for another broker to take
-/// over.
+/// the partitions that it may have lost. If the leader of such a partition has just failed, this time is enough for
+/// that leader's session to expire, and for another broker to take over.
 const NEW_DISK_PATIENCE: Duration = Duration::from_secs(15);
 
 /// The replicas of this broker that wait for another broker to lead.
@@ -78,9 +78,9 @@ impl WaitingReplicas {
         Ok(())
     }
 
-    /// Returns true if waiting longer for the leaders could keep an unformatted directory online. Such a directory may
-    /// be the mount point of a missing disk, so it goes offline unless other brokers lead all partitions that may be on
-    /// that disk. Waiting does not help if one of those partitions has no other replica.
+    /// Returns true if it is worth waiting longer for other brokers to confirm that they lead. An unformatted directory
+    /// may be the mount point of a missing disk. It therefore stays online only if other brokers lead all partitions
+    /// that may be on that disk. That can never happen if one of those partitions has no other replica.
     fn is_new_disk_at_stake(&self, in_doubt: &BTreeSet<TopicPartition>, confirmed: &Confirmed) -> bool {
         if self.logs.unformatted_dirs().is_empty() {
             return false;

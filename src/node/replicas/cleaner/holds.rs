@@ -28,8 +28,8 @@ pub(super) struct Holds(Mutex<BTreeMap<TopicPartition, Hold>>);
 struct Hold {
     replica: CompactedReplica,
     since: Instant,
-    /// True if `replica` has made more than one compaction keep its tombstones or markers. A single time means little,
-    /// because that replica's own compaction may simply not have been due yet.
+    /// True if more than one compaction of this log had to keep tombstones or markers because `replica` may still need
+    /// them. Once means little, because that replica's own compaction may simply not have been due yet.
     has_recurred: bool,
 }
 
@@ -66,8 +66,8 @@ impl Holds {
             if !is_stuck || since.elapsed_ms() < LONG_MS || stop.is_set() {
                 continue;
             }
-            // What we know dates from the last compaction, and the next one may be weeks away. So ask the other
-            // replicas whether the same replica still lags behind with its compaction.
+            // `replica` was lagging behind with its compaction when this log was last compacted. This log's next
+            // compaction may be weeks away, so ask the other replicas now whether `replica` still lags.
             let (least_compacted, without_report) = replicas.others.least_compacted(&partition).await;
             if replica.upto != Offset::NONE && without_report.contains(&replica.broker) {
                 if since.elapsed_ms() < usual_delay_of_kafka_ms(replicas, &partition) {

@@ -41,8 +41,8 @@ pub(super) struct Found {
     pub(super) removed: Vec<Range<Offset>>,
     /// The first expired tombstone or marker that another replica still has, and the broker of that replica.
     pub(super) first_kept: Option<CompactedReplica>,
-    /// True if the batch that was compared last is part of the last range in `removed`. If the other replicas have
-    /// removed the next batch too, that range is extended instead of starting a new one.
+    /// True if the last range in `removed` can still grow, because it includes the batch that was compared last. If the
+    /// other replicas have removed the next batch too, that batch joins this range instead of starting a new one.
     is_range_open: bool,
 }
 

@@ -35,8 +35,9 @@ impl CutOff {
         if self.lapsed_ms < LAPSE_MS && !had_partitions {
             return;
         }
-        // A follower counts as fetching for `patience_ms` after its last fetch. So even a broker that has lost all its
-        // links seems to have followers for that long. Only a longer time proves that some broker really still fetches.
+        // Find out whether any broker still fetches from this one. A follower counts as fetching for `patience_ms`
+        // after its last fetch, even if all links have been cut since. So there is proof of a new fetch only once some
+        // follower has counted as fetching for longer than that.
         let serves_others = self.fetched_ms > patience_ms;
         let session_ms = i64::from(replicas.metadata.config().kraft.broker_session_timeout_ms);
         let mut cut_off = Vec::new();

@@ -131,8 +131,8 @@ impl LostFollowers {
                     }
                     stuck.push(follower.id);
                 }
-                // This follower does not fetch, so it may be dead. It would be no reliable second replica in the ISR,
-                // and writes would still wait for it.
+                // Remove nobody if a follower that would stay in the ISR has stopped fetching. That follower may be
+                // dead, so the leader could be left as the only working replica, and writes would be blocked anyway.
                 _ if fetches.is_silent(follower.id) => return None,
                 _ => {}
             }

@@ -27,8 +27,8 @@ use crate::throttles::Rate;
 enum OutOfRange {
     InTier,
     /// The fetch offset is at or below the leader's log start offset, which is the first field. The second field is the
-    /// value that `Partition::fetching` had then, to detect that the partition has since been assigned to a fetcher
-    /// again.
+    /// counter `Partition::fetching` at the time of the response. If that counter has changed since, the partition was
+    /// assigned to a fetcher again, and this result is outdated.
     Below(Offset, u64),
     Unknown,
 }
@@ -100,9 +100,9 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
             idle(&leader, wake).await;
             continue;
         };
-        // When a partition is added, a fetch that waits for records (a long poll) is interrupted. That is cheap with a
-        // fetch session, but without one it takes a reconnect. So the first fetch after connecting or after an
-        // interruption does not wait for records, and thereby opens a session quickly.
+        // The first fetch after a connect or an interruption does not wait for records, so that it opens a fetch
+        // session quickly. The session matters when a partition is added, which interrupts the waiting fetch. With a
+        // session that is cheap, but without one the fetcher has to reconnect.
         let is_short_poll = connection.is_none() || is_interrupted;
         leader.link.begin_waiting(now);
         let round_trip = async {
@@ -155,9 +155,9 @@ async fn fetch(local: Weak<LocalReplicas>, leader: Arc<LeaderFetcher>) {
                 idle(&leader, Some(retry_at)).await;
             }
             None => {
-                // The fetch was interrupted. Start a new fetch session: when the old session is replaced, the leader
-                // responds to the pending fetch. If there is no session, close the connection: nothing else ends the
-                // fetch early.
+                // We have stopped waiting for the fetch, but the leader still holds it. Start a new fetch session,
+                // which makes the leader respond to the old session's fetch at once. If that fetch had no session, the
+                // only way to end it early is to close the connection.
                 if request.session_id == 0 {
                     connection = None;
                 }

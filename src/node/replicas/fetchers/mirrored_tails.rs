@@ -27,13 +27,13 @@ use super::{LeaderFetcher, LocalReplicas, request};
 use crate::partition::{FollowerError, Partition};
 use crate::special_timestamps::{EARLIEST, LATEST};
 
-/// Limits the memory for the leader's batches that are to replace this follower's, if the follower cannot be elected
-/// leader. The follower still reads the batches beyond this limit, to make sure that the leader has them. But it
-/// discards them, and fetches them again later.
+/// The most bytes of the leader's batches that a follower keeps in memory in order to replace its own batches with
+/// them. Beyond this limit, the follower reads the batches only to make sure that the leader has them, and fetches them
+/// again later. A follower that could be elected leader has no such limit.
 const KEPT_BYTES: usize = 64 << 20;
-/// The minimum time between two interruptions of the fetcher. A partition whose comparison is done rejoins the fetches
-/// by interrupting the fetch in flight, which costs a new request for all partitions of the fetcher. With this
-/// interval, many partitions share one interruption.
+/// The minimum time between two interruptions of the fetcher. Once a partition has been compared with the leader's log,
+/// the fetch in flight is interrupted so that the next one includes that partition. Each interruption costs a new
+/// request for all partitions of the fetcher, so this interval lets many partitions share one.
 const WAKE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The leader's batches, from the first one that the follower lacks.
@@ -120,9 +120,9 @@ impl Comparison<'_> {
         }
         let handovers = *partition.fetching.lock();
         let replacement = self.replacement().await?;
-        // The logs may also diverge below the offsets that were compared, so check the leader epochs before replacing
-        // anything. Afterwards this log would end with the leader's own batches, and the epoch check of the next fetch
-        // would find nothing wrong.
+        // The logs may also diverge below the offsets that were compared. Check the leader epochs for that now, before
+        // any batch is replaced. After the replacement, this log would end with the leader's own batches, so the next
+        // fetch would no longer detect the divergence.
         let diverges_at = if replacement.is_some() { self.divergence().await? } else { None };
         let replacement = diverges_at.map(|from| Replacement { from, bytes: Vec::new() }).or(replacement);
         let _turn = partition.log().disk().writes.take().await;

@@ -42,8 +42,8 @@ enum RestartError {
 /// The restarts of one fetcher. They end when it is dropped.
 pub struct Restarts {
     tasks: JoinSet<()>,
-    /// Tracks which partitions have a restart in progress. The restart's task holds a clone of the partition's `Arc`,
-    /// so a reference count above 1 means that the task is still running.
+    /// Tracks the partitions whose log a task is starting over from remote storage. Each such task holds a clone of the
+    /// `Arc` in this map, so a reference count above 1 means that the task is still running.
     running: BTreeMap<TopicIdPartition, Arc<()>>,
     permits: Arc<Semaphore>,
 }

@@ -18,15 +18,17 @@ use crate::topic_settings::TopicSettings;
 const HALF_OF_WARNING: Duration = Duration::from_secs(1_800);
 
 impl LeaderFetcher {
-    /// Handles a needless order to truncate from a leader on Ottla 0.4.0. Such a leader reports a divergence when its
-    /// compaction has removed the offsets at which this log ends. The follower then drops only the records that it does
-    /// not know to be committed. `storage/log/divergence.rs` explains why that is enough.
+    /// Handles an order to truncate that a leader on Ottla 0.4.0 sends although the logs may agree. Such a leader
+    /// reports a divergence whenever its compaction has removed the offsets at which this log ends. The follower keeps
+    /// the records that it knows to be committed, and truncates only the later ones. `storage/log/divergence.rs`
+    /// explains why that is enough.
     pub(super) fn truncate_uncommitted(&self, local: &LocalReplicas, partition: &Partition, order: Truncation) {
         let config = local.metadata.config();
         let settings =
             local.metadata.with_image(|image| TopicSettings::of(&config, image, partition.id.topic.as_str()));
-        // With unclean elections or a mirror, the records that the leader has compacted away may really have differed
-        // from this replica's committed records at the same offsets. So treat this as an ordinary order to truncate.
+        // If the topic allows unclean elections or is mirrored, even committed records can differ between replicas. So
+        // the logs may really diverge at the offsets that the leader has compacted away. Treat this as an ordinary
+        // order to truncate.
         if settings.allows_unclean_election || kind_of(partition) == LogKind::Mirrored {
             return self.truncate_or_object(local, partition, order);
         }

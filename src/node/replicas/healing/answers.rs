@@ -130,9 +130,9 @@ impl<'a> Answers<'a> {
             return None;
         }
         if self.inexact.is_none() {
-            // The batches do not fit exactly, but may still be right. They may skip offsets because the topic was once
-            // compacted. And they may have a leader epoch that this log lacks, because this log's epochs may have been
-            // rebuilt while those offsets were missing.
+            // The batches skip offsets, or have a leader epoch that this log does not know, but they may still be
+            // right. Offsets may be missing because the topic was compacted in the past. And this log may have lost an
+            // epoch, if its epochs were rebuilt from its batches while the damaged ones were missing.
             let trusted_below = high_watermark.min(own.high_watermark);
             let lenient = Wanted { allows_gaps: true, trusted_below, ..self.wanted.clone() };
             self.inexact = Found::fitting(&lenient, batches);
@@ -143,8 +143,9 @@ impl<'a> Answers<'a> {
         None
     }
 
-    /// Records that a source may have the records from `offset` on, so the range that no source has ends there at the
-    /// latest. That range keeps at least one offset, so the repair advances whatever a source says.
+    /// Notes that a source may have the records from `offset` on. This shortens the range of offsets that counts as
+    /// missing everywhere, so that it ends at `offset` at the latest. The range always keeps its first offset, so that
+    /// the repair moves on even if a source names an offset that is too low.
     fn resume_by(&mut self, offset: Offset) {
         let missing = &mut self.miss.offsets;
         missing.end = missing.end.min(offset).max(missing.start.plus(1));

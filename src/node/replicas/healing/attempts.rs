@@ -64,9 +64,9 @@ impl Healing {
                 self.recurrences.lock().expire(monotonic());
                 self.tidy(&dir).await;
             }
-            // A log sets a flag on its disk (the damage hint) when it finds damage. That flag alone is not enough: if a
-            // replica was slow to open, we may have read and cleared the flag before the replica appeared in
-            // `partitions`. So also look for damage while any replica is postponed.
+            // A log that finds damage sets the damage hint, a flag that all logs of a disk share. But if a replica was
+            // slow to open, we may have read and cleared the hint before that replica appeared in `partitions`. So also
+            // look for damage as long as the opening of any replica, or the change of its role, is postponed.
             let may_have_new_damage = dir.disk().take_damage_hint() || self.partitions.has_postponed();
             if may_have_new_damage || is_round || !retries.is_empty() {
                 retries = self.attempt_all(&dir, retries).await;

@@ -24,8 +24,8 @@ struct HoleRepair<'a> {
     healing: &'a Healing,
     partition: &'a Partition,
     log: &'a Arc<Log>,
-    /// The log's count of truncations at the time when its leader epochs were copied into `wanted`. If the log is
-    /// truncated again, those epochs may be outdated, so the log refuses the batches of this repair.
+    /// How often the log had been truncated when this repair copied the log's leader epochs into `wanted`. Another
+    /// truncation could make those epochs outdated, so the log refuses this repair's batches if the count has changed.
     truncations: u64,
     /// The sources to ask. The one that has supplied batches most recently comes first.
     sources: Vec<Source>,
@@ -61,8 +61,9 @@ impl Healing {
                 misses.push(miss);
             }
         }
-        // Record the state of the ranges that stay missing only now. The log keeps that state for each hole, and these
-        // ranges became separate holes only when the offsets between them were filled.
+        // For each range that stays missing, store whether it is lost or may still turn up. This had to wait until now,
+        // because the log stores one such state for each contiguous range of damage. The ranges became separate only
+        // when the offsets between them were filled.
         for miss in &misses {
             repair.record(miss, &hole);
         }
@@ -187,9 +188,9 @@ impl<'a> HoleRepair<'a> {
             found = next;
         }
         let source = self.sources[0];
-        // The batches came from this replica's own old segment file, and compaction may have removed that segment's
-        // last offsets. The file has no later batch that would reveal such a gap. So if the log's record of its gaps
-        // allows the segment to end here, treat the remaining offsets as compacted away, not as missing.
+        // If the batches came from this replica's own old segment file, the offsets that are still wanted may never
+        // have been in that file, because compaction had removed them. No later batch in the file can show that. So
+        // consult the log's stored list of offset gaps. If that list explains the offsets, they are not missing.
         if source == Source::SetAside && self.log.repair().may_lack(self.wanted.offsets.clone()) {
             self.wanted.offsets.start = end;
         }
@@ -246,8 +247,8 @@ impl<'a> HoleRepair<'a> {
         .await
     }
 
-    /// Stores in the log whether the offsets of `miss` are lost or may still turn up. Also logs a message, unless the
-    /// previous attempt (`before`) had the same result.
+    /// Stores in the log whether the offsets that no source has supplied (`miss`) are lost or may still turn up. Also
+    /// writes a log message, unless the previous attempt at the repair (`before`) had the same result.
     fn record(&self, miss: &Miss, before: &Hole) {
         let id = &self.partition.id;
         let first = miss.offsets.start;
@@ -273,8 +274,8 @@ impl<'a> HoleRepair<'a> {
         if miss.silent.is_empty() && !miss.awaits_repair {
             return Search::Lost;
         }
-        // If the leader has not answered, it may have the missing records, and then this replica is not in sync.
-        // `Search::New` keeps this replica out of the ISR until the leader has answered.
+        // A leader that has not answered may have the records that this replica lacks. In that case this replica would
+        // not be in sync. So return `Search::New`, which keeps it out of the ISR until the leader has answered.
         if let Some(leader) = self.healing.metadata.leader_of(self.partition.topic_id, self.partition.id.partition)
             && miss.silent.iter().any(|(source, _)| *source == Source::Broker(leader.0))
         {

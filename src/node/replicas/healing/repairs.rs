@@ -14,8 +14,8 @@ use crate::partition::Partition;
 use crate::read::remote::producers_in_tier;
 
 impl Healing {
-    /// Repairs whatever can be repaired now. If it has left a place alone because the damage there keeps recurring,
-    /// returns that place.
+    /// Repairs as much of a replica's damage as is possible now. A segment or a range of offsets that is damaged again
+    /// after every repair is left alone, and returned.
     pub(super) async fn repair(&self, partition: &Partition, log: &Arc<Log>) -> Result<Option<Recurring>, CleanError> {
         let mut given_up = self.mend_suspects(partition, log).await?;
         for hole in log.repair().holes() {
@@ -39,8 +39,8 @@ impl Healing {
     /// Takes them in offset order, because the check of a segment needs the producer state of the segments before it.
     /// Stops at a segment whose damage keeps recurring, and returns that segment.
     async fn mend_suspects(&self, partition: &Partition, log: &Arc<Log>) -> Result<Option<Recurring>, CleanError> {
-        // Take no more segments than are suspected of damage now. Readers may keep reporting a segment in which the
-        // check finds no damage, and the loop would then never end.
+        // Limit the loop to the number of segments that are suspected of damage now. Otherwise it might never end,
+        // because readers may keep reporting a segment in which the check finds no damage.
         for _ in 0..log.repair().suspect_count() {
             let Some(base) = log.repair().first_suspect_base() else { break };
             if let Err(recurring) = self.check_recurrence(partition, Place::Segment(base)) {

@@ -37,8 +37,8 @@ pub(super) enum Answer {
     Compacted,
     /// The source has none of the wanted records below this offset.
     MissingUpto(Offset),
-    /// The source is a replica that is damaged too, and has none of the wanted records below this offset until its own
-    /// repair is done. Afterwards it may have the records, or be able to show that compaction has removed them.
+    /// The source is a replica that is repairing damage of its own. For now, it has none of the wanted records below
+    /// this offset. After its repair it may have them, or may be able to show that compaction has removed them.
     RepairingUpto(Offset),
     /// The source has deleted the records below this offset on purpose.
     DeletedUpto(Offset),
@@ -142,8 +142,8 @@ fn answer_of_holes(report: &ReplicaReport, from: Offset, error: ErrorCode) -> Op
     if !has_run_into_hole {
         return None;
     }
-    // Waiting cannot deadlock here. We wait only for damage that begins at a higher offset than ours, so the other
-    // replica does not wait for us in turn.
+    // Wait for the other replica's repair, unless its records are lost for good. The two replicas cannot end up waiting
+    // for each other, because a replica waits here only for damage that begins at a higher offset than its own.
     Some(if hole.is_lost { Answer::MissingUpto(hole.upto) } else { Answer::RepairingUpto(hole.upto) })
 }
 

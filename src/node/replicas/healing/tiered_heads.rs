@@ -46,8 +46,8 @@ impl Healing {
         let segments = self.remote.current_segments(partition.topic_id, partition.id.partition).await.ok()?;
         let lineage = Lineage::new(&log.leader_epochs(), log.end_offset());
         let others = self.others.of(partition.key())?;
-        // Look for the first offset that remote storage lacks, not for its last offset. This replica may have been the
-        // leader since it lost the segments, and may have uploaded later ones.
+        // Look for the first offset that remote storage lacks. The highest uploaded offset would prove nothing: after
+        // this replica lost its first segments, it may have been the leader and uploaded later ones.
         if segments.first_missing(&lineage, start) >= local_start {
             return Some(());
         }

@@ -13,9 +13,9 @@ use crate::partition::{Acks, LeaderAppend, Partition};
 /// early). This is how often the append checks whether the lease is back. It has to poll, because a renewed lease does
 /// not wake it.
 const LEASE_CHECK: Duration = Duration::from_millis(20);
-/// The minimum timeout of an append with acks=1 that waits because this leader has no lease (the voters' promise not to
-/// replace it early). Kafka ignores the request's timeout with acks=1. So a short timeout must not fail the write
-/// before this broker's session could have expired.
+/// The minimum timeout of an acks=1 append that has to wait for the followers. Such an append waits while this leader
+/// lacks the voters' promise not to replace it early (its lease). Kafka never times out an acks=1 append, so even with
+/// a short timeout in the request, the append must not fail before this broker's session could have expired.
 const MIN_LEASE_WAIT: Duration = Duration::from_secs(15);
 
 /// An append that cannot be acknowledged yet.

@@ -109,8 +109,9 @@ pub struct PartitionRead {
     pub last_stable_offset: Offset,
     /// The log start offset.
     pub log_start: Offset,
-    /// True if the follower's last records cannot be compared with this log. Compaction has removed those offsets here,
-    /// and the next batch has a later leader epoch, so it is unknown where that epoch began.
+    /// True if this log cannot tell whether the follower's last records belong to it. Compaction has removed those
+    /// offsets from this log, and the next remaining batch has a later leader epoch. That epoch may have begun anywhere
+    /// in the removed range.
     pub is_tail_compacted: bool,
     /// What the reader gets.
     pub found: Found,

@@ -126,10 +126,10 @@ impl ReplicaManager {
     /// Leaves a replica offline until another broker leads its partition.
     fn await_leader(&self, it: &LogToOpen<'_>) {
         self.waiting.add((it.topic.id, it.index));
-        // If the metadata assigns the replica to a directory that is missing, leave that assignment alone. The
-        // controller already counts the replica as offline, and after a restart only the assignment tells this broker
-        // which directory has the log. But if the controller believes the replica to be online, report its directory as
-        // lost.
+        // If the controller believes this replica to be online, report the replica's directory as lost. But if the
+        // metadata assigns the replica to a directory that is missing, leave that assignment alone. The controller then
+        // counts the replica as offline already, and after a restart this broker needs the assignment to know which
+        // directory has the log.
         let assigned = it.registered.directory(self.metadata.id());
         let seems_online =
             assigned.is_some_and(|id| id == DirectoryId::UNASSIGNED_DIR || self.logs.online_ids().contains(&id));
@@ -276,9 +276,9 @@ impl ReplicaManager {
             && registered.isr.contains(&self.metadata.id())
             && let Some(lost_end) = log.lost_end()
         {
-            // The replica has joined the ISR, so it has all records that its leader has committed. If its log still
-            // ends below where it did before it lost records, then the leader lacks those records too. Record them as
-            // dropped.
+            // This replica has lost its newest records, and has now caught up with its leader and joined the ISR. If
+            // some of the lost offsets have still not come back, the leader lacks them too. Record them as lost for
+            // good.
             log.give_up(log.end_offset()..self.logs.committed_below(&partition.id, lost_end), host::clock::now());
         }
         let is_added = registered.adding_replicas.contains(&self.metadata.id());
@@ -350,8 +350,8 @@ impl ReplicaManager {
     /// (`stopPartitions`).
     ///
     /// If this broker is not registered, it keeps the logs of reassigned replicas, because they may be the only copy of
-    /// some records. While this broker was paused, another process may have taken its node id and left again. The
-    /// reassignment would then have copied that process's replica, and not the records on this broker.
+    /// some records. For example, while this broker was paused, another process took over its node id, and was later
+    /// unregistered. The reassignment then copied that process's replica, and not the records on this broker.
     pub(super) fn remove_stopped_replicas(&self, before: &Image, image: &Image, delta: &Delta) {
         let is_registered = image.brokers.contains_key(&self.metadata.id());
         let mut deleted = Vec::new();

@@ -151,8 +151,8 @@ impl Partition {
             (leader.has_followers(), leader.is_replicated(end))
         };
         // Call `has_lease` even if the whole ISR already has the records, because the call also asks the voters not to
-        // replace this leader early. That protection is still needed: a follower that has only the committed records
-        // may yet join the ISR.
+        // replace this leader early. The records still need that protection. Until they are committed, a follower that
+        // lacks them can join the ISR, and could then be elected.
         let is_safe = !has_followers || self.has_lease() || is_replicated;
         // With acks=0 there is no response to hold back.
         let is_done = is_safe || acks == Acks::None;

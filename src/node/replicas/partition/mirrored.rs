@@ -152,8 +152,8 @@ impl Partition {
         debug_assert!(log.end_offset() >= end, "a copy's end should not go back on its leader");
         let (end, mut leader) = (log.end_offset(), leader.lock());
         let mut effects = leader.on_appended(end, host::clock::uptime(), &*self.brokers);
-        // Apply the high watermark, and so wake its waiters, even if the leader's has not advanced. The log's own high
-        // watermark has moved if the log has just started over.
+        // Wake the requests that wait for the high watermark, even if `leader` has not advanced it. The log keeps a
+        // high watermark of its own, which jumps if `write` has started the log over at a later offset.
         effects.high_watermark = Some(leader.high_watermark());
         let acknowledged = leader.check_min_isr().err().map(Err).or(leader.acknowledged(end));
         drop(leader);

@@ -36,8 +36,9 @@ impl Partition {
             is_spared: false,
         };
         let repeated = self.decide(|leader, now| {
-            // This stands in for a fetch, so it may only repeat the follower's known position. A new position must come
-            // from a real fetch, because only a real fetch checks whether the two logs have diverged.
+            // The leader counts this call as a fetch by the follower, but accepts only the fetch offset that it already
+            // knows. A new offset must come from a real fetch, because only a real fetch checks the logs for
+            // divergence.
             let is_repetition = quiet.fetch.leader_epoch == Some(leader.leader_epoch())
                 && leader.end_of(follower) == Some(fetch_offset)
                 && leader.isr().contains(&follower);

@@ -16,8 +16,8 @@ pub enum Standing {
     Serving,
     /// The leader waits for its followers to fetch all that it has acknowledged. The controller knows nothing yet.
     Draining,
-    /// The replica is being reported as offline. The controller may have received the report, and may elect a new
-    /// leader at any moment. This stage ends only when the metadata shows the report.
+    /// The broker is reporting the replica as offline. The controller may already have that report, and may elect a new
+    /// leader at any moment. This stage ends only when the metadata shows the replica as offline.
     Leaving,
     /// The metadata shows the replica as offline.
     Away,

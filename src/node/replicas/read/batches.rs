@@ -25,8 +25,9 @@ impl Batches {
         }
     }
 
-    /// Returns the batches within the byte range `bytes`, which must begin and end at batch boundaries. If the batches
-    /// are in a file, the result has a new position and length, but still names the record offsets of the whole slice.
+    /// Returns the batches within the byte range `bytes`, which must begin and end at batch boundaries. For batches in
+    /// a file, only the position and the length of the slice are adjusted. Its record offsets stay those of the
+    /// original.
     pub fn part(&self, bytes: Range<usize>) -> Self {
         match self {
             Self::File(slice) => Self::File(Slice {

@@ -143,8 +143,9 @@ impl Reads {
         for _ in 0..MAX_SEARCH_READS {
             let records = match self.read(partition, &search) {
                 Read::Batches(records) => records,
-                // The log ends with a mirror's stop record, which this consumer must not see. An earlier empty batch
-                // would not move the consumer's position to the end of the log either, so send nothing.
+                // The log ends with a mirror's stop record, which this consumer must not see, so send nothing. Normally
+                // the last empty batch is sent, to move the consumer to the end of the log. That would not work here,
+                // because the stop record comes after that batch.
                 Read::AtEnd if is_after_stop_record => return AfterHidden::Nothing(search.offsets.start),
                 Read::AtEnd => break,
                 other => return AfterHidden::Unknown(other),

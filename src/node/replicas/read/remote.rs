@@ -65,9 +65,9 @@ pub struct RemoteFetch {
     pub max_bytes: usize,
     /// True if the aborted transactions are needed.
     pub with_aborted: bool,
-    /// True if the downloaded records below `from` must stay in memory, because the reader may ask for them again. A
-    /// search for hidden batches (`Purpose::Search`) does so: it starts over each time it has had to wait for remote
-    /// storage.
+    /// True if the downloaded records below `from` must stay in memory, because the reader may ask for them again. That
+    /// is the case when the broker looks for the next batch that a consumer may see (`Purpose::Search`). This search
+    /// starts over each time it has had to wait for remote storage.
     pub may_read_again: bool,
 }
 

@@ -36,8 +36,9 @@ pub(super) async fn slot(tier: &Tier) -> Slot<'_> {
     tier.deleters.take(|| tier.metadata.config().remote.expiration_threads).await
 }
 
-/// Deletes up to [`BATCH`] segments of one partition. An unfinished upload is deleted twice, because the store may
-/// still create one of its objects late. So it stays in the metadata until [`due`] returns it for the second deletion.
+/// Deletes up to [`BATCH`] segments of one partition. An unfinished upload is deleted twice, because a delayed request
+/// of that upload may create an object after the first deletion. The metadata keeps listing such an upload, and [`due`]
+/// returns it again when it is time for the second deletion.
 pub(super) async fn delete(
     tier: &Tier,
     segments: &[Arc<SegmentMetadata>],

@@ -34,7 +34,8 @@ impl Expirer {
             let (config, log) = (partition.log().config(), leader_log(leadership));
             let Plan { new_start, deletable } = plan(leadership, &log, &*leadership.current_segments().await?);
             // Checks that this broker still leads, and that the log's configuration is unchanged. Call `catch_up`
-            // first: only with current metadata does this prove that no other broker led when the plan was made.
+            // before each check. With outdated metadata, this broker might not know that another broker was already the
+            // leader when the plan was made.
             let is_valid = || leadership.holds() && partition.log().config() == config;
             if let Some(start) = new_start {
                 tier.link.catch_up().await?;

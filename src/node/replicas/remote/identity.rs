@@ -97,8 +97,9 @@ async fn claim(tier: &Tier) -> Result<StoreClaim, TierError> {
     Ok(claim)
 }
 
-/// Checks that this store may be recorded as the cluster's: it must have most of a sample of the segments that the
-/// metadata lists. If they are lost, an operator can approve the store by creating the object `ottla-store-CLUSTERID`.
+/// Checks that this store may be recorded as the cluster's. The check takes a sample of the remote segments that the
+/// metadata lists, and more than half of them must be in the store. If the segments are really lost, an operator can
+/// approve the store by creating the object `ottla-store-CLUSTERID`.
 async fn check_adoptable(tier: &Tier) -> Result<(), TierError> {
     let cluster = tier.metadata.cluster_id();
     match sample(tier).await {
@@ -127,8 +128,9 @@ async fn sample(tier: &Tier) -> Result<(usize, usize), TierError> {
             answer => found += usize::from(answer?),
         }
     }
-    // Some stores answer "access denied" for a missing object. `has_manifest` treats that answer as "missing" only once
-    // it has read another object, which proves that the credentials work. So ask again for the denied segments.
+    // Ask again for the segments to which access was denied. Some stores answer "access denied" for a missing object.
+    // `has_manifest` takes that answer to mean "missing" only after a successful read has proved that the credentials
+    // work, and such a read may have happened by now.
     for segment in denied {
         found += usize::from(tier.store.has_manifest(segment).await?);
     }

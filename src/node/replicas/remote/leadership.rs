@@ -68,9 +68,9 @@ impl Leadership {
     /// Returns the segments on the disk.
     pub fn local_segments(&self) -> LocalSegments {
         let log = self.partition.log();
-        // The size of the active segment is the log's size minus that of the other segments. If those change during
-        // this calculation, count the active segment as empty. An overestimate would make `retention.bytes` delete too
-        // much.
+        // The size of the active segment is the log's size minus the size of the sealed segments. List the sealed
+        // segments twice, and if they have changed in between, count the active segment as empty. That errs on the safe
+        // side, because an overestimate would make `retention.bytes` delete too much.
         let all = log.sealed_segments(Offset(0));
         let (size, last_stable_offset) = (log.size(), log.last_stable_offset());
         let sealed_size = |segments: &[storage::log::SealedSegment]| segments.iter().map(|it| it.size).sum::<u64>();

@@ -69,9 +69,9 @@ enum Look {
     StoreDown,
 }
 
-/// Looks for each segment in the store just before it is deleted from the disk, and skips these lookups while the store
-/// is down. Otherwise ten thousand partitions would each wait for a timeout, eight at a time, and the last deletion
-/// would be hours late.
+/// Looks for each segment in the store just before it is deleted from the disk. The lookups are skipped while the store
+/// is down, because each would wait for its timeout. With ten thousand partitions and eight lookups at a time, the last
+/// deletion would then be hours late.
 #[derive(Default)]
 pub(super) struct LastLooks {
     slots: Slots,

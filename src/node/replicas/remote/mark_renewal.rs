@@ -11,8 +11,8 @@ use remote_storage::{RemoteStore, StoreError};
 use tiering::StoreClaim;
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
-/// The wait before the store's identifying object is first rewritten, and after a failed attempt. With a wait of a day,
-/// a broker that is restarted daily would never rewrite the object.
+/// How long after startup the object that identifies the store is first rewritten, and how long after a failure the
+/// rewrite is retried. If the first rewrite waited a whole day, a broker that is restarted daily would never get to it.
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Runs for ever. `claim` returns the id of the cluster's mark, if the cluster has one.

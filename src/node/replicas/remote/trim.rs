@@ -112,8 +112,8 @@ async fn clear(tier: &Tier, partition: &Partition) -> Result<(), TierError> {
     identity::check(tier).await?;
     let mut first_absent = None;
     for segment in unseen {
-        // Local retention cannot get past the first segment that the store lacks. So do not look again for later
-        // segments that were missing last time.
+        // Once a segment is missing from the store, local retention cannot delete any later one. So save the lookups
+        // for later segments that were already missing the last time.
         if first_absent.is_some() && known()?.absent_at(&segment).is_some() {
             continue;
         }

@@ -101,9 +101,9 @@ impl ReplicaManager {
             Reader::Repairer => partition.check_epoch(requested.leader_epoch)?,
         }
         let log = partition.log();
-        // Check for divergence first, and read the log start offset afterwards. The follower takes that offset as the
-        // point from which the two logs were compared. If it were read first, retention could delete epochs before the
-        // check, and the follower would trust records that were never compared.
+        // Check for divergence before reading the log start offset. The follower assumes that the check has covered all
+        // its records from that offset on. In the opposite order, retention could raise the start offset in between,
+        // and the follower would trust records that the check could no longer compare.
         let divergence = diverging(partition, requested);
         let high_watermark = log.high_watermark();
         let last_stable_offset = log.last_stable_offset();
@@ -170,8 +170,8 @@ impl ReplicaManager {
             Found::Nothing => from < wanted.offsets.end,
             _ => false,
         };
-        // If some records did not fit, send the response at once, but only if it has other records. An empty response
-        // must wait. Otherwise the client would repeat the same fetch in a tight loop, and get no further.
+        // If some records did not fit, send the response at once, unless it is still empty. Sending an empty response
+        // at once would make the client repeat the same fetch in a tight loop.
         if has_left_records && response.bytes > 0 {
             response.has_left_records = true;
             response.is_full |= bytes_left < own_max;

@@ -16,7 +16,8 @@ const DISK_RETRY: Duration = Duration::from_millis(10);
 /// wait is short, because such a failure is cached for only a second, and the next fetch can then try again.
 const UNAVAILABLE_WAIT_MS: u64 = 500;
 
-/// A fetch that has been parked on its partitions since before it read them, so any later change wakes it.
+/// A fetch that was registered for wakeups (parked) on its partitions before it read them. It therefore cannot miss an
+/// append that follows the read.
 pub struct Parked(Arc<DelayedFetch>);
 
 impl ReplicaManager {
