@@ -166,8 +166,9 @@ impl ControllerNode {
         client::ChannelBuilder { cluster_id: Some(self.cluster_id.0.clone()), ..self.addresses.channel().clone() }
     }
 
-    /// Returns the address at which this node reaches a controller. Prefers the address that the quorum uses, then the
-    /// choice in [`Addresses`], and then the address in the metadata.
+    /// Returns the address at which this node reaches a controller. The first choice is the address that this node's
+    /// Raft quorum uses, the second is the one that [`Addresses`] has selected, and the last is the one in the
+    /// metadata.
     pub fn address_of(&self, controller: NodeId) -> Option<(String, u16)> {
         let in_use = self.quorum.as_ref().and_then(|quorum| quorum.address_of(controller));
         in_use

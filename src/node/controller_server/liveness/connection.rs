@@ -39,8 +39,8 @@ pub enum ConnectionEnd {
     ClosedByBroker,
     /// The network failed, or the peer does not behave like a broker.
     Lost,
-    /// The peer says that it is another node, or the broker's host name now resolves to other addresses. If such a peer
-    /// closed the connection, that would say nothing about the broker.
+    /// The connection may not lead to the broker: the peer says that it is another node, or the broker's host name now
+    /// resolves to other addresses. So if this connection closed, that would not show that the broker has died.
     WrongPeer,
 }
 

@@ -20,9 +20,9 @@ use wire::own_fields::{Complaint, MissedPings, Ping};
 /// A broker is reported as silent once it has not pinged for this long. The value is above the interval of the pings,
 /// and below any value of `ottla.broker.silence.timeout.ms`.
 const REPORTED_MS: i64 = 500;
-/// How long the active controller may act on a report that a broker's pings have stopped. The report lists the broker's
-/// acks=1 topics as of that moment. So during this time, this controller confirms no topics that the broker adds to
-/// that list.
+/// How long the active controller may act on this voter's report that a broker's pings have stopped. The report lists
+/// the topics that get acks=1 writes on the broker, so that the broker stays their leader. A topic that the broker
+/// announces later is missing from the report, so this voter does not confirm such a topic until this time is over.
 const REPORT_LIFE_MS: i64 = 9_000;
 
 /// Tracks how long each broker that has pinged this controller has been silent. Brokers of Apache Kafka and of earlier

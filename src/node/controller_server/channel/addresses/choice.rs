@@ -55,8 +55,9 @@ impl Choice {
         self.recorded = address;
     }
 
-    /// Takes the address from a later VotersRecord. A changed address is tried first, even if the old address still
-    /// works, because the controller that was replaced may still be running at the old address.
+    /// Takes the controller's address from a VotersRecord other than the first. If the address has changed, the new one
+    /// is tried first, even if the old one still answers. The controller may have been replaced, and its old process
+    /// may still be running at the old address.
     pub(super) fn on_record(&mut self, address: Option<Address>) {
         if self.recorded == address {
             return;

@@ -91,9 +91,9 @@ impl Handle<RenewDelegationTokenRequest> for ControllerNode {
         context: &Context,
         request: RenewDelegationTokenRequest,
     ) -> HandlerResponse<RenewDelegationTokenResponse, FileSlice> {
-        // A client that logs in with a token has no groups, so a token would let it escape a DENY ACL on one of its
-        // groups. Such a client may not create a token. It may not renew its own token either, since that token may be
-        // older than the ACL.
+        // A login with a token belongs to no user group. So if a DENY ACL applies to one of the client's user groups,
+        // the client could use a token to escape that ACL. Such a client may not create a token. It may not renew its
+        // own token either, which it may have created before the ACL existed.
         if self.is_own_token(context, &request.hmac) && !self.authorization(context).may_shed_groups() {
             let error = ErrorCode::DelegationTokenRequestNotAllowed.code();
             return RenewDelegationTokenResponse::default().with_error_code(error).with_expiry_timestamp_ms(-1).into();
