@@ -10,8 +10,8 @@ use model::{LeaderEpoch, Offset};
 /// Mutating methods that return `bool` return true if the cache changed. The caller must then write the checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EpochCache {
-    /// Clones share this list, which keeps cloning cheap. Each check of a read clones the cache, and the list can be
-    /// long, because a compacted log never drops an epoch.
+    /// Clones share this list, which keeps cloning cheap. The cache is cloned each time that batches are checked for
+    /// damage. And the list can be long, because a compacted log never drops an epoch.
     starts: Arc<Vec<(LeaderEpoch, Offset)>>,
 }
 

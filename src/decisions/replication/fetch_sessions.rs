@@ -37,9 +37,9 @@ pub const INVALID_SESSION_ID: i32 = 0;
 /// takes the lock of the whole cache, so most fetches skip it. A fetch that changes the session's size always makes the
 /// update.
 const TOUCH_MS: i64 = 1_000;
-/// Up to this number of partitions in a session, the next fetch is expected to read as many partitions as the last one.
-/// A larger session is always expected to read all its partitions, because the idle ones, which fetches leave out, may
-/// all become active at once.
+/// The session size above which [`FetchSessions::expected_reads`] assumes the worst. Up to this number of partitions,
+/// it expects the next fetch to read as many partitions as the last fetch did. In a larger session it expects all
+/// partitions to be read, because the idle ones, which fetches leave out, may all become active at once.
 const MAX_SURPRISE: usize = 2_000;
 
 /// A topic as the request identifies it: by id since Fetch v13, by name in older versions.

@@ -213,8 +213,8 @@ impl Follower {
         self.is_held
     }
 
-    /// Keeps the partition out of all fetches, or lets it back in. Use this while the last records of the log still
-    /// have to be compared with the leader's. A fetch would tell the leader that this replica has all of the leader's
+    /// Keeps the partition out of all fetches, or lets it back in. Keep it out while the last records of its log still
+    /// have to be compared with the leader's. The leader would take a fetch as proof that this replica has the same
     /// records below the fetch offset.
     pub fn set_held(&mut self, is_held: bool) {
         self.is_held = is_held;

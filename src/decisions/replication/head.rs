@@ -197,9 +197,9 @@ impl Beginning {
         Ok(Self { start, epochs, ..Self::after(producers) })
     }
 
-    /// Marks this as the beginning of a log that a mirror copies, and that has jumped over the earlier offsets.
+    /// Notes that the log starts here because a mirror has jumped over offsets that its source cluster had deleted.
     /// Normally a log's start offset proves that all earlier offsets were committed, because only committed records are
-    /// deleted. For this log it does not.
+    /// deleted. The start offset of such a log proves no such thing.
     pub fn skipped(self) -> Self {
         Self { origin: Origin::Skipped, ..self }
     }

@@ -35,8 +35,9 @@ use model::{LeaderEpoch, NodeId, Offset, Timestamp, TopicId};
 const CLAIM_MS: i64 = 60_000;
 /// A broker with more claims than this claims all topics instead, so that its pings stay small.
 const MAX_CLAIMS: usize = 256;
-/// A broker relies on a voter's answer for the silence timeout minus this margin. The voter measures silence in ticks,
-/// so it may start counting this much too early, and report the broker that much sooner.
+/// A voter that answers a ping promises not to report this broker as silent within the silence timeout. The broker
+/// relies on that promise only for the timeout minus this margin. The voter measures time in ticks, so its timeout may
+/// end up to this much too early.
 const MARGIN_MS: i64 = 250;
 const FOR_EVER: Timestamp = Timestamp(i64::MAX);
 const NEVER: Timestamp = Timestamp(i64::MIN);
@@ -88,9 +89,9 @@ struct Claim {
 struct Voter {
     granted_until: Timestamp,
     version: i64,
-    /// Set when this voter answers again after its last grant had run out. Another leader may have been elected in
-    /// between, and the metadata up to this offset would show that. So this broker accepts no new grant from the voter
-    /// until it has applied the metadata up to this offset.
+    /// A metadata offset that this broker must apply before it relies on this voter's answers again. It is set when the
+    /// voter answers after its last promise (grant) had run out. During that lapse, this broker may have been replaced
+    /// as a leader, and the metadata up to this offset would show that.
     awaited_offset: Option<Offset>,
 }
 
@@ -131,9 +132,9 @@ impl Lease {
         self.is_given_up = is_given_up;
     }
 
-    /// Stops claiming the topics that have had no write with acks=1 or acks=0 for a minute, or for twice
-    /// `replica.lag.time.max.ms` if that is longer. By then, each follower either has the last such record or has left
-    /// the ISR, so an early failover cannot lose it.
+    /// Stops telling the voters that a topic gets acks=1 or acks=0 writes, once it has had no such write for a while.
+    /// That time is a minute, or twice `replica.lag.time.max.ms` if that is longer. By then, each follower either has
+    /// the last such record or has left the ISR, so an early failover cannot lose the record.
     pub fn expire_claims(&mut self, now: Timestamp, lag_max_ms: i64) {
         let before = self.claims.len();
         self.claims.retain(|_, claim| now.ms_since(claim.used_at) < CLAIM_MS.max(lag_max_ms.saturating_mul(2)));
@@ -147,9 +148,9 @@ impl Lease {
         (topics, self.version)
     }
 
-    /// Returns true if this broker stays the topic's leader until its session expires, even if it goes silent. That
-    /// holds once enough voters have confirmed that the topic gets acks=1 writes, even if their grants have since run
-    /// out.
+    /// Returns true if this broker stays the topic's leader until its session expires, even if its pings stop. That is
+    /// so once enough voters have confirmed that the topic gets acks=1 writes. It does not matter how long ago those
+    /// voters last answered.
     pub fn keeps(&self, topic: TopicId) -> bool {
         self.claims.get(&topic).is_some_and(|claim| self.end_for(claim.version) > NEVER)
     }

@@ -203,9 +203,9 @@ impl FetchSession {
         self.rest_ends.iter().take_while(|(until, _)| *until <= now).count()
     }
 
-    /// Puts idle partitions back into the fetches if their time of being left out (their *rest*) is over at `now`. A
-    /// fetch needs at least one partition, so if there would be none, also puts back the one whose rest ends next. With
-    /// `must_read`, these partitions are read once before they can rest again.
+    /// Puts idle partitions back into the fetches. Each was left out until a certain time (the end of its *rest*), and
+    /// returns if that time has come. If a fetch would still have no partition to read, the one that is due next
+    /// returns early. With `must_read`, the returning partitions are read once before they can be left out again.
     pub(super) fn end_rests(&mut self, now: Timestamp, must_read: bool) {
         while let Some(&(until, position)) = self.rest_ends.first()
             && (until <= now || self.by_position.is_empty())

@@ -190,10 +190,10 @@ impl Fetcher {
         self.sent.len() <= CHEAP + 4 * self.changed.len()
     }
 
-    /// Returns how long to wait for the fetch in flight before abandoning it, when only a few partitions have changed.
-    /// With the default `replica.fetch.wait.max.ms`, the leader responds within this time. The time grows with the
-    /// number of partitions, because a busy leader needs longer to read them. Abandoning the fetch would only make it
-    /// read them all again.
+    /// Returns how long to wait for the fetch in flight when a few partitions have changed. After that time, the fetch
+    /// is abandoned. The time is longer than the default `replica.fetch.wait.max.ms`, so the leader normally responds
+    /// first. It grows with the number of partitions, because a busy leader needs longer to read them, and a new fetch
+    /// would only make that leader read them all again.
     pub fn patience(&self) -> Duration {
         const PARTITIONS_PER_MS: u64 = 5;
         Duration::from_millis(700 + self.sent.len() as u64 / PARTITIONS_PER_MS)

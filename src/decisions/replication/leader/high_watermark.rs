@@ -68,12 +68,12 @@ impl Leader {
 
     /// Returns `min.insync.replicas`, limited to the number of replicas.
     ///
-    /// Unlike in Kafka, a replica that a reassignment adds is counted only once it has been in sync. Otherwise adding a
-    /// replica could raise the minimum and stop writes.
+    /// Unlike in Kafka, that number includes a replica that a reassignment adds only once the replica has been in sync.
+    /// Otherwise adding a replica could raise the minimum and stop writes.
     ///
-    /// This is also safe under Kafka's controller, which relies on nothing being committed while a partition has an
-    /// eligible leader replica (ELR). Such a replica is always counted, but is outside the ISR, so the ISR is below the
-    /// minimum as long as the partition has one.
+    /// Kafka's controller relies on nothing being committed while a partition has an eligible leader replica (ELR).
+    /// That still holds. An eligible replica is outside the ISR but is included in the number of replicas, so the ISR
+    /// stays below the minimum.
     pub fn effective_min_isr(&self) -> usize {
         self.min_insync.min(self.followers.len().saturating_sub(self.newcomers.len()) + 1)
     }

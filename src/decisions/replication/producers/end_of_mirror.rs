@@ -31,9 +31,9 @@ impl Producers {
     /// Applies the stop record that ends the mirroring of a partition. Forgets all producers, except those with an open
     /// transaction that still has records in the leader's log.
     ///
-    /// Before the stop record, the leader has aborted all open transactions that it knew of. But it may not have known
-    /// of a transaction whose records it had all deleted, so such a transaction is dropped here. A transaction that
-    /// still has records must stay open, or those records would appear committed.
+    /// The leader aborts the open transactions that it knows of before it appends the stop record. But if it has
+    /// deleted all records of a transaction, it may not know that transaction, although this replica still does. Such a
+    /// transaction is dropped here. One that still has records must stay open, or those records would appear committed.
     pub(super) fn end_mirror(&mut self, batch: &BatchInfo, offset: Offset) {
         let start = if batch.base_sequence.0 < 0 { Offset(0) } else { offset.plus(-i64::from(batch.base_sequence.0)) };
         self.producers.retain(|_, entry| {

@@ -64,8 +64,8 @@ impl Producers {
     }
 
     /// Drops all but the latest `max` producers, once their number exceeds `max` by a quarter. Producers with an open
-    /// transaction stay, and do not count. This bounds the memory while the state is rebuilt from the log, because the
-    /// log still has the batches of all the producers that were forgotten earlier.
+    /// transaction stay, and do not count. This bounds the memory while the state is rebuilt from the log. Without it,
+    /// the replay would bring back every producer that still has a batch in the log, including those forgotten earlier.
     pub fn keep_latest(&mut self, max: usize) {
         let without_transaction = self.producers.len().saturating_sub(self.ongoing.len());
         if without_transaction <= max.saturating_add(max / 4) {
